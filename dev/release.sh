@@ -58,6 +58,8 @@ bom() {
   cyclonedx="$(artifact cargo-cyclonedx 0.5.10 "building cargo-cyclonedx (first time about 2 min on 2 cores)" install_cyclonedx)"
   "$cyclonedx/bin/cargo-cyclonedx" cyclonedx --format json --spec-version 1.5 --override-filename "$name" --quiet
   mv "$name.json" "$work/bom.json"
+  # It makes one for each package of the workspace.
+  rm -f "dev/simulation/$name.json"
 }
 install_cyclonedx() {
   CARGO_PROFILE_DEV_DEBUG=0 cargo install --debug --locked --no-track --jobs "${BATON_JOBS:-$(nproc)}" --root "$1" cargo-cyclonedx@0.5.10

@@ -1,0 +1,17 @@
+//! The part of the operator that is simulated, from its own sources.
+#![allow(dead_code, reason = "the shells, which use the rest, are not here")]
+
+#[path = "../../src"]
+mod rooms {
+    pub mod core;
+    pub mod engine;
+
+    pub mod testing {
+        pub mod snapshot;
+    }
+}
+
+pub use rooms::{core, engine, testing};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
