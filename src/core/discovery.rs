@@ -52,14 +52,18 @@ pub fn remembered<'a>(
 /// address of one server leaves, too.
 #[must_use]
 pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
-    let left = |addr: &&ServerAddr| !policy.servers.contains_key(*addr);
-    let mut candidates = snapshot.servers.keys().filter(left).peekable();
+    let again = |addr: &ServerAddr| same_server(snapshot, policy, addr).is_some();
+    // Most that were found stay for good, and the topology is not worked out for them.
+    let may_leave = |(addr, state): &(&ServerAddr, &ServerState)| {
+        let mute = state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
+        !policy.servers.contains_key(*addr) && (state.named || mute || again(addr))
+    };
+    let mut candidates = snapshot.servers.iter().filter(may_leave).map(|(addr, _)| addr).peekable();
     if candidates.peek().is_none() {
         return Vec::new();
     }
     let topology = Topology::of(snapshot);
     let mentioned = mentioned(snapshot, policy);
-    let again = |addr: &ServerAddr| same_server(snapshot, policy, addr).is_some();
     let leaves =
         |addr: &&ServerAddr| again(addr) || !mentioned.contains(*addr) && vanished(snapshot, policy, &topology, addr);
     let mut gone: Vec<_> = candidates.filter(leaves).cloned().collect();

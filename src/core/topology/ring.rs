@@ -8,6 +8,10 @@ use crate::core::id::ServerAddr;
 
 /// All rings of three and more servers, each sorted, in the order of their first server.
 pub(super) fn find(members: &BTreeMap<ServerAddr, Member>) -> Vec<Vec<ServerAddr>> {
+    let between = members.values().filter(|member| !member.sources.is_empty() && !member.replicas.is_empty());
+    if between.count() < 3 {
+        return Vec::new();
+    }
     let suspects = peel(members);
     let mut placed: BTreeSet<&ServerAddr> = BTreeSet::new();
     let mut rings = Vec::new();
