@@ -65,11 +65,11 @@ impl Rhythm {
         self.in_order = at_primary;
     }
 
-    /// Whether to think now; `news`: something is new.
-    pub(super) fn due(&self, now: Mono, news: bool) -> bool {
+    /// Whether to think now; `news`: something is new. Who does not lead has nothing to do that another look could make due.
+    pub(super) fn due(&self, now: Mono, news: bool, leads: bool) -> bool {
         let rested_ms = now.since_ms(self.passed_at);
         let rested = rested_ms >= CALM_MS && self.in_order || rested_ms >= CALM_MS.saturating_mul(2);
-        news || !self.calm || rested
+        news || !self.calm && (leads || rested_ms >= TICK_MS) || rested
     }
 
     /// Decisions were made.
@@ -256,19 +256,26 @@ mod tests {
     #[test]
     fn a_calm_cluster_rests_but_not_for_long() {
         let mut rhythm = Rhythm::new(Mono(0));
-        assert!(rhythm.due(Mono(1), false), "nobody knows yet whether it is calm");
+        assert!(rhythm.due(Mono(1), false, true), "nobody knows yet whether it is calm");
         rhythm.passed(Mono(1), true);
-        assert!(!rhythm.slept(Mono(999)) && !rhythm.due(Mono(999), false) && rhythm.due(Mono(999), true));
-        assert!(!rhythm.slept(Mono(1001)) && !rhythm.due(Mono(1001), false));
+        assert!(!rhythm.slept(Mono(999)) && !rhythm.due(Mono(999), false, true) && rhythm.due(Mono(999), true, true));
+        assert!(!rhythm.slept(Mono(1001)) && !rhythm.due(Mono(1001), false, true));
         rhythm.looked(true);
-        assert!(rhythm.due(Mono(1001), false), "the primary was looked at last");
+        assert!(rhythm.due(Mono(1001), false, true), "the primary was looked at last");
         rhythm.looked(false);
-        assert!(!rhythm.due(Mono(2000), false) && rhythm.due(Mono(2001), false), "a look in vain, or none");
+        assert!(!rhythm.due(Mono(2000), false, true) && rhythm.due(Mono(2001), false, true), "a look in vain, or none");
         assert!(rhythm.tick_ms(false) * 3 < GAP_MS, "late ticks are no gaps");
         rhythm.passed(Mono(1500), true);
-        assert!(rhythm.slept(Mono(2002)) && rhythm.due(Mono(2002), false), "the process was frozen");
+        assert!(rhythm.slept(Mono(2002)) && rhythm.due(Mono(2002), false, true), "the process was frozen");
         rhythm.passed(Mono(2002), false);
         assert_eq!((rhythm.tick_ms(false), rhythm.tick_ms(true)), (TICK_MS, TICK_URGENT_MS));
+    }
+
+    #[test]
+    fn a_standby_thinks_about_what_is_new_and_with_each_tick() {
+        let rhythm = Rhythm::new(Mono(0));
+        assert!(!rhythm.due(Mono(TICK_MS - 1), false, false) && rhythm.due(Mono(TICK_MS), false, false));
+        assert!(rhythm.due(Mono(1), true, false));
     }
 
     #[test]

@@ -246,7 +246,7 @@ impl<W: World> Cluster<W> {
         if self.rhythm.slept(now) && holds(Rule::GapVoids) {
             self.snapshot.watching_since = now;
         }
-        if self.rhythm.due(now, news) {
+        if self.rhythm.due(now, news, self.world.leader_until().is_some()) {
             self.pass(now);
         }
     }
@@ -336,7 +336,7 @@ impl<W: World> Cluster<W> {
             (None, _) => {
                 self.relocations.now = None;
                 self.operations.leave();
-                (self.snapshot.ledger.written, self.gone.left) = (None, None);
+                self.snapshot.ledger.written = None;
             }
         }
     }

@@ -8,7 +8,7 @@ use baton::{
         id::ServerAddr,
         observation::{FailureKind, Receiver},
         policy::Mode,
-        recovery::Phase,
+        recovery::{Hold, Phase},
         step::Action,
     },
     engine::facts::History,
@@ -18,7 +18,7 @@ use baton::{
     },
 };
 
-use super::task::Task;
+use super::task::{SURE_MS, Task};
 
 const REPLICAS: [&str; 2] = ["r1", "r2"];
 
@@ -91,6 +91,32 @@ async fn a_deleted_record_is_written_again_where_another_server_may_be_the_prima
         *task.world.left.lock().unwrap() = Some(record);
         task.look(30).await;
         assert_eq!(task.begun() > 0, again, "{phase:?}: {:?}", task.acts());
+    }
+}
+
+/// Forgotten, the old primary would be taken for the primary again, and what was written to the other one be lost.
+#[tokio::test(start_paused = true)]
+async fn it_is_written_again_also_after_a_late_renewal_of_the_lease_or_while_a_watch_shows_it_with_a_job() {
+    for (late_ms, held) in [(SURE_MS / 2, false), (0, true)] {
+        let mut record = recovery(8, "other", &addr("p"));
+        (record.phase, record.new_primary) = (Phase::Promoting, Some(addr("r1")));
+        let hold = held.then(|| Hold { version: "1".to_owned(), patience_ms: 0, reason: String::new() });
+        let under_way = History { unfinished: Some(record.record.clone()), hold, ..History::default() };
+        let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", under_way);
+        *task.world.left.lock().unwrap() = Some(record);
+        for _ in 0..30 {
+            let gone = task.world.saved.load(Ordering::Relaxed) > 0;
+            task.look(1).await;
+            if gone {
+                break;
+            }
+        }
+        assert_eq!(task.begun(), 0);
+        task.world.late_ms.store(late_ms, Ordering::Relaxed);
+        task.look(3).await;
+        task.world.late_ms.store(0, Ordering::Relaxed);
+        task.look(30).await;
+        assert!(task.begun() > 0, "{late_ms} ms late, held: {held}: {:?}", task.acts());
     }
 }
 

@@ -37,6 +37,10 @@ pub struct World {
     pub start: Instant,
     /// For how long the process did not run.
     pub skipped_ms: AtomicU64,
+    /// By how much the Lease is renewed late.
+    pub late_ms: AtomicU64,
+    /// How long the next action hangs.
+    pub hangs_ms: AtomicU64,
     pub acts: Mutex<Vec<(ServerAddr, Action, u64)>>,
     pub begun: AtomicU64,
     pub saved: AtomicU64,
@@ -69,14 +73,14 @@ impl NoJobs for World {}
 
 impl Leadership for World {
     fn leader_until(&self) -> Option<Mono> {
-        Some(self.now().plus_ms(SURE_MS))
+        Some(self.now().plus_ms(SURE_MS - self.late_ms.load(Ordering::Relaxed)))
     }
 }
 
 impl Servers for World {
     async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
         self.acts.lock().unwrap().push((addr.clone(), action, budget_ms));
-        sleep(Duration::from_millis(50)).await;
+        sleep(Duration::from_millis(self.hangs_ms.swap(0, Ordering::Relaxed).max(50))).await;
         let failure = Failure { at: self.now(), kind: FailureKind::Silent, message: "no answer".to_owned() };
         Err(ActionError::Contact { server: addr.clone(), failure })
     }
@@ -146,6 +150,8 @@ impl Task {
         let world = Arc::new(World {
             start: Instant::now(),
             skipped_ms: AtomicU64::default(),
+            late_ms: AtomicU64::default(),
+            hangs_ms: AtomicU64::default(),
             acts: Mutex::default(),
             begun: AtomicU64::default(),
             saved: AtomicU64::default(),

@@ -26,8 +26,16 @@ use crate::{
 pub(super) struct Gone {
     /// Since when none has shown it.
     pub(super) since: Option<Mono>,
-    /// What this process had done when the record was not its own any more.
+    /// What this process had done when the record was not its own any more. That is kept while its Lease is renewed late: nobody else
+    /// knows it, and this task ends with the Lease.
     pub(super) left: Option<Left>,
+}
+
+impl Gone {
+    /// Whether this process was in the middle of that recovery: then no Job had it, whatever a late watch shows.
+    pub(super) fn was_own(&self, record: &str) -> bool {
+        self.left.as_ref().is_some_and(|left| left.record == record)
+    }
 }
 
 /// Replicas that a recovery has left without what the old primary writes.

@@ -79,7 +79,7 @@ impl<W: World> Cluster<W> {
             return;
         };
         let unseen_ms = self.gone.since.map_or(0, |since| now.since_ms(since));
-        match hold {
+        match hold.filter(|_| !self.gone.was_own(&record)) {
             Some(hold) if unseen_ms < hold.patience_ms.max(UNSEEN_MS) => {
                 let patience_ms = hold.patience_ms.max(UNSEEN_MS);
                 let reason = format!("{record} is gone");
