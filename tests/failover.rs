@@ -23,10 +23,14 @@ mod forced;
 mod foretold;
 #[path = "failover/found.rs"]
 mod found;
+#[path = "failover/interrupted.rs"]
+mod interrupted;
 #[path = "failover/invariants.rs"]
 mod invariants;
 #[path = "failover/journal.rs"]
 mod journal;
+#[path = "failover/late.rs"]
+mod late;
 #[path = "failover/moved.rs"]
 mod moved;
 #[path = "failover/properties.rs"]

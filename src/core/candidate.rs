@@ -335,8 +335,8 @@ fn furthest<'a>(all: &BTreeMap<&'a ServerAddr, GtidSet>, eligible: &BTreeSet<&'a
 
 /// Sort key of a candidate, best first: chosen before, rule, zone, region, what is left to apply, replicas that would be lost,
 /// version. Whoever was chosen before may hold an epoch that waits for its acknowledgement: left for another, it could not
-/// follow that. Clients wait for what is left to apply, one transaction perhaps for long; a lost replica is copied anew.
-type Rank = (bool, PromotionRule, bool, bool, u64, usize, (u16, u16, u16));
+/// follow that; of several such, the one where a commit waits. Clients wait for what is left to apply, one transaction perhaps for long; a lost replica is copied anew.
+type Rank = ((bool, bool), PromotionRule, bool, bool, u64, usize, (u16, u16, u16));
 
 fn rank(ballot: &Ballot<'_>, addr: &ServerAddr) -> Option<Rank> {
     let seen = ballot.replicas.get(addr)?;
@@ -345,11 +345,12 @@ fn rank(ballot: &Ballot<'_>, addr: &ServerAddr) -> Option<Rank> {
     let unapplied = seen.total().subtract(&seen.executed).count();
     let rule = rule_of(addr, seen, ballot.policy);
     let fresh = !ballot.chosen_before.contains(&seen.identity.uuid);
+    let idle = fresh || seen.semi_sync.source.as_ref().is_none_or(|source| source.waiting == 0);
     let (zone, region) = (own.zone != old.zone, own.region != old.region);
     let is_lost =
         |(other, replica): &(&ServerAddr, &Observation)| lacks_logs(replica, seen) && works(ballot, other, replica);
     let lost = ballot.replicas.iter().filter(is_lost).count();
-    Some((fresh, rule, zone, region, unapplied, lost, seen.identity.version.number))
+    Some(((idle, fresh), rule, zone, region, unapplied, lost, seen.identity.version.number))
 }
 
 /// Whether a replica replicated until now: one that did not is lost already, whoever is chosen.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::*;
 use crate::{
     core::{
-        observation::{BinlogFormat, ThreadError},
+        observation::{BinlogFormat, SemiSyncSource, ThreadError},
         version::Version,
     },
     testing::snapshot::{Cluster, addr, policy, transactions},
@@ -228,4 +228,32 @@ fn among_equals_who_has_the_logs_that_others_need_is_chosen() {
 fn nobody_is_promoted_out_of_the_zone_that_the_owner_wants() {
     let (winner, reason) = chosen(|c, p| place(c, p, Within::Zone, ["a", "b", "b", "b"]));
     assert_eq!((winner, reason.as_str()), (Err(NoCandidate::NobodyEligible), "it is in another zone"));
+}
+
+/// Left for another, it would have an epoch beside that one's.
+#[test]
+fn of_those_that_were_chosen_before_the_one_goes_first_whose_epoch_waits() {
+    for waits in ["r1", "r2"] {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        let source = cluster.server("p").observation.semi_sync.source.clone();
+        cluster.server(waits).observation.semi_sync.source = source.map(|it| SemiSyncSource { waiting: 1, ..it });
+        let replicas: BTreeMap<_, _> =
+            ["r1", "r2"].map(|name| (addr(name), cluster.server(name).observation.clone())).into();
+        let decision = decide(&Ballot {
+            old_primary: &addr("p"),
+            old_uuid: None,
+            old: None,
+            old_set: None,
+            replicas: &replicas,
+            absent: &BTreeMap::new(),
+            rejected: &BTreeMap::new(),
+            chosen_before: &replicas.values().map(|seen| seen.identity.uuid.clone()).collect(),
+            wanted: None,
+            policy: &policy(),
+            semi_sync: true,
+            lossless: true,
+        });
+        assert_eq!(decision.outcome.map(|chosen| chosen.server), Ok(addr(waits)));
+    }
 }

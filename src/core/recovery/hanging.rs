@@ -19,6 +19,15 @@ impl Machine {
         self.record.wait_count > 0 && !self.has_ackers() && !self.accepts_loss()
     }
 
+    /// Whether the epoch waits for its acknowledgement on the chosen server. A replica that does not answer may have it already, and
+    /// neither could follow the old primary any more.
+    pub(super) fn epoch_waits(&self) -> bool {
+        let Some(chosen) = &self.record.new_primary else { return false };
+        let source = self.members.get(chosen).and_then(|member| member.seen.as_ref()?.semi_sync.source.as_ref());
+        // An applier waits there, too.
+        source.is_some_and(|source| source.waiting > 0) && self.drained(chosen)
+    }
+
     /// Nobody can be chosen who could commit anything.
     pub(super) fn lack_ackers(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if self.somebody_stops(gate) {

@@ -225,10 +225,26 @@ impl Machine {
     /// The winner's action ended: on to the next, again, or back to the fence without it.
     pub(super) fn winner_acted(&mut self, gate: Gate, action: &Action, error: Option<&ActionError>) {
         match (action, error) {
+            // It was begun before the choice was made anew: what came before it is to be done again.
+            (_, None) if !self.is_due(action) => {}
             (_, None) => self.winner_done(gate, action),
             // Without the privilege the row is left out; the claim has stopped lower epochs all the same.
-            (Action::WriteEpoch { .. }, Some(ActionError::Refused { .. })) => self.winner = Winner::Unfence,
+            (Action::WriteEpoch { .. }, Some(ActionError::Refused { .. })) if self.is_due(action) => {
+                self.winner = Winner::Unfence;
+            }
             (_, Some(error)) => self.winner_failed(gate, action, error),
+        }
+    }
+
+    /// Whether an action is the step that the winner is at, or none that leads to the next.
+    fn is_due(&self, action: &Action) -> bool {
+        match action {
+            Action::Claim { .. } => self.winner == Winner::Claim,
+            Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
+                self.winner == Winner::SemiSync
+            }
+            Action::WriteEpoch { .. } => self.winner == Winner::Epoch,
+            _ => true,
         }
     }
 
