@@ -25,6 +25,7 @@ mod making;
 mod member;
 mod moving;
 mod outcomes;
+mod pending;
 mod promoting;
 mod reopening;
 mod restoring;
@@ -306,7 +307,7 @@ pub struct Recovery {
     pub lost: Option<Loss>,
     /// Replicas that cannot follow the new primary.
     pub lost_replicas: Vec<ServerAddr>,
-    /// Replicas that are still to be repointed.
+    /// Replicas that are still to be repointed, also those that the failover before has left.
     pub pending_replicas: Vec<ServerAddr>,
     /// Replicas under maintenance that were stopped before it began: they stay so, whoever executes it.
     pub resting_replicas: Vec<ServerAddr>,

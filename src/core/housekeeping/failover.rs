@@ -72,8 +72,12 @@ pub(super) fn after_failover(
             () => None,
         };
     }
+    let unmoved = record.pending_replicas.contains(addr) && record.missed_by(seen);
     let behind = seen.channels.iter().find(|channel| {
-        left_behind(snapshot, record, addr, channel) || below_former(snapshot, channel, (primary_addr, primary))
+        let former = former_source(snapshot, channel, (primary_addr, primary));
+        // Below one that replicates from the primary a replica may be on purpose; below any other nothing would reach it.
+        let astray = former.is_some_and(|source| unmoved || !snapshot.leads_to(source, primary_addr));
+        astray || left_behind(snapshot, record, addr, channel)
     })?;
     // One action concerns all channels.
     let [_] = &seen.channels[..] else { return None };
@@ -125,7 +129,7 @@ pub(super) fn unfollowed(
     }
     let due = |(other, state): (&ServerAddr, &ServerState)| {
         let follows = |seen: &Observation| seen.channels.iter().any(|it| snapshot.source_of(it) == Some(addr));
-        let late = |seen: &&Observation| seen.settings.closed() && missed(&record, seen) && !follows(seen);
+        let late = |seen: &&Observation| seen.settings.closed() && record.missed_by(seen) && !follows(seen);
         let seen = state.answering().filter(late)?;
         let can = candidate::cannot_follow(seen, primary, &primary.executed).is_none();
         can.then(|| after_failover(snapshot, policy, &record, (other, seen), (addr, primary)))?
@@ -154,20 +158,12 @@ pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> 
     let open = |addr: &&ServerAddr| {
         let seen = snapshot.servers.get(*addr).and_then(|state| state.answering());
         let rests = policy.maintenance.contains(*addr) || snapshot.primary.as_ref() == Some(*addr);
-        let lost = |seen: &Observation| !seen.channels.is_empty() || missed(record, seen);
+        let lost = |seen: &Observation| !seen.channels.is_empty() || record.missed_by(seen);
         !rests && seen.is_some_and(|seen| !seen.settings.closed() && lost(seen)) && holds(Rule::FenceOld)
     };
     let reason = "it was the primary before and does not refuse writes";
     let fence = |addr: &ServerAddr| Duty { server: addr.clone(), action: Action::Fence, reason };
     lost.into_iter().filter(open).map(fence).collect()
-}
-
-/// Whether a server has nothing that was written since a failover but by itself. Positions of MariaDB do not tell.
-fn missed(record: &Recovery, seen: &Observation) -> bool {
-    let own = seen.executed.of_source(&seen.identity.uuid);
-    let newer = |set| seen.executed.subtract(set).subtract(&own);
-    seen.identity.version.flavor == Flavor::MySql
-        && record.promoted_set.as_ref().is_some_and(|set| newer(set).is_empty())
 }
 
 /// The source that a new primary still has, because it died before it could forget it: it would fetch what only the
@@ -215,12 +211,15 @@ fn left_behind(snapshot: &Snapshot, record: &Recovery, addr: &ServerAddr, channe
         || record.pending_replicas.contains(addr) && was_left(record, source)
 }
 
-/// Whether a channel follows a server that was the primary in an earlier reign, as its own transactions on
-/// the primary tell, and that does not replicate from the primary: nothing would reach the replica there.
-fn below_former(snapshot: &Snapshot, channel: &Channel, (addr, primary): (&ServerAddr, &Observation)) -> bool {
-    let Some(source) = snapshot.source_of(channel).filter(|source| *source != addr) else { return false };
-    let uuid = snapshot.last(source).map(|seen| seen.identity.uuid.as_str()).or(channel.source_uuid.as_deref());
-    uuid.is_some_and(|uuid| !primary.executed.of_source(uuid).is_empty()) && !snapshot.leads_to(source, addr)
+/// The source of a channel, if it was the primary in an earlier reign, as its own transactions on the primary tell.
+fn former_source<'a>(
+    snapshot: &'a Snapshot,
+    channel: &Channel,
+    (addr, primary): (&ServerAddr, &Observation),
+) -> Option<&'a ServerAddr> {
+    let source = snapshot.source_of(channel).filter(|source| *source != addr)?;
+    let uuid = snapshot.last(source).map(|seen| seen.identity.uuid.as_str()).or(channel.source_uuid.as_deref())?;
+    (!primary.executed.of_source(uuid).is_empty()).then_some(source)
 }
 
 /// Whether a recovery had chosen a server before it chose another.

@@ -57,9 +57,10 @@ impl Machine {
         }
         let follows = |addr: &ServerAddr| self.members.get(addr).is_some_and(|member| member.follows);
         let left: Vec<_> = others.into_iter().filter(|addr| !follows(addr)).collect();
-        let (lost, pending) = left.into_iter().partition(|addr| self.lost_reason(addr).is_some());
+        let (lost, pending): (_, Vec<_>) = left.into_iter().partition(|addr| self.lost_reason(addr).is_some());
         self.record.lost_replicas = lost;
-        self.record.pending_replicas = pending;
+        self.record.pending_replicas.retain(|carried| !self.members.contains_key(carried));
+        self.record.pending_replicas.extend(pending);
         self.record.timings.completed = Some(self.elapsed(gate));
         // A replica that was waited for is pending now.
         self.record.message = String::new();

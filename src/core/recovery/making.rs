@@ -116,7 +116,7 @@ impl Machine {
             uuid.is_some() && seen.channels.iter().any(|channel| channel.source_uuid.as_ref() == uuid)
         };
         let also = |(addr, state): (_, &ServerState)| state.last.as_ref().is_some_and(of_old).then_some(addr);
-        let from_record = record.ackers.iter().chain(&record.new_primary).chain(&record.pending_replicas);
+        let from_record = record.ackers.iter().chain(&record.new_primary);
         let judged = record.candidates.iter().map(|candidate| &candidate.server);
         let members = known
             .chain(snapshot.servers.iter().filter_map(also))

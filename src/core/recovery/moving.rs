@@ -98,6 +98,7 @@ impl Machine {
             let has_part = both.into_iter().any(|addr| self.members.contains_key(addr));
             if !has_part && !both.contains(&&self.record.old_primary) {
                 rename(&mut self.record.server_uuids, &was, &now);
+                self.record.pending_replicas.iter_mut().for_each(|addr| *addr = swapped(addr, &was, &now));
                 continue;
             }
             self.swap(&was, &now);

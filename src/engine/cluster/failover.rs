@@ -55,6 +55,9 @@ impl<W: World> Cluster<W> {
         machine.bar_leaving(self.duties > 0);
         machine.count_joining(&self.joining, &self.snapshot);
         machine.note_stall(&self.snapshot);
+        if let Some(last) = self.history.last.as_ref().filter(|last| last.epoch < machine.record().epoch) {
+            machine.carry_pending(last, &self.snapshot);
+        }
         self.gone.left = None;
         let record = machine.record().clone();
         match Runner::start(Arc::clone(&self.world), machine) {

@@ -56,8 +56,11 @@ impl<W: World> Cluster<W> {
         let recent = |past: &Past| past.name == last.record && past.age_ms < FORGET_MS;
         let recent = self.history.past.iter().any(recent);
         let lost = left_behind(last).filter(|addr| !before.contains(addr) && (recent || **addr != last.old_primary));
-        for addr in discovery::remembered(lost, &self.desired.policy).cloned().collect::<Vec<_>>() {
-            self.snapshot.servers.entry(addr).or_default();
+        let policy = &self.desired.policy;
+        let pods = policy.servers.values().any(|facts| facts.pod);
+        for addr in discovery::remembered(lost, policy) {
+            // An acker that follows nobody is not in the status, and was taken for one that the owner names no more.
+            self.snapshot.servers.entry(addr.clone()).or_default().named &= pods || policy.servers.contains_key(addr);
         }
     }
 
