@@ -26,17 +26,25 @@ pub struct Membership {
 impl Membership {
     /// The same with the addresses that its servers have by now. Nobody is to be missing: where one is at the address of another, and
     /// nobody knows where that one is, it gets the address that is free; not so the primary, which is asked for by its own.
-    fn readdressed(&self, moved: &BTreeMap<String, ServerAddr>) -> Self {
+    fn readdressed<'a>(&'a self, moved: &BTreeMap<String, ServerAddr>) -> Self {
+        if moved.is_empty() {
+            return self.clone();
+        }
         let to = |was: &ServerAddr| self.uuids.get(was).and_then(|uuid| moved.get(uuid)).filter(|now| *now != was);
-        let free = |addr: &ServerAddr| self.uuids.keys().find(|was| to(was) == Some(addr));
+        let other = |was: &ServerAddr, addr: &ServerAddr| self.uuids.get(was) != self.uuids.get(addr);
+        let free = |addr: &ServerAddr| self.uuids.keys().find(|was| to(was) == Some(addr) && other(was, addr));
         let now = |addr: &ServerAddr| to(addr).or_else(|| free(addr)).unwrap_or(addr).clone();
+        // One that was written down at its new address before anybody knew that it had left the old one counts once.
+        let who = |addr: &'a ServerAddr| self.uuids.get(addr).filter(|uuid| moved.contains_key(*uuid)).ok_or(addr);
+        let ackers = || self.ackers.iter().filter(|addr| who(addr) != who(&self.source));
         let here = Self {
             source: to(&self.source).unwrap_or(&self.source).clone(),
             acks: self.acks,
-            ackers: self.ackers.iter().map(now).collect(),
+            ackers: ackers().map(now).collect(),
             uuids: self.uuids.iter().map(|(addr, uuid)| (now(addr), uuid.clone())).collect(),
         };
-        let all = here.ackers.len() == self.ackers.len() && !here.ackers.contains(&here.source);
+        let servers: BTreeSet<_> = ackers().map(who).collect();
+        let all = here.ackers.len() == servers.len() && !here.ackers.contains(&here.source);
         if all { here } else { self.clone() }
     }
 }
@@ -154,6 +162,18 @@ mod tests {
         assert_eq!((here.uuids[&at("a")].as_str(), here.uuids[&at("b")].as_str()), ("2", "1"));
         ledger.moved = [("0".to_owned(), at("new"))].into();
         assert_eq!((ledger.acks(&at("p")), ledger.acks(&at("new"))), (None, Some(1)));
+    }
+
+    #[test]
+    fn a_pod_that_is_written_down_at_both_of_its_addresses_counts_once() {
+        let at = |name: &str| ServerAddr::new(name, 3306).unwrap();
+        let mut written = membership(&["was-p:3306", "was-a:3306", "a:3306"]).unwrap();
+        let uuids = [("p", "0"), ("was-p", "0"), ("a", "1"), ("was-a", "1")];
+        written.uuids = uuids.map(|(name, uuid)| (at(name), uuid.to_owned())).into();
+        let moved = [("0".to_owned(), at("p")), ("1".to_owned(), at("a"))].into();
+        let here = Ledger { read: Some(written), moved, ..Ledger::default() }.readdressed().unwrap();
+        assert_eq!((here.source, here.ackers), (at("p"), [at("a")].into()));
+        assert_eq!(here.uuids.into_keys().collect::<Vec<_>>(), [at("a"), at("p")]);
     }
 
     #[test]

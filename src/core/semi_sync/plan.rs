@@ -16,15 +16,17 @@ use crate::core::{
     membership::Membership,
     observation::{Observation, Receiver, SemiSyncSource},
     pods,
-    policy::Policy,
+    policy::{Mode, Policy},
     rules::{Rule, holds},
-    snapshot::Snapshot,
+    snapshot::{Reach, Snapshot},
     step::{Action, Duty},
     version::Flavor,
 };
 
 /// How long commits hang before the ackers that seem well are made to connect anew, in milliseconds.
 const STUCK_MS: u64 = 1000;
+/// How long a process that begins waits for its first look at each server, in milliseconds.
+const FIRST_LOOKS_MS: u64 = 2000;
 
 /// What is due.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -35,12 +37,13 @@ pub struct Plan {
     pub duties: Vec<Duty>,
 }
 
-/// Works out what is due; nothing where the owner does not want it kept, or nobody writes.
+/// Works out what is due; nothing where the owner does not want it kept, and nothing on any server while nobody writes.
 #[must_use]
 pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
-    let Some(scene) = Scene::of(snapshot, policy).filter(|scene| scene.seen.settings.writable()) else {
-        return Plan::default();
-    };
+    let Some(scene) = Scene::of(snapshot, policy).filter(|_| !is_starting(snapshot)) else { return Plan::default() };
+    if !scene.seen.settings.writable() {
+        return Plan { record: stand_ins(&scene), duties: Vec::new() };
+    }
     let choice = scene.choice();
     if policy.maintenance.contains(scene.primary) || choice.unmet.as_ref().is_some_and(Unmet::hopeless) {
         return Plan::default();
@@ -60,6 +63,28 @@ pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
     Plan { record: (waits || written.is_none()).then_some(to_write), duties }
 }
 
+/// Whether the first looks are still under way: another replica would take the place of an acker that answers a moment later.
+fn is_starting(snapshot: &Snapshot) -> bool {
+    let unknown = snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
+    unknown && snapshot.at.since_ms(snapshot.watching_since) < FIRST_LOOKS_MS
+}
+
+/// What is to be written down before a primary that refuses writes can be opened, where too few of its ackers are left below it.
+/// Nobody is struck out: only the primary's next commits show who has all that those had acknowledged.
+fn stand_ins(scene: &Scene<'_>) -> Option<Membership> {
+    let opens = scene.policy.failover.read_only == Mode::Automatic && !scene.policy.maintenance.contains(scene.primary);
+    let known = scene.recorded().filter(|_| opens)?;
+    if scene.enough(scene.answering().filter(|(addr, _)| known.ackers.contains(addr)).count()) {
+        return None;
+    }
+    let mut more = known.clone();
+    for addr in scene.choice().ackers.difference(&known.ackers) {
+        more.uuids.extend(pods::uuid(addr, true, Some(known), scene.snapshot, scene.policy));
+        more.ackers.insert(addr.clone());
+    }
+    (more != *known).then_some(more)
+}
+
 /// What has to be written down: whoever is to acknowledge, and whoever did and is not known to have
 /// stopped.
 fn record(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
@@ -74,7 +99,9 @@ fn record(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
         let alone = !told && !scene.copied(state, wanted);
         *addr != scene.primary && (begins || alone || shows && !scene.has_left(state))
     };
-    let before = known.iter().flat_map(|known| &known.ackers).filter(may_still);
+    // Whom a failover has attached may be away before anything is written down about the new primary.
+    let away = scene.away_ackers().filter(|_| known.is_none());
+    let before = known.iter().flat_map(|known| &known.ackers).chain(away).filter(may_still);
     let ackers: BTreeSet<_> = wanted.iter().chain(before).cloned().collect();
     let uuid = |addr: &ServerAddr| {
         let here = wanted.contains(addr) || addr == scene.primary;

@@ -44,6 +44,12 @@ impl<'a> Scene<'a> {
         self.replicas().filter_map(|(addr, state)| Some((addr, state.answering()?)))
     }
 
+    /// Direct replicas that do not answer, and acknowledged when they were last seen.
+    pub(super) fn away_ackers(&self) -> impl Iterator<Item = &'a ServerAddr> {
+        let acked = |state: &ServerState| state.last.as_ref().is_some_and(|seen| seen.semi_sync.acknowledges());
+        self.replicas().filter(move |(_, state)| state.answering().is_none() && acked(state)).map(|(addr, _)| addr)
+    }
+
     fn replicas(&self) -> impl Iterator<Item = (&'a ServerAddr, &'a ServerState)> + use<'a> {
         let primary = self.primary;
         self.snapshot.replicas_of(primary).into_iter()
@@ -84,7 +90,8 @@ impl<'a> Scene<'a> {
         let kept: BTreeSet<_> = match self.recorded() {
             Some(known) => known.ackers.clone(),
             None => {
-                self.answering().filter(|(_, seen)| self.acknowledges(seen)).map(|(addr, _)| addr.clone()).collect()
+                let here = self.answering().filter(|(_, seen)| self.acknowledges(seen)).map(|(addr, _)| addr);
+                here.chain(self.away_ackers()).cloned().collect()
             }
         };
         let here = |state: &ServerState| state.answering().is_some_and(|seen| self.receives(seen));

@@ -1,6 +1,8 @@
 //! A small world in which what is due is done, one thing at a time, and looked at again.
 
+mod away;
 mod mariadb;
+mod starting;
 use super::*;
 use crate::{
     core::{
@@ -63,8 +65,7 @@ impl World {
     }
 
     fn look(&mut self) {
-        let attached = self.attached();
-        let names = self.cluster.names().to_vec();
+        let (attached, names) = (self.attached(), self.cluster.names().to_vec());
         let number = |name: &String| u32::try_from(names.iter().position(|known| known == name).unwrap()).unwrap() + 1;
         let uuids = attached.iter().map(|name| uuid(number(name))).collect();
         if let Some(source) = self.seen("p").semi_sync.source.as_mut() {
@@ -379,22 +380,4 @@ fn who_is_being_made_to_acknowledge_stays_written_down() {
     assert!(kept(&mut world), "no look shows what came of it");
     world.look();
     assert!(!kept(&mut world), "a look shows that it does not acknowledge");
-}
-
-/// It follows another replica, or nobody, and is still switched on.
-#[test]
-fn who_was_moved_away_is_written_down_until_others_have_what_it_acknowledged() {
-    for source in [Some("r3"), None] {
-        let mut world = World::new(3, 1);
-        world.settle();
-        world.seen("r1").channels.clear();
-        if let Some(source) = source {
-            world.cluster.follow("r1", source);
-        }
-        let seen = world.seen("r1");
-        (seen.executed, seen.semi_sync.replica_active) = (transactions(1, 101), false);
-        assert_eq!(world.settle(), ["record 1 of r1,r2,r3", "on r3"]);
-        world.seen("r3").channels[0].received = transactions(1, 101);
-        assert_eq!(world.settle(), ["record 1 of r2,r3"]);
-    }
 }
