@@ -8,6 +8,8 @@ mod foretold;
 mod left;
 #[path = "engine/pods.rs"]
 mod pods;
+#[path = "engine/repair.rs"]
+mod repair;
 #[path = "engine/replayed.rs"]
 mod replayed;
 #[path = "engine/task.rs"]

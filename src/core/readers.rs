@@ -109,7 +109,7 @@ fn lag_s(seen: &Observation) -> Option<f64> {
 mod tests {
     use super::*;
     use crate::{
-        core::policy::Reading,
+        core::{policy::Reading, status::Acknowledged},
         testing::snapshot::{Cluster, addr, policy},
     };
 
@@ -209,6 +209,22 @@ mod tests {
         let scene = Scene { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: true };
         assert_eq!(readers(&scene, Some(&before)), Some(before.clone()));
         assert_eq!(readers(&Scene { moving: false, ..scene }, Some(&before)), Some(BTreeSet::new()));
+    }
+
+    #[test]
+    fn nobody_reads_from_a_quarantined_replica_however_few_are_left() {
+        let (snapshot, policy) = (Cluster::primary_and_replicas(2).look(), wished(None, 2));
+        let quarantined = &[Quarantined {
+            server: addr("r2"),
+            version: snapshot.last(&addr("r2")).unwrap().identity.version,
+            record: None,
+            extra: None,
+            acknowledged: Acknowledged::Possible,
+            reason: String::new(),
+        }];
+        let topology = &Topology::of(&snapshot);
+        let scene = Scene { snapshot: &snapshot, topology, policy: &policy, quarantined, moving: false };
+        assert_eq!(readers(&scene, Some(&[addr("r1"), addr("r2")].into())), Some([addr("r1")].into()));
     }
 
     /// A process that has just begun must not lead everybody away.
