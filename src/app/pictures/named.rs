@@ -46,7 +46,7 @@ impl Served {
     /// The clusters that a name means, the surest alone, and how; `None`: it means none.
     fn meant(&self, name: &str) -> Option<(By, Vec<ClusterKey>)> {
         let known = self.known.borrow();
-        let by = |key: &ClusterKey, object| self.named_by(key, cluster_name(object) == name, &told(object), name);
+        let by = |key: &ClusterKey, object| self.named_by(key, cluster_name(object) == name, || told(object), name);
         let named = known.iter().filter_map(|(key, object)| Some((by(key, object)?, key.clone())));
         // Of a resource that cannot be read nothing else is known.
         let unreadable = self.unserved().into_iter().map(|(key, ..)| key);
@@ -59,7 +59,13 @@ impl Served {
     }
 
     /// `called` and `told`: whether its resource calls it so, and the servers that the resource tells of.
-    fn named_by(&self, key: &ClusterKey, called: bool, told: &[ServerAddr], name: &str) -> Option<By> {
+    fn named_by(
+        &self,
+        key: &ClusterKey,
+        called: bool,
+        told: impl FnOnce() -> Vec<ServerAddr>,
+        name: &str,
+    ) -> Option<By> {
         let door = self.pictures.door(key);
         let known = door.as_ref().is_some_and(|door| {
             door.wanted.borrow().desired.as_ref().is_some_and(|desired| {
@@ -71,7 +77,7 @@ impl Served {
             Some(Some(view)) => {
                 By::of(name, called || known, view.servers.iter().map(|one| &one.addr).chain(&view.primary))
             }
-            _ => By::of(name, called || known, told),
+            _ => By::of(name, called || known, &told()),
         }
     }
 }

@@ -106,8 +106,11 @@ fn back(duration: Duration) -> SignedDuration {
 /// For what is followed unless one says no.
 #[derive(Debug, Args)]
 pub(super) struct Followed {
-    /// Do not follow it.
+    /// Follow it until it has ended; that is the default.
     #[arg(long)]
+    wait: bool,
+    /// Do not follow it.
+    #[arg(long, conflicts_with = "wait")]
     no_wait: bool,
     /// Follow it for so long at most, for instance 5m.
     #[arg(long, conflicts_with = "no_wait")]
@@ -116,7 +119,7 @@ pub(super) struct Followed {
 
 impl Followed {
     fn wait(&self) -> Wait {
-        Wait { wait: !self.no_wait, timeout: self.timeout.map(exact) }
+        Wait { wait: self.wait || !self.no_wait, timeout: self.timeout.map(exact) }
     }
 }
 

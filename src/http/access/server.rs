@@ -155,6 +155,9 @@ async fn accept(
 ) -> io::Result<(TcpStream, SocketAddr, OwnedSemaphorePermit)> {
     let place = Arc::clone(places).acquire_owned().await.map_err(io::Error::other)?;
     let (stream, address) = listener.accept().await?;
+    // The last piece of an answer would wait up to 40 ms for the client to acknowledge the one before. A client that is gone is
+    // noticed when it is read from.
+    drop(stream.set_nodelay(true));
     Ok((stream, address, place))
 }
 
