@@ -23,9 +23,9 @@ if [ -n "$first" ]; then
   exit
 fi
 failed=0
-# First seed of a kind, and its share of a hundred.
-for kind in 1:20 140000:10 10000000:10 20000000:10 30000000:5 40000000:5 50000000:10 60000000:10 100000000:5 110000000:5 \
-  120000000:5 130000000:5; do
+# First seed of a kind, and its share of a hundred. Those first in which most goes wrong.
+for kind in 120000000:5 130000000:5 110000000:5 100000000:5 60000000:10 50000000:10 40000000:5 30000000:5 20000000:10 \
+  10000000:10 140000:10 1:20; do
   share=$((seeds * ${kind#*:} / 100))
   [ "$share" = 0 ] || sweep "$share" "${kind%:*}" || failed=1
 done

@@ -93,7 +93,10 @@ pub fn uuid(
     if seen.is_some_and(|seen| seen.identity.version.flavor != Flavor::MySql) {
         return None;
     }
-    let shown = seen.filter(|_| policy.is_pod(addr)).map(|seen| &seen.identity.uuid);
+    // One that is being made anew just now is none of the owner's at this address any more.
+    let named = snapshot.servers.get(addr).is_some_and(|state| state.named);
+    let was_pod = named && !policy.servers.contains_key(addr) && policy.has_pods();
+    let shown = seen.filter(|_| policy.is_pod(addr) || was_pod).map(|seen| &seen.identity.uuid);
     let written = written.and_then(|known| known.uuids.get(addr));
     let uuid = if here { shown.or(written) } else { written.or(shown) }?;
     let shows = |seen: &&Observation| seen.identity.uuid == *uuid;
@@ -224,6 +227,9 @@ mod tests {
             super::uuid(&addr("r1"), true, Some(&written), &cluster.look(), &of(&["r1"])).map(|(_, uuid)| uuid)
         };
         assert_eq!(known(&mut cluster), Some(uuid(2)));
+        cluster.snapshot.adopt([&addr("r1")]);
+        let deleted = |pods| super::uuid(&addr("r1"), false, None, &cluster.snapshot, &of(pods)).is_some();
+        assert!(deleted(&["p"]) && !deleted(&[]), "it was deleted before it was written down, or never was a pod");
         cluster.add("copy").observation.identity.uuid = uuid(2);
         assert_eq!(known(&mut cluster), None, "either may be the copy");
         cluster.server("copy").observation.identity.uuid = uuid(9);

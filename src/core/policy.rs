@@ -65,6 +65,12 @@ impl Policy {
         self.servers.get(addr).is_some_and(|facts| facts.pod)
     }
 
+    /// Whether any server is a pod of the owner's.
+    #[must_use]
+    pub fn has_pods(&self) -> bool {
+        self.servers.values().any(|facts| facts.pod)
+    }
+
     /// Whether a primary whose commits wait is helped along: not where Baton only looks, unless it keeps semi-sync.
     #[must_use]
     pub fn tends_primary(&self) -> bool {

@@ -16,7 +16,11 @@ mod relocation;
 mod servers;
 mod turn;
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::Arc,
+};
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tokio::sync::{mpsc, watch};
@@ -107,6 +111,8 @@ pub struct Cluster<W> {
     /// The newest epoch for which all records were read because no watch had shown its own.
     asked: Epoch,
     snapshot: Snapshot,
+    /// Ackers that nobody named or had found when they were read: they are taken to have been the owner's.
+    presumed: BTreeSet<ServerAddr>,
     runner: Option<Runner<W>>,
     relocations: Relocations,
     operations: Operations,
@@ -168,6 +174,7 @@ impl<W: World> Cluster<W> {
             spoilt: Epoch(0),
             asked: Epoch(0),
             snapshot,
+            presumed: BTreeSet::new(),
             runner: None,
             relocations: Relocations::default(),
             operations: Operations::default(),

@@ -112,6 +112,11 @@ impl<W: World> Runner<W> {
         self.machine.left_halfway()
     }
 
+    /// As [`Machine::may_be_left`].
+    pub fn may_be_left(&self) -> bool {
+        self.machine.may_be_left()
+    }
+
     /// The record was left to a Job.
     pub fn left(&self) -> bool {
         self.machine.left()

@@ -72,6 +72,18 @@ pub(super) fn after_failover(
             () => None,
         };
     }
+    late_replica(snapshot, record, (addr, seen), (primary_addr, primary), acks())
+}
+
+/// What is due on a replica that the failover has left below another server; `acks`: whether it is to acknowledge.
+fn late_replica(
+    snapshot: &Snapshot,
+    record: &Recovery,
+    (addr, seen): (&ServerAddr, &Observation),
+    (primary_addr, primary): (&ServerAddr, &Observation),
+    acks: Option<bool>,
+) -> Option<Duty> {
+    let duty = |action, reason| Some(Duty { server: addr.clone(), action, reason });
     let unmoved = record.pending_replicas.contains(addr) && record.missed_by(seen);
     let behind = seen.channels.iter().find(|channel| {
         let former = former_source(snapshot, channel, (primary_addr, primary));
@@ -98,7 +110,7 @@ pub(super) fn after_failover(
     }
     if behind.drained(&seen.executed) || seen.moves_undrained() {
         return duty(
-            Action::Repoint { source: primary_addr.clone(), semi_sync: acks() },
+            Action::Repoint { source: primary_addr.clone(), semi_sync: acks },
             "it was left behind by the failover",
         );
     }

@@ -142,7 +142,7 @@ impl Machine {
     /// Whether the old primary accepts writes with all that it had, and nobody was promoted: no server that this
     /// recovery had chosen is writable or has transactions of its own that the old primary lacks.
     fn needless(&self) -> bool {
-        self.old_lives.as_ref().is_some_and(|old| self.is_whole(old)) && self.untouched() && !self.epoch_waits()
+        self.old_lives.as_ref().is_some_and(|old| self.is_whole(old)) && self.untouched()
     }
 
     /// Whether a primary that was lost is back before another one is chosen, and would show clients less than they were told.
@@ -187,7 +187,7 @@ impl Machine {
             self.advance_routing(gate, effects);
             return;
         }
-        if self.force.is_none() && self.needless() {
+        if self.force.is_none() && self.needless() && !self.epoch_waits(gate.now) {
             self.give_up(Phase::Failed, "the old primary answers again".to_owned(), gate, effects);
             return;
         }

@@ -10,6 +10,8 @@ use crate::core::{observation::Observation, policy::Mode, step::Action, time::Mo
 
 /// How often the choice is tried again while nothing is new, in milliseconds.
 const AGAIN_MS: u64 = 1000;
+/// How long an epoch that waits keeps an old primary that is back from going on, in milliseconds.
+const EPOCH_MS: u64 = 30_000;
 /// A look at the old primary that is older shows nothing, in milliseconds.
 pub(super) const SHOWS_MS: u64 = 1000;
 
@@ -20,12 +22,13 @@ impl Machine {
     }
 
     /// Whether the epoch waits for its acknowledgement on the chosen server. A replica that does not answer may have it already, and
-    /// neither could follow the old primary any more.
-    pub(super) fn epoch_waits(&self) -> bool {
+    /// neither could follow the old primary any more. That replica is not waited for without end.
+    pub(super) fn epoch_waits(&self, now: Mono) -> bool {
         let Some(chosen) = &self.record.new_primary else { return false };
         let source = self.members.get(chosen).and_then(|member| member.seen.as_ref()?.semi_sync.source.as_ref());
         // An applier waits there, too.
-        source.is_some_and(|source| source.waiting > 0) && self.drained(chosen)
+        let waits = source.is_some_and(|source| source.waiting > 0) && self.drained(chosen);
+        waits && now.since_ms(self.stage_since) < EPOCH_MS
     }
 
     /// Nobody can be chosen who could commit anything.

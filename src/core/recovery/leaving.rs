@@ -103,7 +103,8 @@ impl Machine {
     }
 
     /// Whether the record may be left and that is not known: nothing else is done then.
-    pub(super) fn may_be_left(&self) -> bool {
+    #[must_use]
+    pub fn may_be_left(&self) -> bool {
         self.stage == Stage::Leave && self.leaving.tried
     }
 

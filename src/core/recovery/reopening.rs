@@ -43,7 +43,8 @@ impl Machine {
     pub(super) fn old_can_go_on(&self, now: Mono) -> bool {
         let back = self.old_lacks_nothing().is_some_and(|old| now.since_ms(old.at) <= SHOWS_MS && self.is_whole(old));
         let acks = u32::try_from(self.stopped().len()).is_ok_and(|stopped| stopped >= self.record.wait_count);
-        self.force.is_none() && back && acks && self.untouched() && self.old_must_be_reopened()
+        let untouched = || self.untouched() && !self.epoch_waits(now);
+        self.force.is_none() && back && acks && untouched() && self.old_must_be_reopened()
     }
 
     pub(super) fn enter_reopening(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {

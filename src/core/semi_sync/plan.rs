@@ -74,7 +74,10 @@ fn is_starting(snapshot: &Snapshot) -> bool {
 fn stand_ins(scene: &Scene<'_>) -> Option<Membership> {
     let opens = scene.policy.failover.read_only == Mode::Automatic && !scene.policy.maintenance.contains(scene.primary);
     let known = scene.recorded().filter(|_| opens)?;
-    if scene.enough(scene.answering().filter(|(addr, _)| known.ackers.contains(addr)).count()) {
+    // A stand-in would be taken to have what one had acknowledged that does not answer.
+    let answers = |addr: &ServerAddr| scene.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
+    let below = scene.answering().filter(|(addr, _)| known.ackers.contains(addr)).count();
+    if !known.ackers.iter().all(answers) || scene.enough(below) {
         return None;
     }
     let mut more = known.clone();

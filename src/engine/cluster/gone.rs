@@ -34,7 +34,7 @@ pub(super) struct Gone {
 impl Gone {
     /// Whether this process was in the middle of that recovery: then no Job had it, whatever a late watch shows.
     pub(super) fn was_own(&self, record: &str) -> bool {
-        self.left.as_ref().is_some_and(|left| left.record == record)
+        self.left.as_ref().is_some_and(|left| left.record == record && !left.to_job)
     }
 }
 
@@ -44,6 +44,8 @@ pub(super) struct Left {
     record: String,
     epoch: Epoch,
     stopped: Vec<ServerAddr>,
+    /// It was being left to a Job, which may have claimed it.
+    to_job: bool,
     /// How far it was, if nobody could begin anew from there.
     halfway: Option<Box<Recovery>>,
 }
@@ -55,7 +57,9 @@ impl<W: World> Cluster<W> {
         let halfway = runner.left_halfway().then(|| Box::new(record.clone()));
         if !stopped.is_empty() || halfway.is_some() {
             self.history.unfinished.get_or_insert_with(|| record.record.clone());
-            self.gone.left = Some(Left { record: record.record.clone(), epoch: record.epoch, stopped, halfway });
+            let to_job = runner.may_be_left();
+            self.gone.left =
+                Some(Left { record: record.record.clone(), epoch: record.epoch, stopped, to_job, halfway });
         }
     }
 

@@ -1,6 +1,6 @@
 //! Which servers the task looks at: named, found, remembered, or written down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use super::Cluster;
 use crate::{
@@ -33,10 +33,13 @@ impl<W: World> Cluster<W> {
     /// Whoever may acknowledge is looked at, whether somebody who answers names it or not. One that was not found was the owner's,
     /// and leaves when the owner names it no more: a pod that is gone.
     pub(super) fn adopt_ackers(&mut self) {
+        self.presumed.retain(|addr| self.snapshot.servers.contains_key(addr));
         for addr in self.snapshot.ledger.ackers() {
             let named = !self.desired.known.contains(&addr);
-            let new = || ServerState { named, ..ServerState::default() };
-            self.snapshot.servers.entry(addr).or_insert_with(new);
+            if let Entry::Vacant(place) = self.snapshot.servers.entry(addr.clone()) {
+                place.insert(ServerState { named, ..ServerState::default() });
+                self.presumed.extend((named && !self.desired.policy.servers.contains_key(&addr)).then_some(addr));
+            }
         }
     }
 
@@ -57,10 +60,10 @@ impl<W: World> Cluster<W> {
         let recent = self.history.past.iter().any(recent);
         let lost = left_behind(last).filter(|addr| !before.contains(addr) && (recent || **addr != last.old_primary));
         let policy = &self.desired.policy;
-        let pods = policy.servers.values().any(|facts| facts.pod);
         for addr in discovery::remembered(lost, policy) {
             // An acker that follows nobody is not in the status, and was taken for one that the owner names no more.
-            self.snapshot.servers.entry(addr.clone()).or_default().named &= pods || policy.servers.contains_key(addr);
+            let found = !policy.has_pods() && self.presumed.remove(addr);
+            self.snapshot.servers.entry(addr.clone()).or_default().named &= !found;
         }
     }
 

@@ -16,6 +16,17 @@ fn who_acknowledged_and_is_away_before_anything_was_written_down_is_written_down
     }
 }
 
+/// It may have come back with less than they have.
+#[test]
+fn a_closed_primary_gets_no_others_for_ackers_that_do_not_answer() {
+    let mut world = World::new(3, 1);
+    world.policy.failover.read_only = Mode::Automatic;
+    world.settle();
+    world.seen("p").settings.read_only = true;
+    ["r1", "r2"].into_iter().for_each(|name| world.cluster.fail(name, FailureKind::Refused));
+    assert_eq!(world.settle(), [""; 0]);
+}
+
 #[test]
 fn a_closed_primary_whose_ackers_are_all_elsewhere_gets_others_and_keeps_those() {
     for (mode, moved, done) in [
