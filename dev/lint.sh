@@ -33,7 +33,7 @@ check clippy cargo clippy --all-targets --features testing -- -D warnings
 # Nothing else builds what `make mutations` runs.
 check clippy-mutations cargo clippy --test mutations --test model --features mutations -- -D warnings
 # Nor what `make simulate` runs.
-check simulation cargo check --package baton-simulation --tests
+check simulation cargo check --package baton-simulation --test simulation
 check doc dev/doc.sh
 check deny dev/deny.sh
 check alerts dev/alerts.sh

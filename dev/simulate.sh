@@ -15,7 +15,7 @@ done
 # sweep SEEDS FIRST_SEED
 sweep() {
   BATON_SEEDS="$1" BATON_FIRST_SEED="$2" \
-    cargo test --profile simulation --package baton-simulation many -- --ignored --exact --nocapture
+    cargo test --profile simulation --package baton-simulation --test simulation many -- --ignored --exact --nocapture
 }
 
 if [ -n "$first" ]; then
