@@ -5,7 +5,7 @@ use baton::{
     core::{
         analysis::Code,
         gtid::GtidSet,
-        id::Epoch,
+        id::{Epoch, ServerAddr},
         recovery::{Part, Phase, Recovery},
         status::ClusterView,
     },
@@ -38,8 +38,14 @@ const SETTLES_MS: u64 = 2000;
 const UNSEEN_MS: u64 = 150;
 
 impl State {
-    /// A recovery was begun, or not. One that was left unfinished may be begun again by somebody else.
-    pub fn began(&mut self, operator: usize, recovery: &Recovery, result: &Result<(), JournalError>) {
+    /// Whether a server is among most that fell silent at once for an operator.
+    pub fn is_isolated(&self, operator: usize, server: &ServerAddr) -> bool {
+        self.seats[operator].isolated.contains(&index_of(server))
+    }
+
+    /// A recovery was begun, or not. One that was left unfinished may be begun again by somebody else. `isolated`: the operator was
+    /// so when it decided, which may be seconds ago.
+    pub fn began(&mut self, operator: usize, isolated: bool, recovery: &Recovery, result: &Result<(), JournalError>) {
         let (record, executor) = (recovery.record.clone(), recovery.executor.clone());
         self.say(|| format!("{executor} begins {record} for {}: {result:?}", recovery.old_primary));
         if result.is_err() || recovery.part == Part::IntermediatePrimary {
@@ -72,7 +78,7 @@ impl State {
         if let Some(witness) = self.witness(operator, old).filter(|_| self.fleet.now > self.faults.cause_until) {
             self.fleet.fail(|| format!("I7: {record} begins without a cause: {witness} hears the primary"));
         }
-        if self.seats[operator].isolated.contains(&old) {
+        if isolated && self.is_isolated(operator, &recovery.old_primary) {
             self.fleet.fail(|| format!("I7: {record} begins where most servers fell silent at once"));
         }
         if self.blocked(recovery) {

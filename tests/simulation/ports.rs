@@ -221,6 +221,7 @@ impl Journal for Ports {
     async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let (name, epoch) = (recovery.record.clone(), recovery.epoch);
         let read = name.clone();
+        let isolated = self.sim.with(|state| state.is_isolated(self.process.operator, &recovery.old_primary));
         match recovery.part {
             Part::Primary => self.call("the cluster", move |api, _| api.may_win(&read, epoch)).await?.map(drop)?,
             Part::IntermediatePrimary => self.call("the cluster", move |api, _| api.still(epoch)).await??,
@@ -233,7 +234,7 @@ impl Journal for Ports {
         self.swap("the new record", create, move |api| api.records.contains_key(&created)).await?;
         let (written, won) = tokio::join!(self.write(recovery, Ground::Begin), self.win(recovery));
         let began = written.and(won);
-        self.sim.with(|state| state.began(self.process.operator, recovery, &began));
+        self.sim.with(|state| state.began(self.process.operator, isolated, recovery, &began));
         began
     }
 
