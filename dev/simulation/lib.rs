@@ -1,5 +1,4 @@
 //! The part of the operator that is simulated, from its own sources.
-#![allow(dead_code, reason = "the shells, which use the rest, are not here")]
 
 #[path = "../../src"]
 mod rooms {
