@@ -92,6 +92,9 @@ priorityClassName: ""
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
+  # One for the pods of each of these MySQL clusters, where their owner has none: a pod with two cannot be evicted.
+  # - { name: shop-mysql, namespace: shop, matchLabels: { app: shop-mysql } }
+  clusters: []
 
 metrics:
   service:

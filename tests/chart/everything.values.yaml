@@ -15,6 +15,8 @@ api:
   service: { type: LoadBalancer, port: 443, annotations: { example.org/internal: "true" }, externalTrafficPolicy: Local }
   orchestratorSettingsSecretName: orchestrator-settings
 priorityClassName: system-cluster-critical
+podDisruptionBudget:
+  clusters: [{ name: shop-mysql, namespace: shop, matchLabels: { app: shop-mysql } }]
 metrics:
   podMonitor:
     enabled: true

@@ -111,6 +111,24 @@ spec:
       app.kubernetes.io/instance: baton
 
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "shop-mysql"
+  namespace: "shop"
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: shop-mysql
+
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:

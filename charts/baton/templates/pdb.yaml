@@ -14,3 +14,19 @@ spec:
     matchLabels:
       {{- include "baton.selectorLabels" . | nindent 6 }}
 {{- end }}
+{{- /* Nor two servers of a cluster. */ -}}
+{{- range .Values.podDisruptionBudget.clusters }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .name | quote }}
+  namespace: {{ .namespace | default $.Release.Namespace | quote }}
+  labels:
+    {{- include "baton.labels" $ | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- toYaml .matchLabels | nindent 6 }}
+{{- end }}
