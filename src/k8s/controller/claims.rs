@@ -103,36 +103,50 @@ pub fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterK
 /// The claims of all objects that the operator serves. Clones are the same claims.
 #[derive(Debug, Clone)]
 pub struct Claims {
-    claimants: Arc<Mutex<BTreeMap<ClusterKey, Claimant>>>,
+    held: Arc<Mutex<Held>>,
     version: watch::Sender<u64>,
+}
+
+#[derive(Debug, Default)]
+struct Held {
+    claimants: BTreeMap<ClusterKey, Claimant>,
+    /// Their [`verdicts`]. Every object claims the same again every few seconds, all at the same moment: to work them out each
+    /// time would hold up a thread that watches servers.
+    refused: BTreeMap<ClusterKey, Duplicate>,
 }
 
 impl Default for Claims {
     fn default() -> Self {
-        Self { claimants: Arc::default(), version: watch::Sender::new(0) }
+        Self { held: Arc::default(), version: watch::Sender::new(0) }
     }
 }
 
 impl Claims {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, Claimant>> {
-        self.claimants.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Held> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes what an object wants, and answers why it cannot have it.
     #[must_use]
     pub fn claim(&self, key: &ClusterKey, wanted: Claimant) -> Option<Duplicate> {
-        let mut claimants = self.lock();
-        if claimants.get(key) != Some(&wanted) {
-            claimants.insert(key.clone(), wanted);
-            self.version.send_modify(|version| *version += 1);
+        let mut held = self.lock();
+        if held.claimants.get(key) != Some(&wanted) {
+            held.claimants.insert(key.clone(), wanted);
+            self.changed(&mut held);
         }
-        verdicts(&claimants).remove(key)
+        held.refused.get(key).cloned()
+    }
+
+    fn changed(&self, held: &mut Held) {
+        held.refused = verdicts(&held.claimants);
+        self.version.send_modify(|version| *version += 1);
     }
 
     /// The object is gone.
     pub fn release(&self, key: &ClusterKey) {
-        if self.lock().remove(key).is_some() {
-            self.version.send_modify(|version| *version += 1);
+        let mut held = self.lock();
+        if held.claimants.remove(key).is_some() {
+            self.changed(&mut held);
         }
     }
 
