@@ -104,6 +104,8 @@ impl Records {
     /// [`JournalError::Lost`] when the epoch or the record is somebody else's, [`JournalError::Forbidden`] when there may
     /// be no record, [`JournalError::Unavailable`] when that is unknown.
     pub async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        // Before any call: the record's timings are counted from its start, which is to be when the failure was certain.
+        let recovery = &Recovery { began_ms: Timestamp::now().as_millisecond().try_into().ok(), ..recovery.clone() };
         let cluster = self.cluster().await?;
         let name = recovery.record.clone();
         epoch_swap(&cluster, &name, recovery)?;
@@ -343,7 +345,7 @@ fn record_swap(
         // How they ended is not the executor's to say.
         status.hooks.clone_from(&before.hooks);
     }
-    status.started_at = before.started_at.clone().or(Some(MicroTime(now)));
+    status.started_at = before.started_at.clone().or(status.started_at).or(Some(MicroTime(now)));
     status.observed_generation = found.metadata.generation;
     status.conditions = conditions::render(
         &before.conditions,

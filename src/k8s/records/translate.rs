@@ -3,6 +3,8 @@
 
 use std::num::TryFromIntError;
 
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
 
 use crate::{
@@ -102,7 +104,10 @@ pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
         job: recovery.job.as_ref().map(job_of),
         switchover: recovery.switchover.as_ref().zip(recovery.candidate.as_ref()).map(switchover_of),
         claim: None,
-        started_at: None,
+        started_at: recovery
+            .began_ms
+            .and_then(|ms| Timestamp::from_millisecond(ms.try_into().ok()?).ok())
+            .map(MicroTime),
         evidence: recovery.evidence.iter().map(evidence_of).collect(),
         candidates: recovery.candidates.iter().map(candidate_of).collect(),
         old_primary: Some(recovery.old_primary.to_string()),

@@ -31,6 +31,15 @@ fn kept<T>(result: Result<T, JournalError>) -> bool {
     matches!(result, Err(JournalError::Unavailable(reason)) if reason.contains("is not this process' to claim"))
 }
 
+/// Whoever takes over counts the timings on from there.
+#[tokio::test]
+async fn a_record_starts_before_the_calls_that_make_it() {
+    let (server, (called, calls)) = (server(), std::sync::mpsc::channel());
+    server.set_faults(move |_| called.send(Timestamp::now()).ok().map(|()| Fault::Delay(2)));
+    records(&server).begin(&recovery(7, "a")).await.unwrap();
+    assert!(stored(&server).await.status.unwrap().started_at.unwrap().0 <= calls.recv().unwrap());
+}
+
 #[tokio::test]
 async fn a_job_has_only_what_is_left_to_it_and_then_nobody_else_has() {
     let server = server();
