@@ -133,7 +133,9 @@ async fn measure(cli: &Cli, topologies: &[Topology]) -> anyhow::Result<()> {
             // A server can be in one cluster only, which is told by its address.
             let at = |server: ServerAddr| ServerAddr::new(&format!("127.0.{copy}.1"), server.port());
             let servers = topology.addresses().into_iter().map(at).collect::<Result<Vec<_>, _>>()?;
-            kubernetes.apply_cluster(&name, &servers, "watch", &json!({"detection": {"tier": cli.tier}})).await?;
+            // Replicas connect from another address than a copy knows them by: it would find one more server, which is not there.
+            let spec = json!({"detection": {"tier": cli.tier}, "discovery": {"follow": cli.copies == 1}});
+            kubernetes.apply_cluster(&name, &servers, "watch", &spec).await?;
             names.push(name);
         }
     }

@@ -33,7 +33,7 @@ use crate::{
     engine::{
         cluster::{Cluster, Inputs, Outputs},
         facts::{Desired, History},
-        picture::Ask,
+        picture::{Ask, Picture},
         ports::Clock,
         watching::Watching,
     },
@@ -74,7 +74,8 @@ pub(super) async fn run(shared: Shared, key: ClusterKey, mut wanted: watch::Rece
                 None => {
                     let started = Engine::start(&shared, &key, desired, &now);
                     let (view, asks) = (started.view.clone(), started.asks.clone());
-                    shared.pictures.open(&key, Door::new(view, asks, wanted.clone()));
+                    let door = Door::new(view, asks, wanted.clone()).publishing(started.published.clone());
+                    shared.pictures.open(&key, door);
                     engine = Some(started);
                 }
             },
@@ -113,6 +114,7 @@ struct Engine {
     told: watch::Sender<Arc<validate::Desired>>,
     view: watch::Receiver<Option<ClusterView>>,
     asks: mpsc::Sender<Ask>,
+    published: watch::Receiver<Option<Arc<Picture>>>,
     _tasks: Vec<AbortOnDrop>,
 }
 
@@ -160,7 +162,8 @@ impl Engine {
         let (asks, asks_receiver) = mpsc::channel(ASKS);
         let inputs =
             Inputs { looks: looks_receiver, desired: desired_receiver, history: history_receiver, asks: asks_receiver };
-        let outputs = Outputs { view: view_sender, watching: watching_sender };
+        let (picture, published) = watch::channel(None);
+        let outputs = Outputs { view: view_sender, watching: watching_sender, picture };
         let task = Cluster::new(key.clone(), &shared.identity, world, inputs, outputs).run();
         let (seen, seen_receiver) = mpsc::channel(LOOKS);
         let relay = probes::relay(key.clone(), Arc::clone(&shared.metrics), seen_receiver, looks);
@@ -175,19 +178,8 @@ impl Engine {
             tokio::spawn(evictions),
             tokio::spawn(hooks.clone().detections()),
         ];
-        Self {
-            desired,
-            options,
-            history,
-            routing,
-            reigned,
-            hooks,
-            routes,
-            told,
-            view,
-            asks,
-            _tasks: tasks.map(AbortOnDrop).into(),
-        }
+        let _tasks = tasks.map(AbortOnDrop).into();
+        Self { desired, options, history, routing, reigned, hooks, routes, told, view, asks, published, _tasks }
     }
 
     fn update(&mut self, shared: &Shared, key: &ClusterKey, wanted: &Arc<validate::Desired>, now: &Wanted) {

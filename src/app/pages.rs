@@ -19,6 +19,7 @@ use super::{
 use crate::{
     api::{MysqlCluster, MysqlSwitchover, MysqlSwitchoverSpec, mysql_registration::Deed},
     core::id::ClusterKey,
+    engine::ports::Clock,
     http::{
         orchestrator::{Asked, Clusters, acts::Wish, meta::Node},
         page::{Change, Cluster, Source},
@@ -40,8 +41,10 @@ fn deed(change: &Change, now: Timestamp) -> Option<Deed> {
 }
 
 impl Served {
-    async fn cluster(&self, key: ClusterKey, object: Arc<MysqlCluster>) -> Cluster {
+    /// `late`: as it was a moment ago will do.
+    async fn cluster(&self, key: ClusterKey, object: Arc<MysqlCluster>, late: bool) -> Cluster {
         let picture = match self.pictures.door(&key) {
+            Some(door) if late => door.recent(self.clock.now()).await,
             Some(door) => door.picture().await,
             None => None,
         };
@@ -83,12 +86,12 @@ impl Served {
 impl Source for Served {
     fn all(&self) -> BoxFuture<'_, Vec<Cluster>> {
         let known = self.known.borrow().clone();
-        join_all(known.into_iter().map(|(key, object)| self.cluster(key, object))).boxed()
+        join_all(known.into_iter().map(|(key, object)| self.cluster(key, object, true))).boxed()
     }
 
     fn one(&self, key: ClusterKey) -> BoxFuture<'_, Option<Cluster>> {
         let object = self.known.borrow().get(&key).cloned();
-        async move { Some(self.cluster(key, object?).await) }.boxed()
+        async move { Some(self.cluster(key, object?, false).await) }.boxed()
     }
 
     fn node(&self) -> Node {

@@ -1,5 +1,6 @@
-//! What the API reads: each cluster's task is asked for what it knows. One that does not answer soon is left out, or told as it
-//! was a moment ago in a list of all clusters, which fails without that. Every replica of the operator can tell: all of them look.
+//! What orchestrator's API is answered from: each cluster's task is asked for what it knows, and one that does not answer soon is
+//! left out. A list of all clusters takes what they published a moment ago, and fails where one is missing. Every replica of the
+//! operator can tell: all of them look.
 
 mod looks;
 mod named;
@@ -66,8 +67,8 @@ pub(super) struct Door {
     pub(super) view: watch::Receiver<Option<ClusterView>>,
     asks: mpsc::Sender<Ask>,
     pub(super) wanted: watch::Receiver<Wanted>,
-    /// What its task answered last.
-    last: Arc<Mutex<Option<Arc<Picture>>>>,
+    /// What its task knew when it last decided.
+    published: watch::Receiver<Option<Arc<Picture>>>,
 }
 
 /// How to ask each cluster.
@@ -146,13 +147,18 @@ impl Pictures {
 }
 
 impl Door {
-    /// A door to a task that nobody has asked yet.
+    /// A door to a task that has to be asked.
     pub(super) fn new(
         view: watch::Receiver<Option<ClusterView>>,
         asks: mpsc::Sender<Ask>,
         wanted: watch::Receiver<Wanted>,
     ) -> Self {
-        Self { view, asks, wanted, last: Arc::default() }
+        Self { view, asks, wanted, published: watch::channel(None).1 }
+    }
+
+    /// The same with what the task tells unasked.
+    pub(super) fn publishing(self, published: watch::Receiver<Option<Arc<Picture>>>) -> Self {
+        Self { published, ..self }
     }
 
     /// What the cluster's task knows now.
@@ -163,21 +169,22 @@ impl Door {
             self.asks.send(ask).await.ok()?;
             answer.await.ok()
         };
-        let picture = timeout(ANSWER, told).await.ok().flatten()?;
-        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&picture));
-        Some(picture)
+        timeout(ANSWER, told).await.ok().flatten()
     }
 
-    /// What it knew a moment before `now`, if it is still there.
-    fn before(&self, now: Mono) -> Option<Arc<Picture>> {
-        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        last.filter(|last| now.since_ms(last.snapshot.at) < LATE_MS && self.view.has_changed().is_ok())
+    /// What it knew a moment before `now`, if it is still there. Only one that has not told that is asked.
+    pub(super) async fn recent(&self, now: Mono) -> Option<Arc<Picture>> {
+        let last = self.published.borrow().clone();
+        match last.filter(|last| now.since_ms(last.snapshot.at) < LATE_MS && self.view.has_changed().is_ok()) {
+            Some(last) => Some(last),
+            None => self.picture().await,
+        }
     }
 }
 
-/// The cluster as its task knows it now; with `late`, as it was a moment ago where no answer comes in time.
+/// The cluster as its task knows it now; with `late`, as it was a moment ago.
 async fn cluster(key: ClusterKey, door: Door, served: &Served, late: bool) -> Option<Cluster> {
-    let picture = door.picture().await.or_else(|| door.before(served.clock.now()).filter(|_| late))?;
+    let picture = if late { door.recent(served.clock.now()).await } else { door.picture().await }?;
     let age = Duration::from_millis(served.clock.now().since_ms(picture.snapshot.at));
     let object = served.known.borrow().get(&key).cloned();
     let wanted = door.wanted.borrow();
@@ -306,13 +313,20 @@ impl Clusters for Served {
     fn register(&self, cluster: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>> {
         let (door, cluster) = (self.pictures.door(cluster), cluster.clone());
         Box::pin(async move {
-            let mut wanted = door.ok_or_else(|| format!("{cluster} is not served any more"))?.wanted;
+            let Door { mut wanted, mut published, .. } =
+                door.ok_or_else(|| format!("{cluster} is not served any more"))?;
             let uid = wanted.borrow().desired.as_ref().map(|desired| desired.uid.clone());
             let uid = uid.ok_or_else(|| format!("{cluster} is not served as it is now"))?;
             let written = registrations::register(&self.client, &cluster, &uid, &who(), &change).await?;
             let counts = |wanted: &Wanted| wanted.desired.as_ref().is_some_and(|now| *now.registered == written);
             // It is written: where the watch is late, it counts later.
             drop(timeout(ANSWER, wanted.wait_for(counts)).await);
+            // A script that has begun a downtime looks for it in a list next.
+            let resting = wanted.borrow().desired.as_ref().map(|now| now.policy.maintenance.clone());
+            let shows = |last: &Option<Arc<Picture>>| {
+                last.as_ref().zip(resting.as_ref()).is_none_or(|(last, resting)| last.policy.maintenance == *resting)
+            };
+            drop(timeout(ANSWER, published.wait_for(shows)).await);
             Ok(())
         })
     }

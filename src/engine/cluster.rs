@@ -5,6 +5,7 @@
 //! Standbys run the same loop; they differ by the gate (see [`super::ports::Leadership`]) alone.
 
 mod answering;
+mod channels;
 mod duties;
 mod failover;
 mod gone;
@@ -23,18 +24,18 @@ use std::{
 };
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use tokio::sync::{mpsc, watch};
 
+pub use self::channels::{Inputs, Outputs};
 use self::{duties::Rest, gone::Gone, operating::Operations, relocation::Relocations, turn::Place};
 use super::{
     calm::{GAP_MS, Rhythm, news},
     decide::{self, Next},
     facts::{Desired, Facts, History, recorded_primary},
-    picture::{Ask, Picture},
+    picture::Picture,
     ports::{ActionError, JournalError, World},
     recover::Runner,
     requests::Requests,
-    watching::{self, Watching},
+    watching,
 };
 use crate::core::{
     id::{ClusterKey, Epoch, ServerAddr},
@@ -45,7 +46,6 @@ use crate::core::{
     request::Request,
     rules::{Rule, holds},
     snapshot::Snapshot,
-    status::ClusterView,
     step::Action,
     switchover::Checked,
     time::Mono,
@@ -53,28 +53,6 @@ use crate::core::{
 
 /// Looks folded before decisions are made anew.
 const LOOKS_PER_PASS: usize = 64;
-
-/// What the task is fed with.
-#[derive(Debug)]
-pub struct Inputs {
-    /// Looks as they come; bounded.
-    pub looks: mpsc::Receiver<(ServerAddr, Look)>,
-    /// The owner's wishes.
-    pub desired: watch::Receiver<Desired>,
-    /// The records.
-    pub history: watch::Receiver<History>,
-    /// Who wants to know what is known.
-    pub asks: mpsc::Receiver<Ask>,
-}
-
-/// What the task tells.
-#[derive(Debug)]
-pub struct Outputs {
-    /// The cluster as it is shown.
-    pub view: watch::Sender<Option<ClusterView>>,
-    /// How servers are to be looked at.
-    pub watching: watch::Sender<Watching>,
-}
 
 /// How a side task ended.
 enum Done {
@@ -255,6 +233,7 @@ impl<W: World> Cluster<W> {
         }
         if self.rhythm.due(now, news, self.world.leader_until().is_some()) {
             self.pass(now);
+            self.publish(news);
         }
     }
 

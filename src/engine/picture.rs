@@ -1,5 +1,5 @@
-//! What others may read of a cluster while its task goes on: a copy, made when somebody asks and given to all who ask before
-//! something comes in.
+//! What others may read of a cluster while its task goes on: a copy, made after decisions or when somebody asks, and given to all
+//! who ask before something comes in.
 
 use std::{
     collections::BTreeSet,

@@ -98,6 +98,7 @@ struct Fed {
     asks: mpsc::Sender<Ask>,
     view: watch::Receiver<Option<ClusterView>>,
     watching: watch::Receiver<Watching>,
+    published: watch::Receiver<Option<Arc<Picture>>>,
     wishes: (watch::Sender<Desired>, watch::Sender<History>),
 }
 
@@ -120,10 +121,12 @@ impl Fed {
         let (views, view) = watch::channel(None);
         let (paces, watching) = watch::channel(Watching::default());
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        let outputs = Outputs { view: views, watching: paces };
+        let (picture, published) = watch::channel(None);
+        let outputs = Outputs { view: views, watching: paces, picture };
         tokio::spawn(Cluster::new(key, "me", world, inputs, outputs).run());
         let seen = snapshot::Cluster::primary_and_replicas(2);
-        let mut fed = Self { seen, clock: Standby(started), looks, asks, view, watching, wishes: (desired, history) };
+        let mut fed =
+            Self { seen, clock: Standby(started), looks, asks, view, watching, published, wishes: (desired, history) };
         fed.look().await;
         fed.look().await;
         fed
@@ -249,6 +252,24 @@ async fn all_who_ask_are_given_one_picture_until_something_comes() {
     let next = fed.ask().await;
     let looked_at = |picture: &Picture| picture.snapshot.servers[&addr("r1")].looked_at();
     assert!(looked_at(&next) > looked_at(&first));
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_new_is_published_at_once_and_the_rest_within_seconds() {
+    let mut fed = Fed::start().await;
+    fed.rest().await;
+    let published = |fed: &Fed| fed.published.borrow().clone().unwrap();
+    fed.seen.server("r1").observation.channels[0].applier_running = false;
+    fed.look_at("r1").await;
+    sleep(Duration::from_millis(1)).await;
+    assert!(!published(&fed).snapshot.last(&addr("r1")).unwrap().channels[0].applier_running);
+    fed.seen.server("r1").observation.channels[0].applier_running = true;
+    fed.rest().await;
+    for _ in 0..20 {
+        sleep(Duration::from_millis(300)).await;
+        fed.look().await;
+        assert!(fed.clock.now().since_ms(published(&fed).snapshot.at) <= 2000);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -250,18 +250,15 @@ async fn guard(request: Request, next: Next) -> Response {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Envelope {
+struct Envelope<T> {
     code: &'static str,
     message: String,
-    details: Value,
+    details: T,
 }
 
 /// What was asked for, in an envelope.
 fn done(message: impl Into<String>, details: impl Serialize) -> Response {
-    match serde_json::to_value(details) {
-        Ok(details) => Json(Envelope { code: "OK", message: message.into(), details }).into_response(),
-        Err(failed) => error(failed.to_string()),
-    }
+    Json(Envelope { code: "OK", message: message.into(), details }).into_response()
 }
 
 /// Why there is no answer.

@@ -174,7 +174,7 @@ impl Task {
         let (watching_sender, watching) = watch::channel(Watching::default());
         let inputs =
             Inputs { looks: looks_receiver, desired: desired_receiver, history: history_receiver, asks: asks_receiver };
-        let outputs = Outputs { view: view_sender, watching: watching_sender };
+        let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         tokio::spawn(Cluster::new(key, "b", Arc::clone(&world), inputs, outputs).run());
         Self { world, servers, looks, history, desired, view, watching, asks }

@@ -136,7 +136,7 @@ impl Whole {
             history: history_receiver,
             asks: mpsc::channel(1).1,
         };
-        let outputs = Outputs { view: view_sender, watching: watching_sender };
+        let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let mut tasks = JoinSet::new();
         tasks.spawn(Cluster::new(key, "a", Arc::clone(&world), inputs, outputs).run());

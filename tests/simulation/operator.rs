@@ -189,7 +189,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
         history: history_receiver,
         asks: mpsc::channel(1).1,
     };
-    let outputs = Outputs { view: view_sender, watching: watching_sender };
+    let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
     let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
     let engine = Cluster::new(key, &process.identity, Arc::clone(&ports), inputs, outputs).run();
     let mut tasks = vec![

@@ -218,7 +218,7 @@ fn cluster(server: &ApiServer, client: &Client, world: World) {
     let shower = Shower::new(&showing(client), &key);
     tokio::spawn(shower.run(shown_receiver, || true));
     let world = Arc::new(world);
-    let outputs = Outputs { view: view_sender, watching };
+    let outputs = Outputs { view: view_sender, watching, picture: watch::Sender::default() };
     tokio::spawn(Cluster::new(key.clone(), "baton-0", Arc::clone(&world), inputs, outputs).run());
     tokio::spawn(async move {
         while view.changed().await.is_ok() {

@@ -80,17 +80,16 @@ async fn a_list_lacks_no_cluster_that_is_served() {
 }
 
 #[tokio::test]
-async fn a_list_has_a_busy_cluster_as_it_was_a_moment_ago() {
+async fn a_list_has_a_cluster_as_it_was_a_moment_ago_and_asks_only_for_what_is_older() {
     let served = served(&with_shop()).await;
     let (shown, mut asked) = open(&served, "shop", Wanted::default());
+    let (publish, published) = watch::channel(None);
+    served.pictures.open(&key("shop"), served.pictures.door(&key("shop")).unwrap().publishing(published));
     for (age_ms, told) in [(LATE_MS, false), (0, true)] {
-        let picture = picture(Mono(served.clock.now().0 - age_ms));
-        // Those who have left may have asked, too.
-        let answer = async { while asked.recv().await.unwrap().send(Arc::clone(&picture)).is_err() {} };
-        assert_eq!(tokio::join!(served.complete(), answer).0.unwrap().len(), 1);
-        let (all, list) = tokio::join!(Clusters::all(&served), served.complete());
-        assert_eq!((all.len(), list.is_ok()), (0, told), "nobody answers; {age_ms} ms");
+        publish.send_replace(Some(picture(Mono(served.clock.now().0 - age_ms))));
+        assert_eq!((served.complete().await.is_ok(), asked.try_recv().is_err()), (told, told), "{age_ms} ms");
     }
+    assert_eq!(Clusters::all(&served).await.len(), 0, "nothing is done by what was");
     drop((shown, asked));
     assert!(served.complete().await.is_err(), "its task has ended");
 }

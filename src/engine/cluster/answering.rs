@@ -20,13 +20,34 @@ use crate::{
     },
 };
 
+/// While nothing is new, what is known is published at most this often, in milliseconds: a little less than the second after
+/// which a calm cluster is thought about.
+const PUBLISHED_MS: u64 = 900;
+/// The same during a recovery, whose steps would wait for the copy.
+const RECOVERING_MS: u64 = 100;
+
 impl<W: World> Cluster<W> {
     /// Shows what is known to who asks. A copy costs much: all who ask at the same time are given one.
     pub(super) fn show(&mut self, ask: Ask) {
-        let picture = self.given.take().unwrap_or_else(|| Arc::new(self.picture()));
-        self.given = Some(Arc::clone(&picture));
         // Whoever asked may not wait any more.
-        let _unread = ask.send(picture);
+        let _unread = ask.send(self.shared());
+    }
+
+    /// Leaves what is known for lists of all clusters, which would wait for every task otherwise.
+    pub(super) fn publish(&mut self, news: bool) {
+        let due = |last: &Arc<Picture>| match self.snapshot.at.since_ms(last.snapshot.at) {
+            age_ms if self.runner.is_some() => age_ms >= RECOVERING_MS,
+            age_ms => news || age_ms >= PUBLISHED_MS || last.view != *self.outputs.view.borrow(),
+        };
+        if !self.outputs.picture.is_closed() && self.outputs.picture.borrow().as_ref().is_none_or(due) {
+            let picture = self.shared();
+            self.outputs.picture.send_replace(Some(picture));
+        }
+    }
+
+    fn shared(&mut self) -> Arc<Picture> {
+        let picture = self.given.take().unwrap_or_else(|| Arc::new(self.picture()));
+        Arc::clone(self.given.insert(picture))
     }
 
     fn picture(&self) -> Picture {

@@ -201,7 +201,8 @@ fn semi_sync(seen: Option<&Observation>) -> SemiSync {
     }
 }
 
-fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -> Check {
+/// How the looks at a server went, and what people have said of it.
+pub(super) fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -> Check {
     let seen = state.last.as_ref();
     let now = cluster.picture.snapshot.at;
     let looked = state.looked_at().map(|at| now.since_ms(at));

@@ -184,8 +184,7 @@ fn status(node: &Node) -> Response {
         return done("Application node is healthy", status);
     }
     let message = format!("Application node is unhealthy: {UNLED}");
-    let details = serde_json::to_value(status).unwrap_or_default();
-    (StatusCode::INTERNAL_SERVER_ERROR, Json(Envelope { code: "ERROR", message, details })).into_response()
+    (StatusCode::INTERNAL_SERVER_ERROR, Json(Envelope { code: "ERROR", message, details: status })).into_response()
 }
 
 #[cfg(test)]

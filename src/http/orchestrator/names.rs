@@ -110,15 +110,22 @@ async fn among(world: &World, name: &str) -> Result<Vec<Cluster>, String> {
     if clusters.iter().any(|cluster| cluster.named_by(name).is_some()) {
         return Ok(clusters);
     }
+    all_for(world, name).await
+}
+
+async fn all_for(world: &World, name: &str) -> Result<Vec<Cluster>, String> {
     world.complete().await.map_err(|missing| format!("no cluster that answers is called {name:?}: {missing}"))
 }
 
 /// The cluster that a call changes, by a whole name: its own, or that of one of its servers.
 pub(super) async fn exactly(world: &World, name: &str) -> Result<Cluster, String> {
     let name = name.trim();
-    let clusters = among(world, name).await?;
-    let found = cluster::named(&clusters, name)?.cloned();
-    found.ok_or_else(|| format!("no cluster and no server is called {name:?}: a change wants a whole name"))
+    if let Some(found) = cluster::named(&world.about(name).await?, name)? {
+        return Ok(found.clone());
+    }
+    // That list is a moment old: it tells why there is none, and chooses none.
+    all_for(world, name).await?;
+    Err(format!("no cluster and no server is called {name:?}: a change wants a whole name"))
 }
 
 /// The cluster that a call reads: by a whole name, by a part of the name of one server, or by a name that leads to some of its

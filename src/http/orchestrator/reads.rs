@@ -13,8 +13,8 @@ use super::{
     analysis::{self, Entry},
     cluster::{Cluster, ClusterInfo, Key},
     done,
-    fields::Instance,
-    instance::instance,
+    fields::{Check, Instance},
+    instance::{check, instance},
     meant, names,
     table::Table,
     tree::{self, Layout},
@@ -181,7 +181,8 @@ async fn found(State(world): State<World>, text: String) -> Answer {
         let mut names = [&address, &identity.instance_alias, &identity.version].into_iter().chain(of_cluster);
         names.any(|name| name.to_lowercase().contains(&text)) || identity.server_id.to_string() == text
     };
-    let mut servers: Vec<_> = instances(&clusters).into_iter().filter(matches).collect();
+    let mut servers = instances(&clusters);
+    servers.retain(|one| text.is_empty() || matches(one));
     servers.sort_by_cached_key(|one| {
         let replicas = std::cmp::Reverse(one.replication.replicas.len());
         (one.replication.replication_depth, replicas, one.identity.cluster_name.clone(), one.identity.key.clone())
@@ -190,17 +191,21 @@ async fn found(State(world): State<World>, text: String) -> Answer {
 }
 
 async fn downtimed(State(world): State<World>, hint: Option<String>) -> Answer {
-    some(world, hint, |one| one.check.is_downtimed).await
+    some(world, hint, |check| check.is_downtimed).await
 }
 
 async fn problems(State(world): State<World>, hint: Option<String>) -> Answer {
-    some(world, hint, |one| !one.check.problems.is_empty() && !one.check.is_downtimed).await
+    some(world, hint, |check| !check.problems.is_empty() && !check.is_downtimed).await
 }
 
 /// Servers of all clusters or of one, by cluster and distance from its primary.
-async fn some(world: World, hint: Option<String>, holds: fn(&Instance) -> bool) -> Answer {
-    let mut servers = instances(&meant(&world, hint.as_deref()).await?);
-    servers.retain(holds);
+async fn some(world: World, hint: Option<String>, holds: fn(&Check) -> bool) -> Answer {
+    let mut servers = Vec::new();
+    for cluster in &meant(&world, hint.as_deref()).await? {
+        // Most are well: all else is worked out for the others alone.
+        let meant = cluster.picture.snapshot.servers.iter().filter(|(addr, state)| holds(&check(cluster, addr, state)));
+        servers.extend(meant.filter_map(|(addr, _)| instance(cluster, addr)));
+    }
     servers.sort_by_cached_key(|one| (one.identity.cluster_name.clone(), one.replication.replication_depth));
     Ok(Json(servers).into_response())
 }
