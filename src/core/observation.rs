@@ -94,6 +94,14 @@ impl Observation {
         live && channel.delay_s > 0
     }
 
+    /// Whether it has no GTIDs and receives nothing, while `history` has some: once started it would ask for all of that, and
+    /// in the middle of a reset or a restore its tables have it.
+    #[must_use]
+    pub fn blank(&self, history: &GtidSet) -> bool {
+        let waits = |channel: &Channel| channel.auto_position && channel.receiver == Receiver::Stopped;
+        self.executed.is_empty() && !history.is_empty() && self.channels.iter().all(waits)
+    }
+
     /// When the server was asked.
     #[must_use]
     pub fn began(&self) -> Mono {
@@ -255,6 +263,12 @@ impl Channel {
             || self.heartbeats > before.heartbeats
             || self.read_position != before.read_position
             || !before.received.contains(&self.received)
+    }
+
+    /// Whether neither of its threads runs.
+    #[must_use]
+    pub fn stopped(&self) -> bool {
+        self.receiver == Receiver::Stopped && !self.applier_running
     }
 
     /// Whether every received transaction is applied; `executed`: all that the server committed.

@@ -163,7 +163,8 @@ fn too_few(
     let have = seen.total().union(&chosen.set);
     let follows = |(addr, replica): &(&ServerAddr, &Observation)| {
         let other = **addr != chosen.server && !policy.rebuilding.contains(*addr);
-        other && candidate::cannot_follow(replica, seen, &have).is_none()
+        let blank = policy.rests(addr).is_some() && replica.blank(&have);
+        other && !blank && candidate::cannot_follow(replica, seen, &have).is_none()
     };
     let others: BTreeMap<_, _> = replicas.iter().filter(follows).collect();
     let (must, can) = match policy.semi_sync {

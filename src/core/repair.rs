@@ -84,6 +84,7 @@ impl Case<'_> {
             () if below && self.seen.settings.writable() => {
                 Ok(Some((Action::SetReadOnly, "it replicates and accepts writes")))
             }
+            () if channel.stopped() && self.seen.blank(&self.primary.1.executed) => Err("it has no GTIDs".to_owned()),
             () if !fed => self.misled(),
             () if !channel.applier_running => applier(channel),
             () if channel.receiver == Receiver::Stopped => self.receiver(channel),
@@ -217,6 +218,16 @@ mod tests {
             told.unwrap_err().ends_with("neither the new source nor the primary has"),
             "it took something from there"
         );
+    }
+
+    #[test]
+    fn a_stopped_replica_without_gtids_is_not_started() {
+        let told = found(|cluster, _| {
+            let seen = &mut cluster.server("r1").observation;
+            (seen.channels[0].receiver, seen.channels[0].applier_running) = (Receiver::Stopped, false);
+            seen.executed = Default::default();
+        });
+        assert!(told.unwrap_err().ends_with("it has no GTIDs"));
     }
 
     #[test]

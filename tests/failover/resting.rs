@@ -45,6 +45,17 @@ fn it_is_started_where_the_new_primary_could_commit_nothing_without_it() {
     }
 }
 
+/// Somebody resets or restores it.
+#[test]
+fn it_is_not_started_without_gtids() {
+    let (mut servers, policy) = resting(2);
+    servers[1] = Server { receiver: false, ..Server::replica(2, 0, 0) };
+    let mut world = world(servers, 1);
+    let mut machine = machine_by(&world, 1, &policy);
+    world.run(&mut machine, 4000, |_| 0);
+    assert!(!world.servers[&addr(2)].receiver, "{}", world.log.join("\n"));
+}
+
 /// The leader before has stopped all of them, and the primary is back.
 #[test]
 fn whoever_takes_over_knows_whether_it_was_stopped_before() {

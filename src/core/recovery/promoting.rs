@@ -217,9 +217,11 @@ impl Machine {
     /// Why a stopped replica cannot follow the new primary.
     pub(super) fn lost_reason(&self, addr: &ServerAddr) -> Option<String> {
         let winner = self.members.get(self.record.new_primary.as_ref()?)?.seen.as_ref()?;
-        let seen = self.members.get(addr)?.seen.as_ref()?;
-        let have = winner.total().union(self.record.promoted_set.as_ref()?);
-        candidate::cannot_follow(seen, winner, &have)
+        let (member, promoted) = (self.members.get(addr)?, self.record.promoted_set.as_ref()?);
+        let (seen, have) = (member.seen.as_ref()?, winner.total().union(promoted));
+        let blank =
+            (member.rests && seen.blank(promoted)).then(|| "it is under maintenance, and has no GTIDs".to_owned());
+        candidate::cannot_follow(seen, winner, &have).or(blank)
     }
 
     /// The winner's action ended: on to the next, again, or back to the fence without it.
