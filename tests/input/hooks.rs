@@ -132,6 +132,35 @@ async fn a_failover_is_told_to_everybody_once_and_in_order() {
 }
 
 #[tokio::test]
+async fn the_loss_of_an_intermediate_primary_has_hooks_of_its_own() {
+    let _calm = API_SERVER.read().await;
+    let (mut topology, (url, heard)) = (servers(2, &[]).await, receiver().await);
+    let on = ["PostPrimaryFailover", "PostIntermediateFailover", "PostFailover"];
+    let scene = with_hooks("between", &topology, &json!([{ "name": "tell", "on": on, "http": { "url": url } }])).await;
+    let logs = Folder::new().unwrap();
+    let _kubelet = kubelet(&scene, &logs);
+    let [primary, between, below] = [0, 1, 2].map(|index| topology.servers[index].addr().to_string());
+    let spec = json!({ "clusterName": "shop", "action": "Relocate", "server": below, "source": between });
+    assert_eq!(scene.ask("MysqlOperation", "below", spec).await["phase"], "Succeeded");
+    topology.servers[1].crash().unwrap();
+    scene.until("both are told", async || heard.lock().unwrap().len() == 2).await;
+    let mut told: Vec<_> = heard.lock().unwrap().iter().map(|(_, told)| told.clone()).collect();
+    told.sort_by_key(|told| told["BATON_EVENT"].to_string());
+    let events: Vec<_> = told.iter().map(|told| told["BATON_EVENT"].as_str().unwrap()).collect();
+    assert_eq!(events, ["PostFailover", "PostIntermediateFailover"]);
+    let of = |side: &str| {
+        format!(
+            "{}:{}",
+            told[1][format!("ORC_{side}_HOST")].as_str().unwrap(),
+            told[1][format!("ORC_{side}_PORT")].as_str().unwrap()
+        )
+    };
+    assert_eq!((of("FAILED"), of("SUCCESSOR")), (between, primary), "{:#}", told[1]);
+    let record = scene.record(told[1]["BATON_RECORD"].as_str().unwrap(), "hooks ended", over).await;
+    assert!(ran(&record).iter().map(|(.., outcome)| outcome).eq(["Succeeded"; 2]), "{record:#}");
+}
+
+#[tokio::test]
 async fn a_hook_may_refuse_a_failover_and_a_switchover() {
     let _calm = API_SERVER.read().await;
     let topology = servers(1, &[]).await;
