@@ -2301,13 +2301,28 @@ paths:
       summary: Gives the primary empty transactions in place of those that only this server has
       tags:
       - changes
-  /gtid-errant-reset-master:
+  "/gtid-errant-reset-master/{host}/{port}":
     get:
-      operationId: gtid-errant-reset-master
+      operationId: gtid-errant-reset-master_host_port
+      parameters:
+      - $ref: "#/components/parameters/host"
+      - $ref: "#/components/parameters/port"
       responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                allOf:
+                - $ref: "#/components/schemas/Done"
+                - properties:
+                    Details:
+                      anyOf:
+                      - $ref: "#/components/schemas/Instance"
+                      - type: "null"
+          description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: "gtid-errant-reset-master does nothing here: RESET MASTER would discard binary logs that replicas may need: gtid-errant-inject-empty does not"
+      summary: Has a replica forget the GTIDs that only it has, and all its binary logs
       tags:
       - changes
   /headers:

@@ -2633,6 +2633,7 @@ spec:
                 - DisableSemiSyncReplica
                 - SkipTransaction
                 - InjectEmpty
+                - ResetErrant
                 - PurgeBinaryLogs
                 - FlushBinaryLogs
                 - DelayReplication
@@ -2748,6 +2749,19 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              kept:
+                description: "For `ResetErrant`: what the server keeps, written down before it forgets all."
+                properties:
+                  gtids:
+                    description: Its `gtid_purged`.
+                    type: string
+                  serverUuid:
+                    description: Its `server_uuid`.
+                    type: string
+                required:
+                - gtids
+                - serverUuid
+                type: object
               message:
                 description: Why it is not as it was asked for.
                 type: string

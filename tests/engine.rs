@@ -285,7 +285,8 @@ async fn moved_for_a_switchover() -> Task {
 async fn a_switchover_waits_for_an_operation_that_is_half_done_as_long_as_it_may() {
     for (patience_ms, begins) in [(1000, false), (20_000, true)] {
         let wanted = Ok((addr("below"), operation::Task::Relocate(None)));
-        let asked = Operation { name: "move".to_owned(), uid: "2".to_owned(), wanted, begun: false, asked_ms: 0 };
+        let asked =
+            Operation { name: "move".to_owned(), uid: "2".to_owned(), wanted, begun: false, asked_ms: 0, kept: None };
         let mut task = moved_for(|history| history.operations = Some(vec![asked])).await;
         task.history.send_modify(|history| history.requests = vec![request(None, Some(wish(patience_ms)))]);
         task.look(20).await;

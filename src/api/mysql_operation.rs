@@ -111,6 +111,8 @@ pub enum OperationAction {
     SkipTransaction,
     /// The primary gets empty transactions in place of those that only this server has.
     InjectEmpty,
+    /// It forgets the GTIDs that only it has, and all its binary logs.
+    ResetErrant,
     /// Its binary logs before `binaryLog` are removed.
     PurgeBinaryLogs,
     /// It goes on in a new binary log.
@@ -135,6 +137,10 @@ pub struct MysqlOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
+    /// For `ResetErrant`: what the server keeps, written down before it forgets all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept: Option<KeptStatus>,
+
     /// Steps that were taken, oldest first; times count from its beginning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepStatus>,
@@ -143,6 +149,16 @@ pub struct MysqlOperationStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// What a server is to have after a reset.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct KeptStatus {
+    /// Its `server_uuid`.
+    pub server_uuid: String,
+    /// Its `gtid_purged`.
+    pub gtids: String,
 }
 
 /// How far an operation is.

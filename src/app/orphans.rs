@@ -67,7 +67,8 @@ pub(super) async fn refuse(shared: &Shared, key: &ClusterKey, asked_for: &Histor
     let operations = Operations::new(&shared.client, &key.namespace);
     for Operation { name, uid, .. } in asked_for.operations.iter().flatten() {
         let (name, uid) = (name.clone(), uid.clone());
-        let report = Report { name, uid, phase: Phase::Refused, message: reason.to_owned(), steps: Vec::new() };
+        let report =
+            Report { name, uid, phase: Phase::Refused, message: reason.to_owned(), steps: Vec::new(), kept: None };
         match operations.report(&report).await {
             Ok(()) | Err(JournalError::Lost(_)) => {}
             Err(error) => {

@@ -6,10 +6,12 @@
 mod errant;
 mod goal;
 mod moves;
+mod reset;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::goal::Scene;
+pub use self::reset::Kept;
 use super::{
     housekeeping::Duty,
     id::ServerAddr,
@@ -67,6 +69,8 @@ pub enum Task {
     SkipTransaction,
     /// The primary gets empty transactions in place of those that this server alone has.
     InjectEmpty,
+    /// It forgets the GTIDs of the transactions that it alone has, and all its binary logs.
+    ResetErrant,
     /// Its binary logs before this one are removed.
     PurgeBinaryLogs(String),
     /// It goes on in a new binary log: the next, or this one.
@@ -88,6 +92,16 @@ pub struct Operation {
     pub begun: bool,
     /// When it was asked for, in milliseconds since 1970.
     pub asked_ms: u64,
+    /// What was written down before a reset.
+    pub kept: Option<Kept>,
+}
+
+impl Operation {
+    /// One that nobody has begun, and that no object tells of.
+    #[must_use]
+    pub fn new(name: String, uid: String, server: ServerAddr, task: Task) -> Self {
+        Self { name, uid, wanted: Ok((server, task)), begun: false, asked_ms: 0, kept: None }
+    }
 }
 
 /// How far it is.
@@ -114,8 +128,10 @@ pub struct Report {
     pub phase: Phase,
     /// Why it waits, failed or was refused, or what is left.
     pub message: String,
-    /// What was done, oldest first.
+    /// What was done and is not written down yet, oldest first.
     pub steps: Vec<StepRecord>,
+    /// As [`Operation::kept`].
+    pub kept: Option<Kept>,
 }
 
 /// Why a server cannot be made to replicate from the primary; `None`: it can.
@@ -136,9 +152,8 @@ pub fn foresee(server: &ServerAddr, task: Task, snapshot: &Snapshot, policy: &Po
         return Next::Wait("no primary answers".to_owned());
     };
     let topology = Topology::of(snapshot);
-    let wanted = Ok((server.clone(), task.clone()));
-    let asked = Operation { name: String::new(), uid: String::new(), wanted, begun: false, asked_ms: u64::MAX };
-    let mut course = Course::new(asked, snapshot.at);
+    let asked = Operation::new(String::new(), String::new(), server.clone(), task.clone());
+    let mut course = Course::new(Operation { asked_ms: u64::MAX, ..asked }, snapshot.at);
     let scene = Scene { snapshot, topology: &topology, policy, last, primary, server };
     match scene.next(task, &mut course).unwrap_or_else(|next| next) {
         // What makes a primary writable is a recovery, and no action.
@@ -183,6 +198,8 @@ pub struct Course {
     phase: Phase,
     message: String,
     steps: Vec<StepRecord>,
+    /// So many of them are written down.
+    written: usize,
 }
 
 impl Course {
@@ -204,6 +221,7 @@ impl Course {
             phase: Phase::Running,
             message: String::new(),
             steps: Vec::new(),
+            written: 0,
             operation,
         }
     }
@@ -222,7 +240,8 @@ impl Course {
             uid: self.operation.uid.clone(),
             phase: self.phase,
             message: self.message.clone(),
-            steps: self.steps.clone(),
+            steps: self.steps.iter().skip(self.written).cloned().collect(),
+            kept: self.operation.kept.clone(),
         }
     }
 
@@ -291,7 +310,14 @@ impl Course {
 
     /// That this process carries it out is written down: it may act.
     pub fn record(&mut self) {
-        self.recorded = true;
+        if !self.recorded {
+            (self.recorded, self.written) = (true, self.steps.len());
+        }
+    }
+
+    /// Nothing more is done until this is written down.
+    fn keep(&mut self, kept: Kept) {
+        (self.operation.begun, self.operation.kept, self.recorded) = (self.begun(), Some(kept), false);
     }
 
     /// It is written down that somebody carries it out: a part of it may be done.
@@ -301,6 +327,7 @@ impl Course {
     }
 
     fn fail(&mut self, reason: String) {
+        let reason = if self.operation.kept.is_some() { format!("{reason}{}", reset::BY_HAND) } else { reason };
         self.end(if self.begun() { Phase::Failed } else { Phase::Refused }, reason);
     }
 

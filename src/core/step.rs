@@ -124,6 +124,13 @@ pub enum Action {
         /// Transactions that are nowhere in the binary log.
         set: GtidSet,
     },
+    /// Remove all binary logs of a stopped replica, and have it count other transactions as executed.
+    ResetGtids {
+        /// What it has; with anything else nothing is done.
+        from: GtidSet,
+        /// What it is to have.
+        to: GtidSet,
+    },
     /// Remove the binary logs before this one.
     PurgeBinaryLogs {
         /// File name of the first that stays.
@@ -182,6 +189,7 @@ impl Action {
             Self::Join { .. } => "Join",
             Self::SkipTransaction => "SkipTransaction",
             Self::InjectEmpty { .. } => "InjectEmpty",
+            Self::ResetGtids { .. } => "ResetGtids",
             Self::PurgeBinaryLogs { .. } => "PurgeBinaryLogs",
             Self::FlushBinaryLogs { .. } => "FlushBinaryLogs",
             Self::DelayReplication { .. } => "DelayReplication",

@@ -12,11 +12,11 @@ use super::{
 use crate::{
     api::{
         FIELD_MANAGER, MysqlOperation, MysqlOperationSpec, MysqlOperationStatus,
-        mysql_operation::{OperationAction, OperationPhase},
+        mysql_operation::{KeptStatus, OperationAction, OperationPhase},
     },
     core::{
         id::ServerAddr,
-        operation::{Operation, Phase, Report, Task},
+        operation::{Kept, Operation, Phase, Report, Task},
     },
     engine::ports::JournalError,
 };
@@ -52,6 +52,7 @@ pub fn over<'a>(operations: &'a [MysqlOperation], cluster: &str) -> Vec<(&'a Mys
 
 fn operation(asked: &MysqlOperation) -> Operation {
     let begun = phase(asked).is_some();
+    let kept = asked.status.as_ref().and_then(|status| status.kept.as_ref());
     let asked_ms = asked.creation_timestamp().and_then(|time| u64::try_from(time.0.as_millisecond()).ok());
     Operation {
         name: asked.name_any(),
@@ -59,6 +60,7 @@ fn operation(asked: &MysqlOperation) -> Operation {
         wanted: wanted(&asked.spec),
         begun,
         asked_ms: asked_ms.unwrap_or_default(),
+        kept: kept.and_then(|kept| Some(Kept { uuid: kept.server_uuid.clone(), gtids: kept.gtids.parse().ok()? })),
     }
 }
 
@@ -86,6 +88,7 @@ pub fn wanted(spec: &MysqlOperationSpec) -> Result<(ServerAddr, Task), String> {
         OperationAction::DisableSemiSyncReplica => Task::Acknowledge(false),
         OperationAction::SkipTransaction => Task::SkipTransaction,
         OperationAction::InjectEmpty => Task::InjectEmpty,
+        OperationAction::ResetErrant => Task::ResetErrant,
         OperationAction::PurgeBinaryLogs => Task::PurgeBinaryLogs(spec.binary_log.clone().unwrap_or_default()),
         OperationAction::FlushBinaryLogs => Task::FlushBinaryLogs(spec.binary_log.clone()),
         OperationAction::DelayReplication => {
@@ -106,10 +109,12 @@ fn told(asked: &MysqlOperation, report: &Report) -> MysqlOperationStatus {
     let before = asked.status.clone().unwrap_or_default();
     let message = conditions::cut(&report.message, MESSAGE_LEN_MAX);
     let wanted = conditions::once(&phase, succeeded, message);
+    let kept = |kept: &Kept| KeptStatus { server_uuid: kept.uuid.clone(), gtids: kept.gtids.to_string() };
     MysqlOperationStatus {
         observed_generation: asked.metadata.generation,
         phase: Some(phase),
         message: Some(message.to_owned()).filter(|message| !message.is_empty()),
+        kept: report.kept.as_ref().map(kept).or(before.kept),
         steps: before.steps.into_iter().chain(report.steps.iter().map(step_of)).collect(),
         conditions: conditions::render(&before.conditions, &wanted, asked.metadata.generation, Timestamp::now()),
     }

@@ -55,7 +55,7 @@ pub enum At {
 }
 
 /// All effects, by their names at [`passing`](../../src/app/strike.rs).
-pub const EFFECTS: [(&str, At); 49] = [
+pub const EFFECTS: [(&str, At); 50] = [
     ("Begin", At::In(Play::Dead)),
     ("TakeOver", At::In(Play::TakeOver)),
     ("Refuse", At::Never("it answers a request of a person, of which nobody has begun anything")),
@@ -80,6 +80,7 @@ pub const EFFECTS: [(&str, At); 49] = [
     ("StopReplication", At::NotAsked),
     ("SkipTransaction", At::NotAsked),
     ("InjectEmpty", At::NotAsked),
+    ("ResetGtids", At::NotAsked),
     ("PurgeBinaryLogs", At::NotAsked),
     ("FlushBinaryLogs", At::NotAsked),
     ("DelayReplication", At::NotAsked),

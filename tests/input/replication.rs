@@ -6,7 +6,10 @@ use baton::{
 };
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, Scene, servers, servers_of};
+use super::{
+    quarantine::again,
+    scene::{API_SERVER, Scene, servers, servers_of},
+};
 
 struct Shop {
     scene: Scene,
@@ -151,6 +154,45 @@ async fn a_replica_below_another_one_is_moved_before_it_becomes_the_primary() {
     let status = shop.scene.ask("MysqlSwitchover", "move", asked(false)).await;
     assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", shop.scene.log_tail());
     assert_eq!(status["to"], json!(to));
+}
+
+/// The operator dies when the replica's GTIDs are written down, and so does the statement that was to give them back.
+#[tokio::test]
+async fn a_replica_forgets_its_errant_transactions_though_that_is_broken_off() {
+    let _calm = API_SERVER.read().await;
+    let topology = servers(2, &[]).await;
+    let scene = Scene::new("reset").await;
+    let mut wish = json!({ "discovery": { "follow": false } });
+    scene.healthy("shop", &topology, &wish).await;
+    let mut shop = Shop { scene, topology };
+    shop.server(0).query("CREATE TABLE app.seen (id INT AUTO_INCREMENT PRIMARY KEY)").await.unwrap();
+    shop.follows(1).await;
+    shop.stray(1, "INSERT INTO app.seen VALUES (1000)").await;
+    assert!(shop.refused("early", "ResetErrant", 1, json!({})).await.contains("under maintenance"));
+    let server = shop.server(1).addr().to_string();
+    wish["maintenance"] = json!([{ "servers": [server], "until": "2999-01-01T00:00:00Z", "reason": "reset" }]);
+    shop.scene.kubernetes.apply_cluster("shop", &shop.topology.addresses(), "accounts", &wish).await.unwrap();
+    shop.done("whole", "ResetErrant", 1, json!({})).await;
+    assert_eq!(shop.extra(1).await, "");
+    shop.follows(1).await;
+
+    shop.stray(1, "INSERT INTO app.seen VALUES (1001)").await;
+    shop.scene.will_strike("KILL before:ResetGtids");
+    let spec = json!({ "clusterName": "shop", "action": "ResetErrant", "server": server });
+    let asked = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlOperation", "metadata": { "name": "half" }, "spec": spec });
+    shop.scene.kubernetes.apply("MysqlOperation", asked).await.unwrap();
+    shop.scene.until("the operator died", async || shop.scene.has_struck()).await;
+    shop.server(1).query("RESET BINARY LOGS AND GTIDS").await.unwrap();
+    again(&mut shop.scene).await;
+    let status = shop.does("half", "ResetErrant", 1, json!({})).await;
+    let steps: Vec<_> = status["steps"].as_array().unwrap().iter().map(|step| step["step"].as_str().unwrap()).collect();
+    assert_eq!(
+        (&status["phase"], steps),
+        (&json!("Succeeded"), vec!["StopReplication", "ResetGtids", "StartReplication"])
+    );
+    shop.follows(1).await;
+    assert_eq!(shop.extra(1).await, "");
+    assert_eq!(shop.server(1).value("SELECT COUNT(*) FROM app.seen").await.unwrap(), "5", "each row once, and its own");
 }
 
 /// What every series can do.

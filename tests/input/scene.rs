@@ -23,6 +23,9 @@ pub static API_SERVER: RwLock<()> = RwLock::const_new(());
 /// Generous: the bound of the requirement is printed, not asserted, because machines differ.
 pub const PATIENCE: Duration = Duration::from_secs(40);
 
+/// Name of the file by which the operator strikes itself.
+const STRIKES: &str = "strikes";
+
 pub struct Scene {
     pub kubernetes: Kubernetes,
     pub operator: Operator,
@@ -78,6 +81,15 @@ impl Scene {
         let file = self.folder.path().join(what.replace([' ', ':'], "-"));
         std::fs::write(&file, what).unwrap();
         format!("BATON_STRIKE={}", file.display())
+    }
+
+    /// The same for the operator that runs.
+    pub fn will_strike(&self, what: &str) {
+        std::fs::write(self.folder.path().join(STRIKES), what).unwrap();
+    }
+
+    pub fn has_struck(&self) -> bool {
+        std::fs::read_to_string(self.folder.path().join(STRIKES)).unwrap().is_empty()
     }
 
     /// A file with the rights that the chart gives to Jobs, and no others, as a kubeconfig.
@@ -211,7 +223,9 @@ impl Scene {
 
 fn start(args: &[String], namespace: &str, folder: &Folder, starts: u32) -> Operator {
     let log: PathBuf = folder.path().join(format!("operator-{starts}.log"));
-    Operator::start(Path::new(env!("CARGO_BIN_EXE_baton")), args, namespace, &log).unwrap()
+    let strikes = format!("BATON_STRIKE={}", folder.path().join(STRIKES).display());
+    let environment = [format!("POD_NAMESPACE={namespace}"), "POD_NAME=operator-0".to_owned(), strikes];
+    Operator::start_on(None, Path::new(env!("CARGO_BIN_EXE_baton")), args, &environment, &log).unwrap()
 }
 
 /// What curl says; `None`: it failed.

@@ -1,7 +1,10 @@
-//! What people ask of one server: that it goes on in a new binary log, and that it lags behind on purpose.
+//! What people ask of one server: that it goes on in a new binary log, lags behind on purpose, or forgets GTIDs.
 
 use baton::{
-    core::step::{Action, ActionError},
+    core::{
+        gtid::GtidSet,
+        step::{Action, ActionError},
+    },
     on_series,
     testing::{
         series::Series,
@@ -45,6 +48,37 @@ async fn does_as_asked(series: Series) {
     }
 }
 
+async fn forgets_what_it_alone_has(series: Series) {
+    let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
+    let (acts, primary, replica) = (Acts::new(options()), &topology.servers[0], &topology.servers[1]);
+    topology.caught_up(replica, primary).await.unwrap();
+    let to = acts.act(replica.addr(), Action::Look).await.executed;
+    let own: GtidSet = "00000000-0000-0000-0000-00000000beef:1-2".parse().unwrap();
+    let from = to.union(&own);
+    let reset = |from: &GtidSet| Action::ResetGtids { from: from.clone(), to: to.clone() };
+    let refused = async |action| match acts.try_act(replica.addr(), action).await {
+        Err(ActionError::Precondition { reason, .. }) => reason,
+        other => panic!("{series:?}: {other:?}"),
+    };
+    let guarded = series != Series::Mysql56;
+    if guarded {
+        replica.query("SET GLOBAL super_read_only = OFF").await.unwrap();
+    }
+    acts.act(replica.addr(), Action::InjectEmpty { set: own }).await;
+    acts.act(replica.addr(), Action::SetReadOnly).await;
+    assert_eq!(refused(reset(&from)).await, "it replicates");
+    acts.act(replica.addr(), Action::StopReplication).await;
+    assert!(refused(reset(&GtidSet::default())).await.contains("other transactions"));
+    for _ in 0..2 {
+        let seen = acts.act(replica.addr(), reset(&from)).await;
+        assert_eq!((&seen.executed, &seen.purged), (&to, &to), "{series:?}");
+    }
+    acts.act(replica.addr(), Action::StartReplication).await;
+    primary.query("CREATE TABLE app.later (id INT PRIMARY KEY)").await.unwrap();
+    topology.caught_up(replica, primary).await.unwrap();
+}
+
 on_series! {
+    forgets_what_it_alone_has: Mysql56 Mysql57 Mysql97;
     does_as_asked: Mysql57 Mysql97 MariaDb1011;
 }

@@ -256,6 +256,7 @@ impl Work<'_> {
             | Action::StopReplication
             | Action::SkipTransaction
             | Action::InjectEmpty { .. }
+            | Action::ResetGtids { .. }
             | Action::PurgeBinaryLogs { .. }
             | Action::FlushBinaryLogs { .. }
             | Action::DelayReplication { .. } => unreachable!("nobody asks for that here"),

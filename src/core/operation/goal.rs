@@ -74,6 +74,7 @@ impl<'a> Scene<'a> {
             Task::Acknowledge(on) => self.acknowledge(addr, seen()?, on, course.acted),
             Task::SkipTransaction => self.skip(addr, seen()?, course),
             Task::InjectEmpty => self.inject_empty(addr, seen()?, course),
+            Task::ResetErrant => self.reset_errant(addr, seen()?, course),
             Task::PurgeBinaryLogs(to) => self.purge(addr, seen()?, to, course.acted),
             Task::FlushBinaryLogs(to) => flush(addr, seen()?, to, course.acted),
             Task::DelayReplication(seconds) => self.delay(addr, seen()?, seconds, course),
@@ -153,8 +154,7 @@ impl<'a> Scene<'a> {
     }
 
     fn stop(&self, addr: &ServerAddr, seen: &Observation) -> Next {
-        let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped && !channel.applier_running;
-        if seen.channels.iter().all(stopped) {
+        if seen.channels.iter().all(Channel::stopped) {
             return done();
         }
         match self.needed(addr) {
@@ -283,7 +283,7 @@ fn flush(addr: &ServerAddr, seen: &Observation, to: Option<String>, acted: bool)
     }
 }
 
-fn start(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next {
+pub(super) fn start(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next {
     let runs = |channel: &Channel| channel.receiver != Receiver::Stopped && channel.applier_running;
     let errors = seen.channels.iter().flat_map(|channel| channel.applier_error.iter().chain(&channel.receiver_error));
     match errors.map(|error| format!("it stopped with error {}: {}", error.code, error.message)).next() {

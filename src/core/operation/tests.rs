@@ -2,6 +2,7 @@
 
 mod astray;
 mod lagging;
+mod reset;
 mod unseen;
 
 use super::*;
@@ -42,14 +43,14 @@ fn done(cluster: &mut Cluster, server: &str, action: &Action) {
         Action::SemiSyncSource { on, .. } => seen.semi_sync.source.as_mut().unwrap().enabled = *on,
         Action::Acknowledge { on } => seen.semi_sync.replica_enabled = Some(*on),
         Action::InjectEmpty { set } => seen.executed = seen.executed.union(set),
+        Action::ResetGtids { to, .. } => seen.executed = to.clone(),
         Action::DelayReplication { seconds } => seen.channels[0].delay_s = u64::from(*seconds),
         _ => {}
     }
 }
 
 fn course(server: &str, task: Task) -> Course {
-    let wanted = Ok((addr(server), task));
-    Course::new(Operation { name: "a".to_owned(), uid: "1".to_owned(), wanted, begun: false, asked_ms: 0 }, Mono(0))
+    Course::new(Operation::new("a".to_owned(), "1".to_owned(), addr(server), task), Mono(0))
 }
 
 /// Carries an operation out to its end: how it ended, what is told, and what was done.

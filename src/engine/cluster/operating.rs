@@ -160,7 +160,7 @@ impl<W: World> Cluster<W> {
         self.operations.moved = Some(uid.clone());
         let channel = self.snapshot.last(&to).and_then(|seen| seen.channels.first());
         let from = channel.and_then(|channel| self.snapshot.source_of(channel)).cloned();
-        Some((Operation { name, uid, wanted: Ok((to, Task::Relocate(None))), begun: false, asked_ms: 0 }, from))
+        Some((Operation::new(name, uid, to, Task::Relocate(None)), from))
     }
 
     /// Goes on with it. Once it is done everything is checked again.
@@ -175,8 +175,7 @@ impl<W: World> Cluster<W> {
                     self.refuse_unmoved(&uid, &message);
                     // It may point at a primary that it cannot reach.
                     self.operations.now = to.map(|to| {
-                        let wanted = Ok((to, Task::Relocate(Some(from))));
-                        let back = Operation { name, uid, wanted, begun: false, asked_ms: 0 };
+                        let back = Operation::new(name, uid, to, Task::Relocate(Some(from)));
                         Operating::Moving(Box::new(Course::hurried(back, now)), None)
                     });
                 }

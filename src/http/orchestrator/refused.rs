@@ -17,10 +17,6 @@ const REFUSED: &[(&[&str], &str)] = &[
         "a replica that is moved uses GTID where both servers have it: relocate does it",
     ),
     (
-        &["gtid-errant-reset-master"],
-        "RESET MASTER would discard binary logs that replicas may need: gtid-errant-inject-empty does not",
-    ),
-    (
         &["change-master-credentials"],
         "a replica that is moved gets the account in the Secret of the MysqlCluster (replication-username)",
     ),

@@ -32,6 +32,19 @@ pub fn empty(set: &GtidSet) -> String {
 /// Ends what [`empty`] left half done.
 pub const EMPTY_NO_MORE: &str = "ROLLBACK; SET SESSION gtid_next = 'AUTOMATIC'";
 
+/// Removes all binary logs and GTIDs, and makes `kept` those that count as executed.
+#[must_use]
+pub fn reset(version: Version, kept: &GtidSet) -> String {
+    let what = if version.has_binary_log_words() { "BINARY LOGS AND GTIDS" } else { "MASTER" };
+    format!("RESET {what}; SET GLOBAL gtid_purged = {}", quote(&kept.to_string()))
+}
+
+/// 1 in the column `id` where no other session is about to [`reset`].
+pub const RESET_LOCK: &str = "SELECT GET_LOCK('baton.reset', 0) AS id";
+
+/// Gives back [`RESET_LOCK`].
+pub const RESET_UNLOCK: &str = "SELECT RELEASE_LOCK('baton.reset') AS id";
+
 /// Removes the binary logs before `to`.
 #[must_use]
 pub fn purge(to: &str) -> String {

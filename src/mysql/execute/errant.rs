@@ -94,6 +94,29 @@ impl Work<'_> {
         }
         injected
     }
+
+    /// A reset that nobody waits for any more may still be under way, and would undo what comes after this one: hence the lock.
+    pub(super) async fn reset_gtids(&mut self, from: &GtidSet, to: &GtidSet) -> Result<(), Failed> {
+        if self.ids("lock for the reset", errant::RESET_LOCK).await? != [1] {
+            return Err(precondition("another reset is under way"));
+        }
+        let reset = self.reset_locked(from, to).await;
+        if !matches!(reset, Err(Failed::Session(_))) {
+            self.ask("unlock after the reset", errant::RESET_UNLOCK).await?;
+        }
+        reset
+    }
+
+    async fn reset_locked(&mut self, from: &GtidSet, to: &GtidSet) -> Result<(), Failed> {
+        let seen = self.look().await?;
+        match () {
+            () if seen.executed == *to => Ok(()),
+            () if !seen.channels.iter().all(Channel::stopped) => Err(precondition("it replicates")),
+            () if !seen.settings.closed() => Err(precondition("it accepts writes")),
+            () if seen.executed != *from => Err(precondition("it has other transactions than a moment ago")),
+            () => self.say("reset binary logs and GTIDs", &errant::reset(self.version(), to)).await,
+        }
+    }
 }
 
 fn precondition(reason: &str) -> Failed {

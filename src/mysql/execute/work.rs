@@ -108,6 +108,7 @@ impl Work<'_> {
             Action::Join { source, has } => self.repoint(source, Some(true), Some(has)).await?,
             Action::SkipTransaction => self.skip_transaction().await?,
             Action::InjectEmpty { set } => self.inject_empty(set).await?,
+            Action::ResetGtids { from, to } => self.reset_gtids(from, to).await?,
             Action::PurgeBinaryLogs { to } => self.say("purge binary logs", &errant::purge(to)).await?,
             Action::FlushBinaryLogs { to } => self.flush_binary_logs(to.as_deref()).await?,
             Action::DelayReplication { seconds } => self.delay(*seconds).await?,

@@ -12,7 +12,7 @@ enslave-master/r2/3306 !master-equivalent/p/3306/binlog.000001/4
 !regroup-replicas-bls/p/3306 move-below-gtid/r1/3306/r3/3306 move-gtid/r1/3306/r3/3306 move-replicas-gtid/p/3306/r1/3306
 regroup-replicas-gtid/p/3306 match/r1/3306/r3/3306 match-below/r1/3306/r3/3306 match-up/r2/3306 match-replicas/p/3306/r1/3306
 match-up-replicas/r1/3306 regroup-replicas-pgtid/p/3306 !make-master/r1/3306 !make-local-master/r1/3306
-!enable-gtid/r1/3306 !disable-gtid/r1/3306 !gtid-errant-reset-master/r1/3306 gtid-errant-inject-empty/r1/3306 skip-query/r1/3306
+!enable-gtid/r1/3306 !disable-gtid/r1/3306 gtid-errant-reset-master/r1/3306 gtid-errant-inject-empty/r1/3306 skip-query/r1/3306
 start-replica/r1/3306 restart-replica/r1/3306 stop-replica/r1/3306 stop-replica-nice/r1/3306 reset-replica/r1/3306
 detach-replica/r1/3306 detach-replica-master-host/r1/3306 reattach-replica/r1/3306 reattach-replica-master-host/r1/3306
 start-slave/r1/3306 flush-binary-logs/r1/3306 enable-semi-sync-master/p/3306 disable-semi-sync-master/p/3306
