@@ -12,6 +12,10 @@ use crate::core::id::{AddrError, ServerAddr};
 
 /// What makes changed rows count, after a restart and now: what counts now is not looked at again.
 const LOAD: [&str; 2] = ["SAVE MYSQL SERVERS TO DISK", "LOAD MYSQL SERVERS TO RUNTIME"];
+/// Columns of `mysql_servers` that Baton sets. All other columns are settings, which Baton copies.
+const MANAGED_COLUMNS: [&str; 4] = ["hostgroup_id", "hostname", "port", "status"];
+/// Maximum number of `OFFLINE_HARD` rows kept per hostgroup. Without a limit, changing pod addresses would fill the table.
+const OFFLINE_ROWS_MAX: u32 = 64;
 
 /// Why a ProxySQL does not lead where it should.
 #[derive(Debug, Error)]
@@ -80,10 +84,14 @@ impl Place {
                     wrong.push(group);
                 }
             }
-            let changes = wrong.iter().flat_map(|group| group.changes());
-            let load = LOAD.iter().filter(|_| !wrong.is_empty()).map(ToString::to_string);
-            for statement in changes.chain(load) {
-                conn.query_drop(statement).await.map_err(failed)?;
+            if !wrong.is_empty() {
+                let settings = setting_columns(&mut conn).await.map_err(failed)?;
+                let managed = groups.iter().map(|group| group.id.to_string()).collect::<Vec<_>>().join(", ");
+                let changes = wrong.iter().flat_map(|group| group.changes(&settings, &managed));
+                let cleanup = groups.iter().flat_map(|group| group.cleanup(&managed));
+                for statement in changes.chain(cleanup).chain(LOAD.map(str::to_owned)).collect::<Vec<_>>() {
+                    conn.query_drop(statement).await.map_err(failed)?;
+                }
             }
             for group in &wrong {
                 if !group.is_led(&mut conn).await.map_err(failed)? {
@@ -95,6 +103,15 @@ impl Place {
         };
         timeout(limit, work).await.unwrap_or_else(|_| Err(ProxySqlError::Late(self.address.clone())))
     }
+}
+
+/// Returns the setting columns of `mysql_servers`, each quoted and preceded by a comma. They differ between ProxySQL
+/// versions. The result is empty for an empty table, which has no settings to copy.
+async fn setting_columns(conn: &mut Conn) -> Result<String, mysql_async::Error> {
+    let row: Option<Row> = conn.query_first("SELECT * FROM mysql_servers LIMIT 1").await?;
+    let names = row.iter().flat_map(Row::columns_ref).map(|column| column.name_str());
+    let settings = names.filter(|name| !MANAGED_COLUMNS.contains(&name.as_ref()));
+    Ok(settings.map(|name| format!(", \"{}\"", name.replace('"', "\"\""))).collect())
 }
 
 impl Group {
@@ -116,41 +133,49 @@ impl Group {
         Ok(found.len() == count && found == self.members.all())
     }
 
-    /// What changes the rows. Somebody else may load them to runtime at any moment, so a hostgroup never has two primaries
-    /// in between. Whoever comes has the settings of who was there.
-    fn changes(&self) -> Vec<String> {
-        let id = self.id;
-        let add = |addr: &ServerAddr| {
-            let values = format!("{id}, '{}', {}", addr.host(), addr.port());
-            format!("INSERT OR IGNORE INTO mysql_servers (hostgroup_id, hostname, port) VALUES ({values})")
+    /// Returns the statements that make the members, and no other server, `ONLINE` in this hostgroup. `settings` comes
+    /// from [`setting_columns`], and `managed` lists the hostgroups of this cluster.
+    ///
+    /// Another client can load the table to runtime at any moment. Rows are therefore inserted offline and switched by
+    /// one `UPDATE`, so the hostgroup never has two primaries. A removed server keeps its row as `OFFLINE_HARD`, which
+    /// ProxySQL treats as deleted. That row preserves the settings of a failed primary or a lagging replica.
+    fn changes(&self, settings: &str, managed: &str) -> Vec<String> {
+        let (id, members) = (self.id, self.members.all());
+        let insert = |addr: &ServerAddr| {
+            let (host, port) = (addr.host(), addr.port());
+            let into = format!("INSERT OR IGNORE INTO mysql_servers ({}", MANAGED_COLUMNS.join(", "));
+            let values = format!("{id}, '{host}', {port}, 'OFFLINE_HARD'");
+            let own = format!("(lower(hostname) = '{host}' AND port = {port})");
+            // Copy the server's own row. A new server copies another row of the cluster, preferably of this hostgroup.
+            let copy = format!(
+                "{into}{settings}) SELECT {values}{settings} FROM mysql_servers \
+                 WHERE {own} OR hostgroup_id IN ({managed}) \
+                 ORDER BY {own} DESC, hostgroup_id IN ({managed}) DESC, hostgroup_id = {id} DESC, \
+                 status = 'ONLINE' DESC, rowid DESC LIMIT 1"
+            );
+            [copy, format!("{into}) VALUES ({values})")]
         };
-        match &self.members {
-            Members::Primary(addr) => vec![
-                format!(
-                    "UPDATE OR REPLACE mysql_servers SET hostname = '{}', port = {}, status = 'ONLINE' \
-                     WHERE hostgroup_id = {id}",
-                    addr.host(),
-                    addr.port()
-                ),
-                add(addr),
-            ],
-            Members::Readers(all) => {
-                let like = |addr: &ServerAddr| {
-                    format!(
-                        "INSERT OR IGNORE INTO mysql_servers (hostgroup_id, hostname, port, weight, max_connections, \
-                         use_ssl) SELECT {id}, '{}', {}, weight, max_connections, use_ssl FROM mysql_servers \
-                         WHERE hostgroup_id = {id} LIMIT 1",
-                        addr.host(),
-                        addr.port()
-                    )
-                };
-                let kept: Vec<_> = all.iter().map(|addr| format!("'{}:{}'", addr.host(), addr.port())).collect();
-                let others = format!("hostname || ':' || port NOT IN ({})", kept.join(", "));
-                let remove = format!("DELETE FROM mysql_servers WHERE hostgroup_id = {id} AND {others}");
-                let online = format!("UPDATE mysql_servers SET status = 'ONLINE' WHERE hostgroup_id = {id}");
-                all.iter().flat_map(|addr| [like(addr), add(addr)]).chain([remove, online]).collect()
-            }
-        }
+        let online: Vec<_> = members.iter().map(|addr| format!("'{}:{}'", addr.host(), addr.port())).collect();
+        let switch = format!(
+            "UPDATE mysql_servers SET status = CASE WHEN hostname || ':' || port IN ({}) \
+             THEN 'ONLINE' ELSE 'OFFLINE_HARD' END WHERE hostgroup_id = {id}",
+            online.join(", ")
+        );
+        members.iter().flat_map(insert).chain([switch]).collect()
+    }
+
+    /// Returns the statements that delete the offline rows of servers that are active in another of the `managed`
+    /// hostgroups, and the oldest offline rows beyond [`OFFLINE_ROWS_MAX`].
+    fn cleanup(&self, managed: &str) -> [String; 2] {
+        let offline = format!("FROM mysql_servers WHERE hostgroup_id = {} AND status = 'OFFLINE_HARD'", self.id);
+        let address = "lower(hostname) || ':' || port";
+        let active = format!("FROM mysql_servers WHERE hostgroup_id IN ({managed}) AND status <> 'OFFLINE_HARD'");
+        [
+            format!("DELETE {offline} AND {address} IN (SELECT {address} {active})"),
+            format!(
+                "DELETE {offline} AND rowid NOT IN (SELECT rowid {offline} ORDER BY rowid DESC LIMIT {OFFLINE_ROWS_MAX})"
+            ),
+        ]
     }
 }
 

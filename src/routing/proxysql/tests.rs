@@ -16,6 +16,8 @@ const TABLES: &str = "
         hostgroup_id INT NOT NULL DEFAULT 0, hostname VARCHAR NOT NULL, port INT NOT NULL DEFAULT 3306,
         status VARCHAR NOT NULL DEFAULT 'ONLINE', weight INT NOT NULL DEFAULT 1,
         max_connections INT NOT NULL DEFAULT 1000, use_ssl INT NOT NULL DEFAULT 0,
+        gtid_port INT NOT NULL DEFAULT 0, compression INT NOT NULL DEFAULT 0, max_replication_lag INT NOT NULL DEFAULT 0,
+        max_latency_ms INT NOT NULL DEFAULT 0, comment VARCHAR NOT NULL DEFAULT '', future_column INT NOT NULL DEFAULT 0,
         PRIMARY KEY (hostgroup_id, hostname, port));
     CREATE TABLE runtime_mysql_servers AS SELECT * FROM mysql_servers;
     CREATE TABLE disk AS SELECT * FROM mysql_servers;";
@@ -29,7 +31,8 @@ impl Admin {
     async fn start(rows: &str) -> Self {
         let tables = Connection::open_in_memory().unwrap();
         tables.execute_batch(TABLES).unwrap();
-        tables.execute_batch(&format!("INSERT INTO mysql_servers VALUES {rows}")).unwrap();
+        let columns = "hostgroup_id, hostname, port, status, weight, max_connections, use_ssl";
+        tables.execute_batch(&format!("INSERT INTO mysql_servers ({columns}) VALUES {rows}")).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let admin = Self { address: listener.local_addr().unwrap().to_string(), tables: Arc::new(Mutex::new(tables)) };
         admin.run("LOAD MYSQL SERVERS TO RUNTIME").unwrap();
@@ -50,7 +53,8 @@ impl Admin {
     /// Who is where at runtime, with the settings of their rows.
     fn runtime(&self) -> Vec<String> {
         let columns = "hostgroup_id, hostname, port, status, use_ssl";
-        let rows = self.run(&format!("SELECT {columns} FROM runtime_mysql_servers ORDER BY 1, 2")).unwrap();
+        let active = "runtime_mysql_servers WHERE status <> 'OFFLINE_HARD'";
+        let rows = self.run(&format!("SELECT {columns} FROM {active} ORDER BY 1, 2")).unwrap();
         rows.iter().map(|row| row.join(" ")).collect()
     }
 }
@@ -75,6 +79,10 @@ fn run(tables: &Mutex<Connection>, statement: &str) -> rusqlite::Result<Vec<Vec<
         }
     }
     Ok(Vec::new())
+}
+
+fn column_names(tables: &Mutex<Connection>, query: &str) -> Vec<String> {
+    tables.lock().unwrap().prepare(query).unwrap().column_names().into_iter().map(str::to_owned).collect()
 }
 
 fn text(out: &mut Vec<u8>, text: &str) {
@@ -119,8 +127,9 @@ async fn serve(mut stream: TcpStream, tables: Arc<Mutex<Connection>>) -> std::io
             Err(error) => vec![[b"\xff\x15\x04#42000".as_slice(), error.to_string().as_bytes()].concat()],
             Ok(_) if !statement.starts_with("SELECT") => vec![OK.to_vec()],
             Ok(rows) => {
-                let mut answer = vec![vec![3]];
-                for name in ["hostname", "port", "status"] {
+                let names = column_names(&tables, statement);
+                let mut answer = vec![vec![u8::try_from(names.len()).unwrap()]];
+                for name in names.iter().map(String::as_str) {
                     let mut column = Vec::new();
                     for part in ["def", "", "", "", name, name] {
                         text(&mut column, part);
@@ -150,6 +159,11 @@ fn place(admin: &Admin) -> Place {
     Place { address: admin.address.clone(), user: "admin".to_owned(), password: "secret".into() }
 }
 
+fn groups(primary: &str, readers: &[&str]) -> [Group; 2] {
+    let readers = readers.iter().map(|text| addr(text)).collect();
+    [Group { id: 10, members: Members::Primary(addr(primary)) }, Group { id: 20, members: Members::Readers(readers) }]
+}
+
 const LIMIT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
@@ -157,13 +171,6 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
     let rows = "(10, 'db-1', 3306, 'ONLINE', 1, 500, 1), (20, 'db-2', 3306, 'ONLINE', 1, 500, 1), \
                 (20, 'db-3', 3306, 'OFFLINE_SOFT', 1, 500, 1), (30, 'other', 3306, 'ONLINE', 1, 1, 0)";
     let admin = Admin::start(rows).await;
-    let groups = |primary: &str, readers: &[&str]| {
-        let readers = readers.iter().map(|text| addr(text)).collect();
-        [
-            Group { id: 10, members: Members::Primary(addr(primary)) },
-            Group { id: 20, members: Members::Readers(readers) },
-        ]
-    };
     let there = groups("db-1:3306", &["db-2:3306", "db-3:3306"]);
     assert!(place(&admin).lead_to(&there, LIMIT).await.unwrap(), "one was taken out by hand");
     assert!(!place(&admin).lead_to(&there, LIMIT).await.unwrap(), "nothing is written when all is as it should be");
@@ -172,7 +179,11 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
     assert!(place(&admin).lead_to(&moved, LIMIT).await.unwrap());
     let wanted = ["10 db-2 3306 ONLINE 1", "20 db-3 3306 ONLINE 1", "20 db-4 3307 ONLINE 1", "30 other 3306 ONLINE 0"];
     assert_eq!(admin.runtime(), wanted);
-    assert_eq!(admin.run("SELECT count(*) FROM disk").unwrap(), [["4"]], "it is there after a restart");
+    assert_eq!(
+        admin.run("SELECT count(*) FROM disk WHERE status = 'ONLINE'").unwrap(),
+        [["4"]],
+        "it is there after a restart"
+    );
 
     let nobody = [Group { id: 20, members: Members::Readers(BTreeSet::new()) }];
     assert!(place(&admin).lead_to(&nobody, LIMIT).await.unwrap());
@@ -184,7 +195,7 @@ async fn an_empty_hostgroup_is_filled_and_one_with_two_primaries_mended() {
     let admin = Admin::start("(10, 'db-1', 3306, 'ONLINE', 1, 500, 1), (10, 'db-2', 3306, 'ONLINE', 1, 500, 1)").await;
     let primary = |id| Group { id, members: Members::Primary(addr("db-2:3306")) };
     assert!(place(&admin).lead_to(&[primary(10), primary(11)], LIMIT).await.unwrap());
-    assert_eq!(admin.runtime(), ["10 db-2 3306 ONLINE 1", "11 db-2 3306 ONLINE 0"]);
+    assert_eq!(admin.runtime(), ["10 db-2 3306 ONLINE 1", "11 db-2 3306 ONLINE 1"]);
 }
 
 #[tokio::test]
@@ -203,4 +214,44 @@ async fn one_that_does_not_do_it_is_told_about() {
     let silent = Place { address: silent.local_addr().unwrap().to_string(), ..place(&admin) };
     let error = silent.lead_to(&group, Duration::from_millis(100)).await.unwrap_err();
     assert!(matches!(error, ProxySqlError::Late(_)), "{error}");
+}
+
+#[tokio::test]
+async fn a_server_keeps_all_columns_when_it_moves_or_returns() {
+    let admin = Admin::start("(10, 'db-1', 3306, 'ONLINE', 1, 100, 1), (20, 'db-2', 3306, 'ONLINE', 2, 200, 1)").await;
+    let distinct = "UPDATE mysql_servers SET gtid_port = weight, compression = weight - 1, max_replication_lag = weight, \
+                    max_latency_ms = weight, comment = 'it''s ' || hostname, future_column = weight";
+    admin.run(distinct).unwrap();
+    admin.run("LOAD MYSQL SERVERS TO RUNTIME").unwrap();
+    // All columns except hostgroup_id.
+    let servers = || {
+        let rows = admin.run("SELECT * FROM runtime_mysql_servers WHERE status = 'ONLINE' ORDER BY hostname").unwrap();
+        rows.iter().map(|row| row[1..].to_vec()).collect::<Vec<_>>()
+    };
+    let (before, place) = (servers(), place(&admin));
+
+    assert!(place.lead_to(&groups("db-2:3306", &["db-1:3306"]), LIMIT).await.unwrap());
+    assert_eq!(admin.runtime(), ["10 db-2 3306 ONLINE 1", "20 db-1 3306 ONLINE 1"]);
+    assert_eq!(servers(), before, "after a switchover");
+
+    // In a failover the reader hostgroup is emptied first, and the old primary is in no hostgroup until it rejoins.
+    let failed_over = groups("db-1:3306", &[]);
+    assert!(place.lead_to(&failed_over[1..], LIMIT).await.unwrap());
+    assert!(place.lead_to(&failed_over, LIMIT).await.unwrap());
+    assert_eq!(servers(), before[..1], "after a failover");
+    assert!(place.lead_to(&groups("db-1:3306", &["db-2:3306"]), LIMIT).await.unwrap());
+    assert_eq!(servers(), before, "after the old primary has rejoined");
+    assert_eq!(admin.run("SELECT count(*) FROM mysql_servers").unwrap(), [["2"]], "no offline row is left");
+
+    assert!(place.lead_to(&groups("db-1:3306", &["db-3:3306"]), LIMIT).await.unwrap());
+    assert_eq!(servers()[1][1..], before[1][1..], "a new server copies a row of its hostgroup");
+}
+
+#[tokio::test]
+async fn the_number_of_offline_rows_is_limited() {
+    let rows: Vec<_> = (0..100).map(|pod| format!("(20, 'pod-{pod}', 3306, 'ONLINE', 1, 500, 1)")).collect();
+    let admin = Admin::start(&rows.join(", ")).await;
+    assert!(place(&admin).lead_to(&groups("db-1:3306", &["pod-0:3306"]), LIMIT).await.unwrap());
+    assert_eq!(admin.runtime(), ["10 db-1 3306 ONLINE 1", "20 pod-0 3306 ONLINE 1"]);
+    assert_eq!(admin.run("SELECT count(*) FROM mysql_servers WHERE status = 'OFFLINE_HARD'").unwrap(), [["64"]]);
 }
