@@ -6,13 +6,17 @@ use thiserror::Error;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    time::timeout,
+    time::{Instant, sleep, timeout},
 };
 
 use crate::core::id::ServerAddr;
 
 /// Longest answer that is read, in bytes.
 const ANSWER_MAX: u64 = 1 << 20;
+/// First version that applies `set server addr` in a background task, after it has replied.
+const DEFERS_SINCE: (u32, u32) = (2, 9);
+/// Interval between reads of the server's address while a change is pending.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Why an HAProxy does not lead where it should.
 #[derive(Debug, Error)]
@@ -52,21 +56,38 @@ impl Place {
     pub async fn lead_to(&self, to: &ServerAddr, limit: Duration) -> Result<bool, HaProxyError> {
         let host = IpAddr::from_str(to.host()).map_err(|_| HaProxyError::NotAnAddress(to.clone()))?;
         let wanted = Some((host, to.port()));
+        // Stop polling before the timeout, so that the error for a rejected command can quote HAProxy's reply.
+        let (started, poll_limit) = (Instant::now(), limit - limit / 4);
         let work = async {
             if self.leads().await? == wanted {
                 return Ok(false);
             }
             let (server, port) = (&self.server, to.port());
-            // Connections would stay with the old primary for as long as clients keep them. With one line nothing can
-            // come between.
-            let change = format!("set server {server} addr {host} port {port}; shutdown sessions server {server}");
-            let said = self.ask(&change).await?;
-            if self.leads().await? != wanted {
-                return Err(HaProxyError::Refused(self.address.clone(), server.clone(), said.trim().to_owned()));
+            // Open sessions would stay on the old primary. Send both commands in one line, so that they are closed
+            // even if the reply is lost: the next attempt finds the address correct and does nothing.
+            let shutdown = format!("shutdown sessions server {server}");
+            let reply = self.ask(&format!("set server {server} addr {host} port {port}; {shutdown}")).await?;
+            while self.leads().await? != wanted {
+                if started.elapsed() >= poll_limit {
+                    return Err(HaProxyError::Refused(self.address.clone(), server.clone(), reply.trim().to_owned()));
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+            if self.defers_changes().await? {
+                // A client that reconnected before the change took effect is on the old primary again.
+                self.ask(&shutdown).await?;
             }
             Ok(true)
         };
         timeout(limit, work).await.unwrap_or_else(|_| Err(HaProxyError::Late(self.address.clone())))
+    }
+
+    /// Checks whether this HAProxy applies an address change after its reply. Assumes so for an unknown version.
+    async fn defers_changes(&self) -> Result<bool, HaProxyError> {
+        let info = self.ask("show info").await?;
+        let version = info.lines().find_map(|line| line.strip_prefix("Version: ")).unwrap_or_default();
+        let mut numbers = version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());
+        Ok(numbers.next().zip(numbers.next()).is_none_or(|version| version >= DEFERS_SINCE))
     }
 
     /// Where the server leads; `None`: to nowhere yet.
@@ -100,3 +121,6 @@ impl Place {
         work.await.map_err(|error| HaProxyError::Unreachable(self.address.clone(), error))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -35,6 +35,19 @@ impl Proxy {
     /// # Errors
     /// When it cannot be made or does not start.
     pub async fn start(servers: &[ServerAddr], checks: &str, path: &str) -> Result<Self, FixtureError> {
+        Self::start_version("haproxy", servers, checks, path).await
+    }
+
+    /// Like [`Self::start`], with the HAProxy that `dev/debian/fetch.sh` provides under `name`.
+    ///
+    /// # Errors
+    /// When HAProxy cannot be fetched or does not start.
+    pub async fn start_version(
+        name: &str,
+        servers: &[ServerAddr],
+        checks: &str,
+        path: &str,
+    ) -> Result<Self, FixtureError> {
         let folder = Folder::new()?;
         let [admin, told, asks] = [free_port()?, free_port()?, free_port()?];
         let (host, port) = checks.rsplit_once(':').unwrap_or((checks, ""));
@@ -51,7 +64,7 @@ impl Proxy {
                  {checked}"
             ),
         )?;
-        let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/debian/fetch.sh"), &["haproxy"])?;
+        let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/debian/fetch.sh"), &[name])?;
         let config = folder.path().join("haproxy.cfg").to_string_lossy().into_owned();
         let program = Path::new(program.trim()).join("haproxy").to_string_lossy().into_owned();
         let args = vec![program, "-db".to_owned(), "-f".to_owned(), config];
