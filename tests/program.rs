@@ -2,6 +2,8 @@
 //! codes. Needs no cluster: the API server it is given does not exist.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+#[path = "program/bind.rs"]
+mod bind;
 #[path = "program/import.rs"]
 mod import;
 #[path = "program/krew.rs"]

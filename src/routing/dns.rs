@@ -125,8 +125,8 @@ impl Place {
                 }
                 let leads = session.leads(&name, &wanted).await?;
                 if leads && newest == Some(epoch) {
-                    // Questions are not signed: whoever may not change the name is to know before it has to be changed.
-                    session.ask(changes(zone)).await?;
+                    // Queries are not signed, so only an update reveals a missing permission before a failover needs it.
+                    session.ask(permission_check(zone, &name, &memory)?).await?;
                     return Ok(false);
                 }
                 let response = session.ask(update(zone.clone(), &wanted, &known, &mine)).await?.metadata.response_code;
@@ -173,6 +173,29 @@ fn changes(zone: Name) -> Message {
     message.metadata.recursion_desired = false;
     message.add_zone(Query::query(zone, RecordType::SOA));
     message
+}
+
+/// Builds an update that needs the same permissions as [`update`] and leaves the zone and its serial unchanged.
+///
+/// BIND's `update-policy` authorizes each record by name and type, so it accepts an empty update from any client. This
+/// update deletes one nonexistent record for each name and type that the real update changes.
+fn permission_check(zone: Name, name: &Name, epoch_name: &Name) -> Result<Message, DnsError> {
+    let mut message = changes(zone);
+    let text = TXT::try_from("permission-check".to_owned());
+    let text = text.map_err(|error| DnsError::Name(epoch_name.to_string(), error.to_string().into()))?;
+    let absent = [
+        (name, target("0.0.0.0")?),
+        (name, target("::")?),
+        (name, target("permission-check.invalid")?),
+        (epoch_name, RData::TXT(text)),
+    ];
+    for (name, data) in absent {
+        // RFC 2136, 2.5.4: delete one record from an RRset.
+        let mut deleted = Record::from_rdata(name.clone(), 0, data);
+        deleted.dns_class = DNSClass::NONE;
+        message.add_update(deleted);
+    }
+    Ok(message)
 }
 
 /// One message, so that nobody sees the name without a target; it does nothing unless the zone still remembers `known`.
