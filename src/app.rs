@@ -30,7 +30,7 @@ mod writes;
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::join};
-use kube::{Client, Config};
+use kube::Client;
 use tokio::{
     sync::{mpsc, watch},
     task::{JoinError, JoinHandle, JoinSet},
@@ -56,7 +56,7 @@ use crate::{
         orchestrator, page,
     },
     k8s::{
-        client::lease_config,
+        client::{lease_config, load},
         controller::mysql_cluster::{Controller, Scope},
         deadline,
         events::Events,
@@ -197,7 +197,7 @@ fn lease_settings(settings: &Settings, identity: &str) -> lease::Settings {
 /// Does everything that a replica of the operator does, until `stop` is cancelled or the Lease is given back or lost.
 async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     let kubernetes = |error: &dyn std::fmt::Display| AppError::Kubernetes(error.to_string());
-    let mut config = Config::infer().await.map_err(|error| kubernetes(&error))?;
+    let mut config = load::infer().await.map_err(|error| kubernetes(&error))?;
     let clock = SystemClock::start();
     let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
     let counter = writes::Counter { metrics: Arc::clone(&metrics), clock: clock.clone() };

@@ -12,6 +12,8 @@ mod krew;
 mod name;
 #[path = "program/plugin.rs"]
 mod plugin;
+#[path = "program/proxy.rs"]
+mod proxy;
 
 use std::{
     fs,

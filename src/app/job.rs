@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use kube::{Client, Config};
+use kube::Client;
 use tokio::{
     sync::{mpsc, watch},
     time::{sleep, timeout},
@@ -33,6 +33,7 @@ use crate::{
         watching::Watching,
     },
     k8s::{
+        client::load,
         controller::{
             once::{ReadError, of_record},
             validate::Desired,
@@ -115,7 +116,7 @@ impl Leadership for Claimed {
 /// # Errors
 /// [`JobError`].
 pub async fn run(settings: Settings) -> Result<Ended, JobError> {
-    let mut config = Config::infer().await.map_err(|error| JobError::Kubernetes(error.to_string()))?;
+    let mut config = load::infer().await.map_err(|error| JobError::Kubernetes(error.to_string()))?;
     deadline::configure(&mut config);
     let client = Client::try_from(config).map_err(|error| JobError::Kubernetes(error.to_string()))?;
     let desired = read(&client, &settings).await?;

@@ -1,4 +1,7 @@
-//! Clients of the API server for purposes that the ordinary one does not fit.
+//! Configuration of the clients of the API server.
+
+pub mod load;
+mod proxy;
 
 use std::time::Duration;
 

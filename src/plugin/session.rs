@@ -12,16 +12,18 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 use k8s_openapi::{NamespaceResourceScope, api::authentication::v1::SelfSubjectReview};
 use kube::{
-    Api, Client, Config, Resource, ResourceExt,
+    Api, Client, Resource, ResourceExt,
     api::{ListParams, PostParams},
-    config::{KubeConfigOptions, Kubeconfig},
 };
 use serde::de::DeserializeOwned;
 
 use super::Fault;
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlRegistration},
-    k8s::deadline::{CallError, within},
+    k8s::{
+        client::load,
+        deadline::{CallError, within},
+    },
 };
 
 /// Longest wait for one answer. Longer than the operator's: people have VPNs, and lose nothing meanwhile.
@@ -75,18 +77,11 @@ impl Access {
     /// # Errors
     /// [`Fault::Kubeconfig`].
     pub async fn new(target: Target) -> Result<Self, Fault> {
-        let options = KubeConfigOptions { context: target.context, ..KubeConfigOptions::default() };
-        let config = match target.kubeconfig {
-            Some(path) => match Kubeconfig::read_from(path) {
-                Ok(file) => Config::from_custom_kubeconfig(file, &options).await.map_err(|error| error.to_string()),
-                Err(error) => Err(error.to_string()),
-            },
-            None if options.context.is_some() => {
-                Config::from_kubeconfig(&options).await.map_err(|error| error.to_string())
-            }
-            None => Config::infer().await.map_err(|error| error.to_string()),
+        let config = match (target.kubeconfig.as_deref(), target.context.as_deref()) {
+            (None, None) => load::infer().await,
+            (path, context) => load::from_kubeconfig(path, context).await,
         };
-        let config = config.map_err(Fault::Kubeconfig)?;
+        let config = config.map_err(|error| Fault::Kubeconfig(error.to_string()))?;
         let namespace = target.namespace.unwrap_or_else(|| config.default_namespace.clone());
         let client = Client::try_from(config).map_err(|error| Fault::Kubeconfig(error.to_string()))?;
         Ok(Self { client, namespace })

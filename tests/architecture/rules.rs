@@ -89,7 +89,7 @@ const KEPT: &[(&str, &[&str])] = &[
     ("schemars", &["api", "http"]),
     ("mysql_async", &["mysql", "routing", "testing"]),
     ("object_store", &["app"]),
-    ("rustls", &["mysql", "app", "hooks", "http"]),
+    ("rustls", &["mysql", "k8s", "app", "hooks", "http"]),
     ("tokio_rustls", &["http"]),
     ("hyper_util", &["http"]),
     ("x509_cert", &["http"]),
