@@ -50,6 +50,14 @@ alerts() {
   rm "$rules"
 }
 
+# openshift: checks that the operator's pods have no fixed IDs on OpenShift, unless the user has set one.
+openshift() {
+  local ids
+  ids="$(render --api-versions security.openshift.io/v1 --set podSecurityContext.fsGroup=7 \
+    --show-only templates/deployment.yaml | grep -Eo '(runAsUser|runAsGroup|fsGroup): .*')"
+  [ "$ids" = 'fsGroup: 7' ] || die "expected only fsGroup: 7 on OpenShift, but the chart sets $ids"
+}
+
 case "${1:-}" in
   '') check= ;;
   --check) check=1 ;;
@@ -62,4 +70,5 @@ for values in tests/chart/*.values.yaml; do
   # The definitions are generated, and in manifests/baton.yaml.
   keep "${values%.values.yaml}.yaml" render --values "$values" --set crds.install=false
 done
+openshift
 alerts

@@ -55,6 +55,14 @@ jobs:
       memory: 64Mi
     limits:
       memory: 256Mi
+  # Requests and limits of the containers of `job` hooks. `resources` applies to Jobs that run Baton's image.
+  hookResources: {}
+  # Labels and annotations of all Job pods, for example sidecar.istio.io/inject: "false".
+  podLabels: {}
+  podAnnotations: {}
+  # Empty: user and group 65532, or on OpenShift the assigned ones. Otherwise only the IDs given here are set:
+  # { runAsNonRoot: true } leaves them all to the platform or the image.
+  podSecurityContext: {}
 
 # MysqlFleet: the operator makes, and removes, a MysqlCluster for each cluster of an inventory.
 fleets:
@@ -196,6 +204,7 @@ podLabels: {}
 # More environment variables, as a container has them.
 env: []
 
+# On OpenShift, which assigns the IDs, the chart omits those that are 65532.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

@@ -64,6 +64,7 @@ mod tests {
             cpu: "100m".to_owned(),
             memory: "64Mi".to_owned(),
             memory_limit: "256Mi".to_owned(),
+            options: None,
         };
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let (uid, tier) = ("uid".to_owned(), "Fast".to_owned());

@@ -15,7 +15,10 @@ use crate::{
         job::{self, Ended, JobError, Settings},
     },
     core::recovery::Phase,
-    k8s::jobs::pod::Setup,
+    k8s::jobs::{
+        options::{Metadata, PodOptions, PodSecurityContext, ResourceRequirements, parse},
+        pod::Setup,
+    },
     telemetry::logging::{self, Level},
 };
 
@@ -80,11 +83,34 @@ pub(super) struct Pods {
     /// Memory that a Job gets at most.
     #[arg(long, env = "BATON_JOB_MEMORY_LIMIT", default_value = "256Mi")]
     job_memory_limit: String,
+    /// Further requests and limits of Jobs that run the operator's image, as JSON: {"limits":{"cpu":"1"}}.
+    #[arg(long, env = "BATON_JOB_RESOURCES", value_parser = parse::<ResourceRequirements>)]
+    job_resources: Option<ResourceRequirements>,
+    /// Requests and limits of the containers of `job` hooks, as JSON. Default: none.
+    #[arg(long, env = "BATON_JOB_HOOK_RESOURCES", value_parser = parse::<ResourceRequirements>)]
+    job_hook_resources: Option<ResourceRequirements>,
+    /// Labels of all Job pods, as JSON: {"sidecar.istio.io/inject":"false"}.
+    #[arg(long, env = "BATON_JOB_POD_LABELS", value_parser = parse::<Metadata>)]
+    job_pod_labels: Option<Metadata>,
+    /// Annotations of all Job pods, as JSON: {"linkerd.io/inject":"disabled"}.
+    #[arg(long, env = "BATON_JOB_POD_ANNOTATIONS", value_parser = parse::<Metadata>)]
+    job_pod_annotations: Option<Metadata>,
+    /// Security context of Job pods, as JSON: {"runAsUser":1000}. With {} the platform or the image sets the user.
+    /// Default: user and group 65532, or {} if OpenShift assigned the operator's uid.
+    #[arg(long, env = "BATON_JOB_POD_SECURITY_CONTEXT", value_parser = parse::<PodSecurityContext>)]
+    job_pod_security_context: Option<PodSecurityContext>,
 }
 
 impl Pods {
     pub(super) fn settings(self, tier: LeaseTier) -> Option<JobSettings> {
         let given = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let options = PodOptions {
+            labels: self.job_pod_labels.unwrap_or_default(),
+            annotations: self.job_pod_annotations.unwrap_or_default(),
+            security_context: self.job_pod_security_context,
+            resources: self.job_resources,
+            hook_resources: self.job_hook_resources,
+        };
         let setup = Setup {
             image: given(self.job_image)?,
             pull_policy: given(self.job_pull_policy),
@@ -93,9 +119,16 @@ impl Pods {
             cpu: self.job_cpu,
             memory: self.job_memory,
             memory_limit: self.job_memory_limit,
+            options: Some(options.for_operator_uid(own_uid())),
         };
         Some(JobSettings { setup, tier: tier.word().to_owned() })
     }
+}
+
+/// Returns the real uid of this process, or `None` on a system without `/proc`.
+fn own_uid() -> Option<u32> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    status.lines().find_map(|line| line.strip_prefix("Uid:"))?.split_whitespace().next()?.parse().ok()
 }
 
 pub(super) fn run(job: Job) -> ExitCode {
@@ -136,5 +169,34 @@ fn carry(failover: Failover) -> ExitCode {
         }
         Err(error @ JobError::Lost(_)) => fail(&error.to_string(), LOST),
         Err(error) => fail(&error.to_string(), 1),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Command, FromArgMatches};
+    use regex::Regex;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_pod_options_of_the_chart_reach_the_jobs() {
+        let rendered =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/chart/everything.yaml")).unwrap();
+        let variables = Regex::new(r#"name: BATON_(JOB_\w+)\n +value: (".*")"#).unwrap();
+        let flags = variables.captures_iter(&rendered).map(|found| {
+            let value: String = serde_json::from_str(&found[2]).unwrap();
+            format!("--{}={value}", found[1].to_lowercase().replace('_', "-"))
+        });
+        let matches = Pods::augment_args(Command::new("baton")).no_binary_name(true).try_get_matches_from(flags);
+        let settings = Pods::from_arg_matches(&matches.unwrap()).unwrap().settings(LeaseTier::Fast).unwrap();
+        let options = settings.setup.options.unwrap();
+        assert_eq!(json!(options.labels), json!({ "sidecar.istio.io/inject": "false" }));
+        assert_eq!(json!(options.annotations), json!({ "linkerd.io/inject": "disabled" }));
+        assert_eq!(json!(options.security_context), json!({ "runAsUser": 1_234_567 }));
+        assert_eq!(json!(options.resources), json!({ "requests": {}, "limits": { "cpu": "500m" } }));
+        assert_eq!(json!(options.hook_resources), json!({ "limits": { "memory": "1Gi" } }));
+        assert!(own_uid().is_some());
     }
 }

@@ -207,7 +207,7 @@ fn work(hook: &Hook, mut env: Vec<EnvVar>, timeout_s: i64, template: Option<PodT
             env.extend(of_sql(sql));
             program("sql", env, Vec::new())
         }
-        (.., Some(job)) => Work::Owners(Box::new(PodTemplateSpec { metadata: None, spec: Some(of_job(job, env)) })),
+        (.., Some(job)) => Work::HookContainer(Box::new(of_job(job, env))),
         _ if hook.dns.is_some() => {
             env.extend(hook.dns.iter().flat_map(|dns| of_dns(&dns.rfc2136)));
             program("dns", env, Vec::new())

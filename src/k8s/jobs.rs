@@ -3,6 +3,7 @@
 //! The name follows from cluster, record and purpose, so a Job exists once whoever asks for it and however
 //! often (I10). It goes with its cluster, and some time after its end by itself.
 
+pub mod options;
 pub mod pod;
 pub mod said;
 
@@ -67,6 +68,8 @@ pub enum Work {
     Program(Program),
     /// Whatever the owner of the cluster wants.
     Owners(Box<PodTemplateSpec>),
+    /// The user's container of a `job` hook, in a pod that Baton defines.
+    HookContainer(Box<PodSpec>),
 }
 
 /// How far a Job is.
@@ -123,12 +126,17 @@ pub fn job(setup: &Setup, task: &Task<'_>) -> Job {
     let labels = labels.into_iter().chain(task.hook.map(|hook| (LABEL_HOOK, hook)));
     let labels: BTreeMap<_, _> =
         labels.filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name.to_owned(), label(text))).collect();
+    let options = setup.options.clone().unwrap_or_default();
+    let configured = |pod, resources| PodTemplateSpec { metadata: None, spec: Some(options.configure(pod, resources)) };
     let mut template = match &task.work {
-        Work::Program(program) => PodTemplateSpec { metadata: None, spec: Some(pod::of(setup, program)) },
+        Work::Program(program) => configured(pod::of(setup, program), options.resources.as_ref()),
+        Work::HookContainer(pod) => configured((**pod).clone(), options.hook_resources.as_ref()),
         Work::Owners(template) => (**template).clone(),
     };
     template.spec.get_or_insert_default().active_deadline_seconds = task.run_s;
-    template.metadata.get_or_insert_default().labels.get_or_insert_default().extend(labels.clone());
+    let metadata = template.metadata.get_or_insert_default();
+    metadata.labels.get_or_insert_default().extend(labels.clone());
+    options.add_metadata(metadata);
     Job {
         metadata: ObjectMeta {
             name: Some(task.name.clone()),

@@ -7,6 +7,11 @@ jobs:
   enabled: true
   namespaces: [shop, billing]
   secretNames: [shop-mysql]
+  resources: { limits: { cpu: 500m } }
+  hookResources: { limits: { memory: 1Gi } }
+  podLabels: { sidecar.istio.io/inject: "false" }
+  podAnnotations: { linkerd.io/inject: disabled }
+  podSecurityContext: { runAsUser: 1234567 }
 fleets:
   enabled: true
 api:

@@ -808,6 +808,16 @@ spec:
               value: "64Mi"
             - name: BATON_JOB_MEMORY_LIMIT
               value: "256Mi"
+            - name: BATON_JOB_HOOK_RESOURCES
+              value: "{\"limits\":{\"memory\":\"1Gi\"}}"
+            - name: BATON_JOB_POD_ANNOTATIONS
+              value: "{\"linkerd.io/inject\":\"disabled\"}"
+            - name: BATON_JOB_POD_LABELS
+              value: "{\"sidecar.istio.io/inject\":\"false\"}"
+            - name: BATON_JOB_POD_SECURITY_CONTEXT
+              value: "{\"runAsUser\":1234567}"
+            - name: BATON_JOB_RESOURCES
+              value: "{\"limits\":{\"cpu\":\"500m\"},\"requests\":{}}"
             - name: RUST_BACKTRACE
               value: "1"
           ports:

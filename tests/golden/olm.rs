@@ -68,6 +68,13 @@ fn of_the_manager(mut object: Value) -> Value {
     object
 }
 
+/// Removes the uid and groups from a Deployment's spec. OpenShift assigns them; elsewhere the image's user applies.
+fn without_fixed_ids(mut spec: Value) -> Value {
+    let context = spec["template"]["spec"]["securityContext"].as_object_mut().unwrap();
+    context.retain(|key, _| !["runAsUser", "runAsGroup", "fsGroup"].contains(&key.as_str()));
+    spec
+}
+
 /// The rules of the role `name`, for the operator's account.
 fn permissions(chart: &[Value], names: &[&str]) -> Value {
     let is_role =
@@ -127,7 +134,7 @@ fn version(chart: &[Value]) -> Value {
                     "deployments": [{
                         "name": "baton",
                         "label": of_the_manager(deployment.clone())["metadata"]["labels"],
-                        "spec": deployment["spec"],
+                        "spec": without_fixed_ids(deployment["spec"].clone()),
                     }],
                 },
             },
@@ -151,6 +158,15 @@ fn the_bundle_can_be_installed() {
         assert_eq!(rules::broken(&example, None), Vec::<String>::new());
     }
     assert!(bundle.iter().all(|object| object["metadata"]["namespace"].is_null()));
+}
+
+#[test]
+fn the_bundle_leaves_the_uid_to_the_platform() {
+    let version = version(&chart());
+    let pod = &version["spec"]["install"]["spec"]["deployments"][0]["spec"]["template"]["spec"];
+    assert_eq!(pod["securityContext"], json!({ "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } }));
+    // Without runAsUser, the kubelet enforces runAsNonRoot by the image's user, which must be numeric.
+    assert!(page("dev/images/baton/Dockerfile").contains("\nUSER 65532:65532\n"));
 }
 
 /// All that the chart binds to the operator's account, and nothing else.

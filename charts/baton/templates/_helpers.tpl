@@ -236,3 +236,34 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   resources: [events]
   verbs: [create, patch]
 {{- end -}}
+
+{{/* Security context of the operator's pods. OpenShift assigns the IDs and rejects 65532, so that default is omitted there. */}}
+{{- define "baton.podSecurityContext" -}}
+{{- $context := .Values.podSecurityContext }}
+{{- if and $context (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+{{- if eq (get $context . | int) 65532 }}
+{{- $context = omit $context . }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- toYaml $context }}
+{{- end }}
+
+{{/* Environment variables for the optional settings of Job pods. "$$" keeps Kubernetes from expanding $(NAME) in a value. */}}
+{{- define "baton.jobPodEnv" -}}
+{{- with .Values.jobs }}
+{{- $options := dict "POD_LABELS" .podLabels "POD_ANNOTATIONS" .podAnnotations "POD_SECURITY_CONTEXT" .podSecurityContext "HOOK_RESOURCES" .hookResources }}
+{{- $requests := omit .resources.requests "cpu" "memory" }}
+{{- $limits := omit .resources.limits "memory" }}
+{{- if or $requests $limits }}
+{{- $_ := set $options "RESOURCES" (dict "requests" $requests "limits" $limits) }}
+{{- end }}
+{{- range $name, $value := $options }}
+{{- if $value }}
+- name: BATON_JOB_{{ $name }}
+  value: {{ toJson $value | replace "$" "$$" | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

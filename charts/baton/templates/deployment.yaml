@@ -43,7 +43,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       securityContext:
-        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+        {{- include "baton.podSecurityContext" . | nindent 8 }}
       affinity:
         {{- if .Values.affinity }}
         {{- toYaml .Values.affinity | nindent 8 }}
@@ -143,6 +143,9 @@ spec:
               value: {{ .Values.jobs.resources.requests.memory | quote }}
             - name: BATON_JOB_MEMORY_LIMIT
               value: {{ .Values.jobs.resources.limits.memory | quote }}
+            {{- with include "baton.jobPodEnv" . | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
             {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}

@@ -423,10 +423,7 @@ spec:
                   name: tmp
               enableServiceLinks: false
               securityContext:
-                fsGroup: 65532
-                runAsGroup: 65532
                 runAsNonRoot: true
-                runAsUser: 65532
                 seccompProfile:
                   type: RuntimeDefault
               serviceAccountName: baton

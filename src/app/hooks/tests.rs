@@ -59,6 +59,7 @@ impl Stage {
             cpu: "100m".to_owned(),
             memory: "64Mi".to_owned(),
             memory_limit: "256Mi".to_owned(),
+            options: None,
         };
         let shared = Shared {
             showing: client.clone(),

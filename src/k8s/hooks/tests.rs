@@ -2,7 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::{jobs::pod::Setup, *};
+use super::{
+    jobs::{
+        options::{PodOptions, parse},
+        pod::Setup,
+    },
+    *,
+};
 use crate::testing::api_server::ApiServer;
 
 fn key() -> ClusterKey {
@@ -19,6 +25,10 @@ fn hook(what: &Value) -> Hook {
 
 /// Its Job, as the API server gets it.
 fn job(what: &Value, on: Event, template: Option<PodTemplateSpec>) -> Value {
+    job_with(None, what, on, template)
+}
+
+fn job_with(options: Option<PodOptions>, what: &Value, on: Event, template: Option<PodTemplateSpec>) -> Value {
     let setup = Setup {
         image: "localhost/baton".to_owned(),
         pull_policy: None,
@@ -27,6 +37,7 @@ fn job(what: &Value, on: Event, template: Option<PodTemplateSpec>) -> Value {
         cpu: "100m".to_owned(),
         memory: "64Mi".to_owned(),
         memory_limit: "256Mi".to_owned(),
+        options,
     };
     let (key, run) = (key(), Run { hook: "ask".to_owned(), on });
     let occasion = Occasion { key: &key, uid: "uid", record: "shop-7", mark: "7", run: &run };
@@ -157,4 +168,40 @@ async fn a_pod_of_the_owners_has_a_token_only_where_they_say_so() {
         let found = pod_of(json!({ "spec": spec })).await;
         assert_eq!(found["spec"]["automountServiceAccountToken"], token, "{spec}");
     }
+}
+
+#[test]
+fn pod_options_apply_to_every_kind_of_hook() {
+    let options = PodOptions {
+        labels: parse(r#"{"sidecar.istio.io/inject": "false", "mysql.baton.dev/hook": "other"}"#).unwrap(),
+        annotations: parse(r#"{"linkerd.io/inject": "disabled"}"#).unwrap(),
+        security_context: Some(parse(r#"{"runAsUser": 1234}"#).unwrap()),
+        resources: Some(parse(r#"{"limits": {"cpu": "1"}}"#).unwrap()),
+        hook_resources: Some(parse(r#"{"requests": {"memory": "1Gi"}}"#).unwrap()),
+    };
+    let pod = |what: &Value, template| {
+        let pod = job_with(Some(options.clone()), what, Event::PostFailover, template)["spec"]["template"].take();
+        assert_eq!(pod["metadata"]["labels"]["sidecar.istio.io/inject"], "false", "{what}");
+        assert_eq!(pod["metadata"]["labels"]["mysql.baton.dev/hook"], "ask", "{what}");
+        pod
+    };
+    let built_in =
+        json!({ "requests": { "cpu": "100m", "memory": "64Mi" }, "limits": { "cpu": "1", "memory": "256Mi" } });
+    let context = json!({ "runAsUser": 1234, "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } });
+    for (what, resources) in [
+        (json!({ "http": { "url": "https://chat.example" } }), &built_in),
+        (json!({ "sql": { "secretName": "platform", "statement": "SELECT 1" } }), &built_in),
+        (json!({ "dns": { "rfc2136": { "server": "ns.example:53", "zone": "example" } } }), &built_in),
+        (json!({ "job": { "image": "localhost/tools" } }), &json!({ "requests": { "memory": "1Gi" } })),
+    ] {
+        let pod = pod(&what, None);
+        assert_eq!(pod["metadata"]["annotations"], json!({ "linkerd.io/inject": "disabled" }), "{what}");
+        assert_eq!(pod["spec"]["securityContext"], context, "{what}");
+        assert_eq!(pod["spec"]["containers"][0]["resources"], *resources, "{what}");
+    }
+    let template = json!({ "metadata": { "annotations": { "linkerd.io/inject": "enabled" } },
+        "spec": { "containers": [{ "name": "own" }] } });
+    let pod = pod(&json!({ "podTemplateName": "own" }), Some(serde_json::from_value(template).unwrap()));
+    assert_eq!(pod["metadata"]["annotations"], json!({ "linkerd.io/inject": "enabled" }));
+    assert!(pod["spec"]["securityContext"].is_null() && pod["spec"]["containers"][0]["resources"].is_null(), "{pod}");
 }

@@ -9,7 +9,9 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity,
 };
 
-/// Who runs in the pods: nobody in particular, the same as in the operator's.
+use super::options::PodOptions;
+
+/// Default uid and gid of Job pods, the same as in the operator's image.
 const USER: i64 = 65_532;
 
 /// What all Jobs have in common, as the operator is set up.
@@ -29,6 +31,8 @@ pub struct Setup {
     pub memory: String,
     /// Longest memory.
     pub memory_limit: String,
+    /// Further settings of the pods; `None`: the defaults.
+    pub options: Option<PodOptions>,
 }
 
 /// What the operator's image is to do.

@@ -17,6 +17,7 @@ fn setup() -> Setup {
         cpu: "100m".to_owned(),
         memory: "64Mi".to_owned(),
         memory_limit: "256Mi".to_owned(),
+        options: None,
     }
 }
 
