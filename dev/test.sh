@@ -15,12 +15,12 @@ dev/tools.sh
 for series in 5.6 9.7 mariadb10.11; do dev/mysql/fetch.sh "$series" >/dev/null; done
 dev/s3/build.sh >/dev/null
 dev/browser/fetch.sh >/dev/null
-for program in knotd haproxy mysqlrouter; do dev/debian/fetch.sh "$program" >/dev/null; done
+for program in knotd named haproxy haproxy-3 mysqlrouter; do dev/debian/fetch.sh "$program" >/dev/null; done
 if command -v micromamba >/dev/null; then
   for series in 5.7 8.0 8.4; do dev/mysql/fetch.sh "$series" >/dev/null; done
   for program in consul argocd redis-server flux cosign crane; do dev/conda/fetch.sh "$program" >/dev/null; done
 else
-  say "there is no micromamba: what needs MySQL 5.7 to 8.4, Consul, Argo CD, Flux or cosign is not run"
+  say "there is no micromamba: what needs MySQL 5.7 to 8.4, Kubernetes 1.30, Consul, Argo CD, Flux or cosign is not run"
 fi
 dev/kubernetes/build.sh localkube helm coredns runc containerd >/dev/null
 dev/manifests.sh --check
@@ -28,6 +28,7 @@ dev/gitops.sh
 dev/packages.sh
 cargo test --features testing --tests --no-run
 ! command -v micromamba >/dev/null || dev/release-check.sh
+! command -v micromamba >/dev/null || dev/oldest-kubernetes.sh
 
 say "== tests, on real servers and a real API server"
 (

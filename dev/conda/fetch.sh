@@ -3,7 +3,7 @@
 # is written for Consul, Argo CD and Flux must have been read by those, and MySQL is used in many versions. They come from
 # conda-forge, by micromamba.
 #
-# usage: dev/conda/fetch.sh consul|argocd|flux|redis-server|cosign|crane|mysqld-5.7|mysqld-8.0|mysqld-8.4
+# usage: dev/conda/fetch.sh consul|argocd|flux|redis-server|cosign|crane|etcd|kube-apiserver|kubectl|mysqld-5.7|mysqld-8.0|mysqld-8.4
 set -euo pipefail
 cd "$(dirname "$0")"
 # shellcheck source=dev/lib.sh
@@ -16,10 +16,13 @@ case "${1:-}" in
   redis-server) package='redis-server=8.8.0' ;;
   cosign) package='cosign=3.0.4' ;;
   crane) package='crane=0.21.6' ;;
+  etcd) package='etcd=3.4.16' ;;
+  kube-apiserver) package='kubernetes-server=1.30.3' ;;
+  kubectl) package='kubernetes-client=1.30.3' ;;
   mysqld-5.7) package='mysql=5.7.20' ;;
   mysqld-8.0) package='mysql-server=8.0.33' ;;
   mysqld-8.4) package='mysql-server=8.4.2' ;;
-  *) die "usage: dev/conda/fetch.sh consul|argocd|flux|redis-server|cosign|crane|mysqld-5.7|mysqld-8.0|mysqld-8.4" ;;
+  *) die "usage: dev/conda/fetch.sh consul|argocd|flux|redis-server|cosign|crane|etcd|kube-apiserver|kubectl|mysqld-5.7|mysqld-8.0|mysqld-8.4" ;;
 esac
 name=$1
 # Without the series.

@@ -25,7 +25,7 @@ fn servers() -> Vec<String> {
 fn tested() -> Vec<String> {
     assert!(read(".ci/run").contains("exec make test\n"), "every change runs make test");
     let programs = found("dev/test.sh", r"for program in ([^;]+); do dev/debian/fetch\.sh");
-    assert_eq!(programs, "knotd haproxy mysqlrouter", "name what else is tested on the page, and here");
+    assert_eq!(programs, "knotd named haproxy haproxy-3 mysqlrouter", "name what else is tested on the page, and here");
     let module = |file: &str, name: &str| found(file, &format!(r"(?m)^\s*{name} v(\d+\.\d+)\."));
     let package = |name: &str| found("dev/debian/fetch.sh", &format!(r"'{name}=(\d+\.\d+)\.\*'"));
     let conda = |name: &str| found("dev/conda/fetch.sh", &format!(r"'{name}=(\d+\.\d+)\.\d+'"));
@@ -35,9 +35,12 @@ fn tested() -> Vec<String> {
     });
     let others = [
         ("Kubernetes", module("dev/kubernetes/localkube/go.mod", r"k8s\.io/kubernetes")),
+        ("Kubernetes", conda("kubernetes-server")),
         ("Helm", module("dev/kubernetes/tools/go.mod", r"helm\.sh/helm/v\d")),
         ("HAProxy", package("haproxy")),
+        ("HAProxy", found("dev/debian/fetch.sh", r"'haproxy=(\d+)\.\*'")),
         ("Knot DNS", package("knot")),
+        ("BIND", found("dev/debian/fetch.sh", r"'bind9=1:(\d+\.\d+)\.\*'")),
         ("MySQL Router", package("mysql-router")),
         ("Consul", conda("consul")),
         ("Argo CD", conda("argocd-cli")),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.volumeClaimName) != has(self.s3)", "failover.export needs exactly one of volumeClaimName and s3"))]
 pub struct Export {
-    /// PersistentVolumeClaim in this namespace. A Job writes to it as user and group 65532.
+    /// PersistentVolumeClaim in this namespace. A Job writes to it as user and group 65532, unless the operator is configured otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')", "export.volumeClaimName must be the name of a PersistentVolumeClaim in this namespace"))]

@@ -8,13 +8,30 @@ use serde::{Deserialize, Serialize};
 
 use super::{mysql_port, promotion::PromotionRule};
 
+/// Returns the CEL rule that accepts a host name or an IP address. Kubernetes 1.30 has no `isIP`, so the rule spells
+/// out the IPv6 grammar of RFC 3986, section 3.2.2.
+fn host_rule() -> String {
+    let group = "[0-9A-Fa-f]{1,4}";
+    let octet = "(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])";
+    let last_32_bits = format!("({group}:{group}|({octet}[.]){{3}}{octet})");
+    // At most `count` groups, followed by `::`.
+    let gap_after = |count: u8| match count.checked_sub(1) {
+        Some(more) => format!("({group}(:{group}){{0,{more}}})?::"),
+        None => "::".to_owned(),
+    };
+    let compressed: Vec<_> = (0..=5).map(|count| format!("{}({group}:){{{}}}", gap_after(count), 5 - count)).collect();
+    let first_96_bits = format!("(({group}:){{6}}|{})", compressed.join("|"));
+    let ipv6 = format!("{first_96_bits}{last_32_bits}|{}{group}|{}", gap_after(6), gap_after(7));
+    format!("self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|{ipv6})$')")
+}
+
 /// One server by address.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Server {
     /// Host name or IP address, without port and without brackets.
     #[schemars(length(min = 1, max = 253))]
-    #[x_kube(validation = ("self.contains(':') ? isIP(self) : self.matches('^[A-Za-z0-9][A-Za-z0-9._-]*$')", "host must be a host name or an IP address, without port and without brackets"))]
+    #[x_kube(validation = (host_rule().as_str(), "host must be a host name or an IP address, without port and without brackets"))]
     pub host: String,
 
     /// TCP port.
@@ -193,4 +210,28 @@ pub struct Queries {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub server_alias: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv6Addr;
+
+    use regex::Regex;
+
+    use super::host_rule;
+
+    #[test]
+    fn the_host_rule_accepts_exactly_the_valid_ipv6_addresses() {
+        let rule = host_rule();
+        let pattern = Regex::new(rule.split('\'').nth(1).unwrap()).unwrap();
+        let groups = |count: usize| vec!["a0F"; count].join(":");
+        let endings =
+            ["", "1", ":1", ":0000", ":12345", ":g", ":", "::", "%eth0", ":192.0.2.255", ":1.2.3.256", ":01.2.3.4"];
+        for (before, after) in (0..=9).flat_map(|before| (0..=9).map(move |after| (before, after))) {
+            for (separator, ending) in [":", "::"].into_iter().flat_map(|one| endings.map(|ending| (one, ending))) {
+                let host = format!("{}{separator}{}{ending}", groups(before), groups(after));
+                assert_eq!(pattern.is_match(&host), host.parse::<Ipv6Addr>().is_ok(), "{host}");
+            }
+        }
+    }
 }

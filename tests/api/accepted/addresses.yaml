@@ -14,3 +14,5 @@ spec:
   - {host: "2001:db8::1"}
   - {host: "::1", promotion: MustNot}
   - {host: db_1.Example}
+  - {host: "2001:DB8:0:0:0:0:0:2"}
+  - {host: "64:ff9b::192.0.2.7"}

@@ -1,5 +1,5 @@
 # Refused by: schema
-# Message: may not be more than 253
+# Message: spec.servers[0].host: Too long
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -341,7 +341,7 @@ spec:
                       volumeClaimName:
                         description: >-
                           PersistentVolumeClaim in this namespace. A Job writes to it as user and group
-                          65532.
+                          65532, unless the operator is configured otherwise.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -1252,7 +1252,8 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: host must be a host name or an IP address, without port and without brackets
-                        rule: "self.contains(':') ? isIP(self) : self.matches('^[A-Za-z0-9][A-Za-z0-9._-]*$')"
+                        rule: >-
+                          self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|(([0-9A-Fa-f]{1,4}:){6}|::([0-9A-Fa-f]{1,4}:){5}|([0-9A-Fa-f]{1,4}(:[0-9A-Fa-f]{1,4}){0,0})?::([0-9A-Fa-f]{1,4}:){4}|([0-9A-Fa-f]{1,4}(:[0-9A-Fa-f]{1,4}){0,1})?::([0-9A-Fa-f]{1,4}:){3}|([0-9A-Fa-f]{1,4}(:[0-9A-Fa-f]{1,4}){0,2})?::([0-9A-Fa-f]{1,4}:){2}|([0-9A-Fa-f]{1,4}(:[0-9A-Fa-f]{1,4}){0,3})?::([0-9A-Fa-f]{1,4}:){1}|([0-9A-Fa-f]{1,4}(:[0-9A-Fa-f]{1,4}){0,4})?::([0-9A-Fa-f]{1,4}:){0})([0-9A-Fa-f]{1,4}:[0-9A-Fa-f]{1,4}|((25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])[.]){3}(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9]))|([0-9A-Fa-f]{1,4}(:[0-9A-Fa-f]{1,4}){0,5})?::[0-9A-Fa-f]{1,4}|([0-9A-Fa-f]{1,4}(:[0-9A-Fa-f]{1,4}){0,6})?::)$')
                     labels:
                       additionalProperties:
                         type: string
