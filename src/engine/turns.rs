@@ -74,6 +74,12 @@ impl Turns {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The number of recoveries that currently hold a turn.
+    #[must_use]
+    pub fn taken(&self) -> usize {
+        self.queue().taken
+    }
+
     /// The turn of `cluster`, which asks at `now`; `None`: it waits, and is to ask again soon. Higher priorities first.
     #[must_use]
     pub fn ask(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
