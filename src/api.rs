@@ -30,6 +30,8 @@ pub const GROUP: &str = "mysql.baton.dev";
 pub const VERSION: &str = "v1alpha1";
 /// The one field manager of everything Baton applies.
 pub const FIELD_MANAGER: &str = "baton";
+/// Finalizer on a `MysqlCluster` and a `MysqlFailover` while a recovery runs.
+pub const FINALIZER_RECOVERY: &str = "mysql.baton.dev/recovery";
 /// Label: name of the `MysqlCluster` that a managed object belongs to.
 pub const LABEL_CLUSTER: &str = "mysql.baton.dev/cluster";
 /// Label: what a Service or EndpointSlice leads to, `primary` or `replica`.

@@ -45,7 +45,10 @@ use self::{
     world::Ending,
 };
 use crate::{
-    core::election::{Lost, Outcome, Timing},
+    core::{
+        election::{Lost, Outcome, Timing},
+        time::Mono,
+    },
     engine::{
         clock::SystemClock,
         ports::{Clock, Leadership},
@@ -57,7 +60,10 @@ use crate::{
     },
     k8s::{
         client::{lease_config, load},
-        controller::mysql_cluster::{Controller, Scope},
+        controller::{
+            mysql_cluster::{Controller, Scope},
+            ownership::{Owners, Ownership},
+        },
         deadline,
         events::Events,
         jobs::pod::Setup,
@@ -157,6 +163,16 @@ struct Shared {
     turns: Turns,
     pictures: Pictures,
     traces: Traces,
+    owners: Owners,
+    /// Set for the tasks that act on the servers of one cluster. They lead only while that cluster owns its topology.
+    ownership: Option<watch::Receiver<Ownership>>,
+}
+
+impl Leadership for Shared {
+    fn leader_until(&self) -> Option<Mono> {
+        let owns = self.ownership.as_ref().is_none_or(|ownership| *ownership.borrow() == Ownership::Owner);
+        self.leader.leader_until().filter(|_| owns)
+    }
 }
 
 impl Shared {
@@ -167,7 +183,7 @@ impl Shared {
 
     /// For how long this process surely leads.
     fn leads_for(&self) -> Duration {
-        let until = self.leader.leader_until();
+        let until = self.leader_until();
         Duration::from_millis(until.map_or(0, |until| until.since_ms(self.clock.now())))
     }
 }
@@ -194,21 +210,24 @@ fn lease_settings(settings: &Settings, identity: &str) -> lease::Settings {
     }
 }
 
-/// Does everything that a replica of the operator does, until `stop` is cancelled or the Lease is given back or lost.
-async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
+/// The API client for the Lease, and the one for everything else.
+async fn clients(timing: Timing, metrics: &Arc<Metrics>, clock: &SystemClock) -> Result<(Client, Client), AppError> {
     let kubernetes = |error: &dyn std::fmt::Display| AppError::Kubernetes(error.to_string());
     let mut config = load::infer().await.map_err(|error| kubernetes(&error))?;
+    let counter = writes::Counter { metrics: Arc::clone(metrics), clock: clock.clone() };
+    let lease = writes::client(lease_config(config.clone(), timing), &counter).map_err(|error| kubernetes(&error))?;
+    deadline::configure(&mut config);
+    Ok((lease, writes::client(config, &counter).map_err(|error| kubernetes(&error))?))
+}
+
+/// Does everything that a replica of the operator does, until `stop` is cancelled or the Lease is given back or lost.
+async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     let clock = SystemClock::start();
     let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
-    let counter = writes::Counter { metrics: Arc::clone(&metrics), clock: clock.clone() };
-    let lease_config = lease_config(config.clone(), settings.timing);
-    let lease_client = writes::client(lease_config, &counter).map_err(|error| kubernetes(&error))?;
-    deadline::configure(&mut config);
-    let client = writes::client(config, &counter).map_err(|error| kubernetes(&error))?;
+    let (lease_client, client) = clients(settings.timing, &metrics, &clock).await?;
     let identity = lease::identity(&settings.pod_name);
-    let lease = lease_settings(&settings, &identity);
-    let lease_name = format!("{}/{}", lease.namespace, lease.name);
-    let (elector, leader) = Elector::new(lease_client, lease, Arc::new(clock.clone()));
+    let lease_name = format!("{}/{}", settings.lease_namespace, settings.lease_name);
+    let (elector, leader) = Elector::new(lease_client, lease_settings(&settings, &identity), Arc::new(clock.clone()));
     let telling = leading::tell(leader.clone(), identity.clone(), lease_name, Arc::clone(&metrics));
     let telling = AbortOnDrop(tokio::spawn(telling));
     let ((ready, is_ready), pictures, level) = (watch::channel(false), Pictures::default(), settings.level.clone());
@@ -239,10 +258,22 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     let (events, publishing) = Events::new(&client, &identity);
     let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
     let mut publishing = AbortOnDrop(tokio::spawn(join(publishing, sending).map(|((), ())| ())));
-    let (jobs, ending) = (settings.jobs.clone(), Ending::default());
-    let (showing, turns) = (order::showing(&client), Turns::default());
-    let shared =
-        Shared { client, showing, clock, leader, identity, metrics, events, jobs, ending, turns, pictures, traces };
+    let shared = Shared {
+        showing: order::showing(&client),
+        client,
+        clock,
+        leader,
+        identity,
+        metrics,
+        events,
+        jobs: settings.jobs.clone(),
+        ending: Ending::default(),
+        turns: Turns::default(),
+        pictures,
+        traces,
+        owners: controller.owners(),
+        ownership: None,
+    };
     let fleets = AbortOnDrop(tokio::spawn(fleets::run(shared.clone(), settings.namespaces.clone())));
     let release = CancellationToken::new();
     let mut election = tokio::spawn(elect(elector, synced, release.clone()));

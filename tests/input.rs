@@ -18,6 +18,8 @@ mod client;
 mod durable;
 #[path = "input/evicted.rs"]
 mod evicted;
+#[path = "input/finalizers.rs"]
+mod finalizers;
 #[path = "input/fleet.rs"]
 mod fleet;
 #[path = "input/forced.rs"]
@@ -32,6 +34,8 @@ mod hooks;
 mod jobs;
 #[path = "input/operated.rs"]
 mod operated;
+#[path = "input/ownership.rs"]
+mod ownership;
 #[path = "input/page.rs"]
 mod page;
 #[path = "input/planned.rs"]

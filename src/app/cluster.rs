@@ -3,6 +3,7 @@
 
 mod exports;
 mod lag;
+mod ownership;
 mod probes;
 mod rebuild;
 mod report;
@@ -66,24 +67,28 @@ pub(super) async fn run(shared: Shared, key: ClusterKey, mut wanted: watch::Rece
     let measuring = lag::measure(shared.pictures.clone(), Arc::clone(&shared.metrics), key.clone());
     let _measuring = AbortOnDrop(tokio::spawn(measuring));
     let mut engine: Option<Engine> = None;
+    let mut ownership = shared.owners.subscribe(&key);
+    let shared = Shared { ownership: Some(ownership.clone()), ..shared };
     loop {
+        let owned = ownership.borrow_and_update().clone();
         let now = wanted.borrow_and_update().clone();
         match &now.desired {
             Some(desired) => match &mut engine {
                 Some(engine) => engine.update(&shared, &key, desired, &now),
-                None => {
-                    let started = Engine::start(&shared, &key, desired, &now);
-                    let (view, asks) = (started.view.clone(), started.asks.clone());
-                    let door = Door::new(view, asks, wanted.clone()).publishing(started.published.clone());
-                    shared.pictures.open(&key, door);
-                    engine = Some(started);
-                }
+                None => engine = Some(Engine::start(&shared, &key, desired, &now)),
             },
             None => engine = None,
         }
-        report.round(&now, engine.as_ref()).await;
+        if let Some(engine) = &mut engine {
+            engine.list(&shared, &key, &wanted, ownership::refused(&now, &owned));
+        }
+        if now.refused() {
+            shared.owners.withdraw(&key);
+        }
+        report.round(&now, engine.as_ref(), &owned).await;
         tokio::select! {
             changed = wanted.changed() => if changed.is_err() { return },
+            Ok(()) = ownership.changed() => {}
             () = viewed(&mut engine, &key) => {}
             () = tokio::time::sleep(ROUND) => {}
         }
@@ -115,6 +120,8 @@ struct Engine {
     view: watch::Receiver<Option<ClusterView>>,
     asks: mpsc::Sender<Ask>,
     published: watch::Receiver<Option<Arc<Picture>>>,
+    /// The HTTP API lists the cluster.
+    listed: bool,
     _tasks: Vec<AbortOnDrop>,
 }
 
@@ -160,9 +167,10 @@ impl Engine {
         };
         let rebuilds = rebuild::Keeper::new(rebuilds).run();
         let (asks, asks_receiver) = mpsc::channel(ASKS);
+        let (picture, published) = watch::channel(None);
+        let owning = ownership::report(shared.owners.clone(), key.clone(), published.clone(), history.subscribe());
         let inputs =
             Inputs { looks: looks_receiver, desired: desired_receiver, history: history_receiver, asks: asks_receiver };
-        let (picture, published) = watch::channel(None);
         let outputs = Outputs { view: view_sender, watching: watching_sender, picture };
         let task = Cluster::new(key.clone(), &shared.identity, world, inputs, outputs).run();
         let (seen, seen_receiver) = mpsc::channel(LOOKS);
@@ -174,12 +182,27 @@ impl Engine {
             tokio::spawn(task),
             tokio::spawn(watches),
             tokio::spawn(relay),
+            tokio::spawn(owning),
             tokio::spawn(rebuilds),
             tokio::spawn(evictions),
             tokio::spawn(hooks.clone().detections()),
         ];
         let _tasks = tasks.map(AbortOnDrop).into();
-        Self { desired, options, history, routing, reigned, hooks, routes, told, view, asks, published, _tasks }
+        let listed = false;
+        Self { desired, options, history, routing, reigned, hooks, routes, told, view, asks, published, listed, _tasks }
+    }
+
+    /// Lists the cluster in the HTTP API, or as `refused`, so that a request by server address finds only the owner.
+    fn list(&mut self, shared: &Shared, key: &ClusterKey, wanted: &watch::Receiver<Wanted>, refused: Option<Wanted>) {
+        let listed = std::mem::replace(&mut self.listed, refused.is_none());
+        if refused.is_some() {
+            shared.pictures.refuse(key, refused);
+            shared.pictures.close(key);
+        } else if !listed {
+            let door = Door::new(self.view.clone(), self.asks.clone(), wanted.clone());
+            shared.pictures.open(key, door.publishing(self.published.clone()));
+            shared.pictures.refuse(key, None);
+        }
     }
 
     fn update(&mut self, shared: &Shared, key: &ClusterKey, wanted: &Arc<validate::Desired>, now: &Wanted) {
@@ -225,12 +248,12 @@ fn world(
 ) -> Arc<ClusterWorld> {
     Arc::new(ClusterWorld {
         servers,
-        records: Records::new(&shared.client, key.clone()),
+        records: Records::new(&shared.client, key.clone()).with_finalizers(shared.turns.clone()),
         switchovers: Switchovers::new(&shared.client, &key.namespace),
         operations: Some(Operations::new(&shared.client, &key.namespace)),
         routing,
         hooks: Some(hooks),
-        right: Arc::new(shared.leader.clone()),
+        right: Arc::new(shared.clone()),
         jobs: jobs(shared, key, uid),
         clock: shared.clock.clone(),
         metrics: Arc::clone(&shared.metrics),

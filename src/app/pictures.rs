@@ -109,6 +109,11 @@ impl Pictures {
         doors.insert(key.clone(), door);
     }
 
+    /// Removes a cluster from the lists of the API.
+    pub(super) fn close(&self, key: &ClusterKey) {
+        self.doors.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+    }
+
     /// How to ask a cluster; `None`: it is not served.
     pub(super) fn door(&self, key: &ClusterKey) -> Option<Door> {
         let doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);

@@ -57,6 +57,10 @@ pub(super) async fn supervise(
 ) {
     let (synced, over) = (controller.synced(), CancellationToken::new());
     let _over = over.clone().drop_guard();
+    let leading = shared.clone();
+    // Only the holder of the Lease writes, and it has listed all objects and records before it took the Lease.
+    let finalizers = controller.finalizers().run(shared.showing.clone(), move || leading.leads());
+    let _finalizers = AbortOnDrop(tokio::spawn(finalizers));
     tokio::spawn(controller.run(over));
     follow(shared, changes, synced, ready, stop).await;
 }

@@ -4,8 +4,10 @@
 pub mod change;
 pub mod claims;
 pub mod dereference;
+pub mod finalizers;
 pub mod mysql_cluster;
 pub mod once;
+pub mod ownership;
 pub mod reconcile;
 pub mod show;
 pub mod status;

@@ -5,7 +5,9 @@
 //! once the cluster's status says so, again by compare-and-swap. A call that was done but answered with
 //! an error is found out by reading again. See docs/safety.md, "Failing over", 1.
 
+mod create;
 pub mod executor;
+pub(super) mod finalizer;
 pub mod history;
 pub mod hooks;
 pub mod membership;
@@ -17,31 +19,27 @@ pub mod translate;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use kube::{
     Api, Client, ResourceExt,
-    api::{ListParams, PostParams, Resource},
+    api::{ListParams, PostParams},
 };
 use tokio::sync::Mutex;
 
 use super::{
-    apply::owned_by,
     conditions::{self, Wanted},
     deadline::{CallError, within},
 };
 use crate::{
-    api::{
-        FIELD_MANAGER, LABEL_CLUSTER, MysqlClusterStatus, MysqlFailover, MysqlFailoverSpec, MysqlFailoverStatus,
-        mysql_cluster::FailoverSummary, mysql_failover::LostRole,
-    },
+    api::{FIELD_MANAGER, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
     core::{
         id::ClusterKey,
         recovery::{Part, Phase, Recovery},
     },
-    engine::ports::JournalError,
+    engine::{ports::JournalError, turns::Turns},
 };
 use stored::StoredCluster;
-use translate::{cause_of, read_phase, role_of, status_of};
+use translate::{read_phase, status_of};
 
 /// Compare-and-swap attempts before giving up; every failed one means that somebody else wrote.
 const SWAPS_MAX: u32 = 5;
@@ -59,6 +57,8 @@ pub struct Records {
     claim_s: Option<u32>,
     /// The newest version of the record under way that this process wrote or read.
     newest: Mutex<Option<MysqlFailover>>,
+    /// The recoveries of this process, if this journal patches finalizers. A Job has no permission to patch.
+    turns: Option<Turns>,
 }
 
 /// What a compare-and-swap on an object's status comes to.
@@ -88,7 +88,7 @@ impl Records {
     pub fn new(client: &Client, key: ClusterKey) -> Self {
         let clusters = stored::clusters(client, &key.namespace);
         let records = Api::namespaced(client.clone(), &key.namespace);
-        Self { clusters, records, key, budget: BUDGET, claim_s: None, newest: Mutex::new(None) }
+        Self { clusters, records, key, budget: BUDGET, claim_s: None, newest: Mutex::new(None), turns: None }
     }
 
     /// With another wait for each call.
@@ -106,17 +106,18 @@ impl Records {
     pub async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
         // Before any call: the record's timings are counted from its start, which is to be when the failure was certain.
         let recovery = &Recovery { began_ms: Timestamp::now().as_millisecond().try_into().ok(), ..recovery.clone() };
+        if recovery.cause.is_forced() {
+            return Box::pin(self.begin_request(recovery)).await;
+        }
         let cluster = self.cluster().await?;
         let name = recovery.record.clone();
         epoch_swap(&cluster, &name, recovery)?;
-        if recovery.cause.is_forced() {
-            return Box::pin(self.begin_request(cluster, recovery)).await;
-        }
         // A Job has only records that are there, and no right to make any.
-        let record = match self.claim_s {
-            Some(_) => self.record(&name).await?,
-            None => self.create(&cluster, &name, recovery).await?,
+        let (protected, record) = match self.claim_s {
+            Some(_) => (None, self.record(&name).await),
+            None => Box::pin(self.protect_during(&cluster, self.create(&cluster, &name, recovery))).await,
         };
+        let (cluster, record) = (protected.unwrap_or(cluster), record?);
         // The record's name admits one; the two swaps do not depend on each other.
         let written = Box::pin(self.write(record, recovery, Claim::Begin));
         let epoch = Box::pin(self.win_epoch(cluster, &name, recovery));
@@ -124,7 +125,7 @@ impl Records {
         written.and(epoch)
     }
 
-    /// Writes the record's status.
+    /// Writes the record's status, and removes the finalizers if the recovery has finished.
     ///
     /// # Errors
     /// As [`Self::begin`].
@@ -135,7 +136,11 @@ impl Records {
             Some(record) => record,
             None => self.record(&name).await?,
         };
-        Box::pin(self.write(record, recovery, Claim::Own)).await
+        Box::pin(self.write(record, recovery, Claim::Own)).await?;
+        if recovery.phase.finished() {
+            Box::pin(self.release()).await;
+        }
+        Ok(())
     }
 
     async fn cluster(&self) -> Result<StoredCluster, JournalError> {
@@ -163,34 +168,6 @@ impl Records {
     async fn record(&self, name: &str) -> Result<MysqlFailover, JournalError> {
         let get = self.records.get(name);
         within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unwritten(name, &error))
-    }
-
-    /// Creates the record, or reads the one that is there.
-    async fn create(
-        &self,
-        cluster: &StoredCluster,
-        name: &str,
-        recovery: &Recovery,
-    ) -> Result<MysqlFailover, JournalError> {
-        let wanted = new_record(&self.key, cluster, name, recovery);
-        let params = params();
-        let create = self.records.create(&params, &wanted);
-        match within(self.budget, "create the MysqlFailover", create).await {
-            Ok(created) => Ok(created),
-            Err(error) if error.is_forbidden() => Err(JournalError::Forbidden(error.to_string())),
-            Err(error) if error.is_refusal() && !error.is_already_exists() => Err(unavailable(&error)),
-            // It is there, or may be: an answer other than success can follow success.
-            Err(error) => {
-                let found = self.record(name).await.map_err(|_| unavailable(&error))?;
-                // One that Baton made and nobody began may tell the cause in other words.
-                let unbegun = found.status.is_none() && found.labels().contains_key(LABEL_CLUSTER);
-                let ours = unbegun && about_the_same(&found.spec, &wanted.spec);
-                if found.spec != wanted.spec && !ours {
-                    return Err(JournalError::Lost(format!("{name} is about something else")));
-                }
-                Ok(found)
-            }
-        }
     }
 
     /// Compare-and-swap of the record's status.
@@ -280,33 +257,6 @@ enum Claim<'a> {
     Taken(Option<&'a str>),
     /// It is ours and is left to its Job.
     Leave,
-}
-
-/// Whether two records are about one failover. A reign has one; of intermediate primaries several may be lost.
-fn about_the_same(found: &MysqlFailoverSpec, wanted: &MysqlFailoverSpec) -> bool {
-    let server = wanted.role == LostRole::Primary || found.cause.server == wanted.cause.server;
-    found.cluster_name == wanted.cluster_name && found.role == wanted.role && server
-}
-
-/// What a fresh record looks like.
-fn new_record(key: &ClusterKey, cluster: &StoredCluster, name: &str, recovery: &Recovery) -> MysqlFailover {
-    let spec = MysqlFailoverSpec {
-        cluster_name: key.name.clone(),
-        cause: cause_of(&recovery.cause),
-        role: role_of(recovery.part),
-        candidate: None,
-        skip_hooks: false,
-        gone_servers: Vec::new(),
-    };
-    let mut record = MysqlFailover::new(name, spec);
-    record.metadata = ObjectMeta {
-        name: Some(name.to_owned()),
-        namespace: Some(key.namespace.clone()),
-        labels: Some([(LABEL_CLUSTER.to_owned(), key.name.clone())].into()),
-        owner_references: cluster.meta().uid.as_deref().map(|uid| vec![owned_by(key, uid)]),
-        ..ObjectMeta::default()
-    };
-    record
 }
 
 /// What to write into a record whose present version is `found`.

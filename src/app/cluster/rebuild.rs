@@ -340,7 +340,7 @@ impl Keeper {
         let cloner = cloner.map_err(|error| Refusal::Waits(words(&error)))?;
         let once = self.with.records.rebuilt(&one.server, record, running).await;
         once.map_err(|error| Refusal::Waits(error.to_string()))?;
-        let until = self.with.shared.leader.leader_until().filter(|until| *until > (self.now)());
+        let until = self.with.shared.leader_until().filter(|until| *until > (self.now)());
         let until = until.ok_or_else(|| wait("this process does not lead"))?;
         let (key, server, donor) = (self.with.key.clone(), one.server.clone(), again.donor.clone());
         tracing::warn!(

@@ -12,6 +12,7 @@ use super::{
     },
     Engine, Wanted,
     exports::Exports,
+    ownership::{ConflictLog, visible},
     seldom::Seldom,
     tend::Tending,
 };
@@ -22,6 +23,7 @@ use crate::{
     },
     k8s::{
         controller::{
+            ownership::Ownership,
             show::Shower,
             status::{Exported, Problem, Progress, Shown},
         },
@@ -64,6 +66,7 @@ pub(super) struct Report {
     /// UIDs of what was last asked for in vain, and refused.
     refused: Vec<String>,
     exports: Exports,
+    conflict: ConflictLog,
     _shower: AbortOnDrop,
 }
 
@@ -87,13 +90,19 @@ impl Report {
             often: Seldom::default(),
             unserved: None,
             refused: Vec::new(),
+            conflict: ConflictLog::default(),
             _shower: AbortOnDrop(tokio::spawn(shower)),
         }
     }
 
     /// One round: what has to be written is written, what is to be shown is handed on.
-    pub(super) async fn round(&mut self, wanted: &Wanted, engine: Option<&Engine>) {
-        let view = engine.and_then(|engine| engine.view.borrow().clone());
+    pub(super) async fn round(&mut self, wanted: &Wanted, engine: Option<&Engine>, ownership: &Ownership) {
+        let view = engine.and_then(|engine| engine.view.borrow().clone()).filter(|view| visible(view, ownership));
+        let conflict = self.conflict.update(&self.key, ownership, &self.shared.metrics);
+        if conflict.is_some() {
+            // The metrics are set again when this object takes over.
+            self.told = None;
+        }
         let routing = engine.and_then(|engine| engine.routing.borrow().clone());
         let leads = self.shared.leads();
         if leads {
@@ -102,7 +111,8 @@ impl Report {
             if self.follow(wanted).await {
                 self.tending.tend(wanted).await;
             }
-            self.refuse_unserved(wanted, engine.is_none()).await;
+            let refusal = wanted.refusal.as_ref().filter(|_| engine.is_none()).map(|refusal| &refusal.problem);
+            self.refuse_unserved(wanted, refusal.or(conflict.as_ref())).await;
         } else if self.led {
             if let Some(routing) = &routing {
                 routing.forget().await;
@@ -117,7 +127,7 @@ impl Report {
             self.tell(wanted, view, leads);
         }
         let routes = engine.filter(|_| leads).and_then(|engine| engine.routes.problem());
-        self.show(wanted, view, routes);
+        self.show(wanted, view, routes, conflict);
     }
 
     /// What changed is counted and said; the leader publishes it on the object too.
@@ -151,8 +161,8 @@ impl Report {
         ClusterShown { cluster: &self.key, view, before: before.as_ref() }.emit(&self.shared.metrics);
     }
 
-    fn show(&self, wanted: &Wanted, view: Option<ClusterView>, routes: Option<Problem>) {
-        let problem = wanted.refusal.as_ref().map(|refusal| refusal.problem.clone());
+    fn show(&self, wanted: &Wanted, view: Option<ClusterView>, routes: Option<Problem>, conflict: Option<Problem>) {
+        let problem = conflict.or_else(|| wanted.refusal.as_ref().map(|refusal| refusal.problem.clone()));
         if view.is_none() && problem.is_none() {
             // Nothing was seen yet: what another process wrote before says more.
             return;
@@ -239,8 +249,8 @@ impl Report {
     }
 
     /// What is asked of a cluster that cannot be served is refused, unless that soon passes.
-    async fn refuse_unserved(&mut self, wanted: &Wanted, idle: bool) {
-        let Some(refusal) = wanted.refusal.as_ref().filter(|_| idle) else {
+    async fn refuse_unserved(&mut self, wanted: &Wanted, problem: Option<&Problem>) {
+        let Some(problem) = problem else {
             self.unserved = None;
             return;
         };
@@ -253,7 +263,7 @@ impl Report {
         if since.elapsed() < UNSERVED || self.refused == open {
             return;
         }
-        let reason = format!("{} is not served: {}", self.key, refusal.problem.message);
+        let reason = format!("{} is not served: {}", self.key, problem.message);
         if orphans::refuse(&self.shared, &self.key, &asked_for, &reason).await {
             self.refused = open;
         }
@@ -306,89 +316,4 @@ fn problem(error: &crate::k8s::routing::RoutingError) -> Problem {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        core::{election::Timing, id::Epoch, status::AnalysisView},
-        engine::clock::SystemClock,
-        k8s::{
-            controller::status::tests::view,
-            events::Events,
-            lease::{Elector, Settings},
-            routing::{Part, Wish},
-        },
-        telemetry::metrics::Metrics,
-        testing::api_server::ApiServer,
-    };
-
-    fn key() -> ClusterKey {
-        ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() }
-    }
-
-    fn report(server: &ApiServer) -> Report {
-        let clock = SystemClock::start();
-        let (namespace, name, identity) = ("default".to_owned(), "baton".to_owned(), "baton-0".to_owned());
-        let lease = Settings { namespace, name, identity: identity.clone(), timing: Timing::FAST };
-        let (_, leader) = Elector::new(server.client(), lease, Arc::new(clock.clone()));
-        let (events, _) = Events::new(&server.client(), &identity);
-        let metrics = Arc::new(Metrics::new("0").unwrap());
-        let client = server.client();
-        Report::new(
-            Shared {
-                showing: client.clone(),
-                client,
-                clock,
-                leader,
-                identity,
-                metrics,
-                events,
-                jobs: None,
-                ending: Default::default(),
-                turns: Default::default(),
-                pictures: Default::default(),
-                traces: Default::default(),
-            },
-            key(),
-        )
-    }
-
-    fn routing(server: &ApiServer) -> Arc<Routing> {
-        let wish = Wish { service: "shop-primary".to_owned(), port: 3306, part: Part::Primary };
-        Arc::new(Routing::new(&server.client(), key(), "uid-1", wish))
-    }
-
-    fn endpoints(server: &ApiServer) -> usize {
-        let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
-        slice["endpoints"].as_array().map_or(0, Vec::len)
-    }
-
-    #[test]
-    fn a_recovery_is_not_told_as_more_that_is_wrong() {
-        let wrong = |code: &str, recovering| {
-            let server = "db-1:3306".parse().unwrap();
-            let analyses = vec![AnalysisView { code: code.to_owned(), server, message: String::new() }];
-            ClusterView { analyses, recovering, ..view() }
-        };
-        let begun = wrong("DeadPrimary", Some(Epoch(1)));
-        let code = |epoch| steady(&wrong("Other", epoch), Some(&begun)).into_owned().analyses.swap_remove(0).code;
-        assert_eq!([Some(Epoch(1)), Some(Epoch(2)), None].map(code), ["DeadPrimary", "Other", "Other"]);
-        assert_eq!(*steady(&begun, Some(&wrong("Other", None))), begun);
-    }
-
-    #[tokio::test]
-    async fn what_a_job_routed_is_read_when_its_failover_is_over() {
-        let server = ApiServer::new();
-        let (mut report, ours, job) = (report(&server), routing(&server), routing(&server));
-        let primary: ServerAddr = "10.0.0.1:3306".parse().unwrap();
-        report.routed(&ours, Some(&primary), &|| true).await.unwrap();
-        assert_eq!(endpoints(&server), 1);
-        let recovering = ClusterView { recovering: Some(Epoch(4)), ..view() };
-        report.route(Some(&ours), Some(&recovering), None).await;
-        job.withdraw().await.unwrap();
-        assert_eq!(endpoints(&server), 0);
-        report.route(Some(&ours), Some(&recovering), None).await;
-        // It is given up; the old primary accepts writes.
-        report.routed(&ours, Some(&primary), &|| true).await.unwrap();
-        assert_eq!(endpoints(&server), 1);
-    }
-}
+mod tests;

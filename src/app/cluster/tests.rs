@@ -54,6 +54,8 @@ fn shared() -> Shared {
         turns: Default::default(),
         pictures: Default::default(),
         traces: Default::default(),
+        owners: Default::default(),
+        ownership: None,
     }
 }
 

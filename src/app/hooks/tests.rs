@@ -74,6 +74,8 @@ impl Stage {
             turns: Default::default(),
             pictures: Default::default(),
             traces: Default::default(),
+            owners: Default::default(),
+            ownership: None,
         };
         let on = ["OnFailureDetection", "PreFailover", "PostPrimaryFailover", "PostUnsuccessfulFailover"];
         let ask = json!({ "name": "ask", "on": on, "failurePolicy": "Abort", "timeout": timeout,

@@ -1,8 +1,8 @@
 //! The controller of `MysqlCluster`: watches objects, records and nodes, keeps one
 //! [`super::reconcile::Reconciler`] per object, and tells the engine what changed on one bounded channel.
 //!
-//! It has no finalizer: nothing outside Kubernetes has to be undone when an object goes. When the API
-//! server is gone, nothing is told and everything told before stays; the watches go on by themselves.
+//! An object that is being deleted is served until its finalizer is removed (see [`super::finalizers`]). While the API
+//! server is unavailable, the last reported state stays in force and the watches reconnect by themselves.
 
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
@@ -21,6 +21,8 @@ use super::{
     change::{Change, ClusterChange, Refusal},
     claims::Claims,
     dereference::{Place, Places, key_of},
+    finalizers::Finalizers,
+    ownership::Owners,
     reconcile::{Inputs, Reconciler},
     status::Problem,
     watches::Watches,
@@ -52,6 +54,8 @@ pub struct Controller {
     acts: Acts,
     changes: mpsc::Sender<ClusterChange>,
     claims: Claims,
+    owners: Owners,
+    finalizers: Finalizers,
     reread: broadcast::Sender<ClusterKey>,
     synced: watch::Sender<bool>,
     known: watch::Sender<Known>,
@@ -97,7 +101,8 @@ impl Controller {
         let reread = broadcast::Sender::new(REREADS_MAX);
         let (synced, known) = (watch::Sender::new(false), watch::Sender::new(Known::new()));
         let (client, acts) = (Handle(client.clone()), watch::Sender::new(Some(Recoveries::Enabled)).subscribe());
-        Self { client, scope, nodes: true, acts, changes, claims: Claims::default(), reread, synced, known }
+        let (claims, owners, finalizers) = Default::default();
+        Self { client, scope, nodes: true, acts, changes, claims, owners, finalizers, reread, synced, known }
     }
 
     /// Whether nodes may be read. Without them pods have no zone and no region.
@@ -122,6 +127,18 @@ impl Controller {
     #[must_use]
     pub fn known(&self) -> watch::Receiver<Known> {
         self.known.subscribe()
+    }
+
+    /// The ownership of the topologies of all objects.
+    #[must_use]
+    pub fn owners(&self) -> Owners {
+        self.owners.clone()
+    }
+
+    /// The finalizers of all objects and records, as the watches report them.
+    #[must_use]
+    pub fn finalizers(&self) -> Finalizers {
+        self.finalizers.clone()
     }
 
     /// Reads the cluster's Secrets now, because a server refused the account.
@@ -198,6 +215,8 @@ impl Running {
     }
 
     async fn take_clusters(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlCluster>>) {
+        let found: Vec<_> = found.collect();
+        self.controller.finalizers.track_clusters(found.iter().map(|guard| guard.meta()));
         let (mut present, mut unreadable) = (BTreeMap::new(), BTreeMap::new());
         for guard in found {
             match &guard.0 {
@@ -221,6 +240,7 @@ impl Running {
             if let Some(task) = self.tasks.remove(&key) {
                 // Its sender goes with `task`, and the reconciler with its sender.
                 self.controller.known.send_modify(|known| drop(known.remove(&key)));
+                self.controller.owners.remove(&key);
                 self.ending.insert(key, task.handle);
             }
         }
@@ -282,11 +302,14 @@ impl Running {
     }
 
     fn know(&self, key: &ClusterKey, object: &Arc<MysqlCluster>) {
+        self.controller.owners.register(key, object);
         self.controller.known.send_modify(|known| drop(known.insert(key.clone(), Arc::clone(object))));
     }
 
     async fn take_records(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlFailover>>) {
-        let now = by_cluster(found, |record| record.spec.cluster_name.clone());
+        let found: Vec<_> = found.collect();
+        self.controller.finalizers.track_records(&found);
+        let now = by_cluster(found.into_iter(), |record| record.spec.cluster_name.clone());
         for (key, now) in changed(&mut self.records, now) {
             self.tell(key, Change::Records(now)).await;
         }

@@ -274,7 +274,7 @@ impl Reconciler {
             created: cluster.creation_timestamp().map_or(Timestamp::MAX, |time| time.0),
             uid: cluster.uid().unwrap_or_default(),
             cluster_name: cluster_name(cluster),
-            servers: servers.into_keys().collect(),
+            servers: servers.into_keys().filter(|server| !is_known_replica(cluster, server)).collect(),
             routes: routes(&self.key, spec),
         };
         match self.inputs.claims.claim(&key_of(cluster), wanted) {
@@ -334,6 +334,15 @@ impl Reconciler {
             problem: outcome.as_ref().err().map(ToString::to_string),
         }
     }
+}
+
+/// Whether the status lists `server` and names another server as the primary. Such a server is not claimed by address,
+/// because a multi-source replica can be in two clusters. [`super::ownership`] decides by identity whether it is one.
+fn is_known_replica(cluster: &MysqlCluster, server: &ServerAddr) -> bool {
+    let Some(status) = &cluster.status else { return false };
+    let address = server.to_string();
+    status.primary.as_ref().is_some_and(|primary| *primary != address)
+        && status.servers.iter().any(|known| known.address == address)
 }
 
 /// Waits until the selected pods may have changed; forever when none are selected.

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
-use super::{Claim, Records, SWAPS_MAX, left, params, phase_conditions, stored::StoredCluster, unavailable};
+use super::{Claim, Records, SWAPS_MAX, epoch_swap, left, params, phase_conditions, unavailable};
 use crate::{
     api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
     core::recovery::{Phase, Recovery},
@@ -17,8 +17,12 @@ const REASON_LEN_MAX: usize = 1024;
 impl Records {
     /// Begins what a person asks for: the object is there and becomes the record. In this order: whoever
     /// finds a record without its epoch can still win the epoch or refuse the record.
-    pub(super) async fn begin_request(&self, cluster: StoredCluster, recovery: &Recovery) -> Result<(), JournalError> {
-        let record = self.record(&recovery.record).await?;
+    pub(super) async fn begin_request(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        let (cluster, record) = tokio::join!(self.cluster(), self.record(&recovery.record));
+        let cluster = cluster?;
+        epoch_swap(&cluster, &recovery.record, recovery)?;
+        let (protected, record) = Box::pin(self.protect_during(&cluster, self.protect_request(record?))).await;
+        let cluster = protected.unwrap_or(cluster);
         Box::pin(self.write(record, recovery, Claim::Begin)).await?;
         let won = Box::pin(self.win_epoch(cluster, &recovery.record, recovery)).await;
         if let Err(JournalError::Lost(reason)) = &won {

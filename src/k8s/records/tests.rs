@@ -1,6 +1,7 @@
 //! The journal over the fake API server: who wins an epoch, what an unclear answer means, what is kept.
 
 mod executor;
+mod finalizer;
 mod members;
 mod rebuild_of_servers;
 mod relocations;

@@ -1,0 +1,88 @@
+//! Tests of status and routing updates, on the fake API server.
+
+use super::*;
+use crate::{
+    core::{election::Timing, id::Epoch, status::AnalysisView},
+    engine::clock::SystemClock,
+    k8s::{
+        controller::status::tests::view,
+        events::Events,
+        lease::{Elector, Settings},
+        routing::{Part, Wish},
+    },
+    telemetry::metrics::Metrics,
+    testing::api_server::ApiServer,
+};
+
+fn key() -> ClusterKey {
+    ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() }
+}
+
+fn report(server: &ApiServer) -> Report {
+    let clock = SystemClock::start();
+    let (namespace, name, identity) = ("default".to_owned(), "baton".to_owned(), "baton-0".to_owned());
+    let lease = Settings { namespace, name, identity: identity.clone(), timing: Timing::FAST };
+    let (_, leader) = Elector::new(server.client(), lease, Arc::new(clock.clone()));
+    let (events, _) = Events::new(&server.client(), &identity);
+    let metrics = Arc::new(Metrics::new("0").unwrap());
+    let client = server.client();
+    Report::new(
+        Shared {
+            showing: client.clone(),
+            client,
+            clock,
+            leader,
+            identity,
+            metrics,
+            events,
+            jobs: None,
+            ending: Default::default(),
+            turns: Default::default(),
+            pictures: Default::default(),
+            traces: Default::default(),
+            owners: Default::default(),
+            ownership: None,
+        },
+        key(),
+    )
+}
+
+fn routing(server: &ApiServer) -> Arc<Routing> {
+    let wish = Wish { service: "shop-primary".to_owned(), port: 3306, part: Part::Primary };
+    Arc::new(Routing::new(&server.client(), key(), "uid-1", wish))
+}
+
+fn endpoints(server: &ApiServer) -> usize {
+    let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
+    slice["endpoints"].as_array().map_or(0, Vec::len)
+}
+
+#[test]
+fn a_recovery_is_not_told_as_more_that_is_wrong() {
+    let wrong = |code: &str, recovering| {
+        let server = "db-1:3306".parse().unwrap();
+        let analyses = vec![AnalysisView { code: code.to_owned(), server, message: String::new() }];
+        ClusterView { analyses, recovering, ..view() }
+    };
+    let begun = wrong("DeadPrimary", Some(Epoch(1)));
+    let code = |epoch| steady(&wrong("Other", epoch), Some(&begun)).into_owned().analyses.swap_remove(0).code;
+    assert_eq!([Some(Epoch(1)), Some(Epoch(2)), None].map(code), ["DeadPrimary", "Other", "Other"]);
+    assert_eq!(*steady(&begun, Some(&wrong("Other", None))), begun);
+}
+
+#[tokio::test]
+async fn what_a_job_routed_is_read_when_its_failover_is_over() {
+    let server = ApiServer::new();
+    let (mut report, ours, job) = (report(&server), routing(&server), routing(&server));
+    let primary: ServerAddr = "10.0.0.1:3306".parse().unwrap();
+    report.routed(&ours, Some(&primary), &|| true).await.unwrap();
+    assert_eq!(endpoints(&server), 1);
+    let recovering = ClusterView { recovering: Some(Epoch(4)), ..view() };
+    report.route(Some(&ours), Some(&recovering), None).await;
+    job.withdraw().await.unwrap();
+    assert_eq!(endpoints(&server), 0);
+    report.route(Some(&ours), Some(&recovering), None).await;
+    // It is given up; the old primary accepts writes.
+    report.routed(&ours, Some(&primary), &|| true).await.unwrap();
+    assert_eq!(endpoints(&server), 1);
+}

@@ -1,0 +1,65 @@
+//! A `MysqlCluster` or `MysqlFailover` that is deleted during a failover stays until the failover has finished.
+
+use baton::testing::{
+    process::Signal,
+    series::Series,
+    topology::{Topology, eventually},
+};
+use serde_json::json;
+
+use super::scene::{API_SERVER, PATIENCE, Scene, servers_of};
+
+const CLUSTER: (&str, &str) = ("MysqlCluster", "shop");
+const RECORD: (&str, &str) = ("MysqlFailover", "shop-1");
+
+/// Kills the primary, and deletes `objects` while the operator is frozen with a receiver stopped.
+async fn delete_during_failover(name: &str, objects: &[(&str, &str)]) -> (Scene, Topology) {
+    let mut topology = servers_of(Series::Mysql57, 2, &[]).await;
+    let mut scene = Scene::new(name).await;
+    scene.healthy("shop", &topology, &json!({})).await;
+    assert_eq!(scene.cluster("shop").await.metadata.finalizers, None, "an idle cluster has no finalizer");
+    scene.will_strike("STOP after:StopReceiver");
+    topology.servers[0].crash().unwrap();
+    scene.until("frozen", async || scene.has_struck() && is_frozen(&scene)).await;
+    for (kind, name) in objects {
+        scene.kubernetes.delete(kind, name).await.unwrap();
+        let object = scene.kubernetes.get(kind, name).await.unwrap();
+        assert!(object.is_some_and(|object| object.metadata.deletion_timestamp.is_some()), "{kind} must stay");
+    }
+    scene.operator.signal(Signal::Continue).unwrap();
+    for (kind, name) in objects {
+        scene.until("deleted", async || scene.kubernetes.get(kind, name).await.unwrap().is_none()).await;
+    }
+    (scene, topology)
+}
+
+fn is_frozen(scene: &Scene) -> bool {
+    std::fs::read_to_string(format!("/proc/{}/status", scene.operator.pid())).unwrap().contains("State:\tT")
+}
+
+/// Asserts that one replica is the primary and that the other one replicates from it.
+async fn assert_recovered(topology: &Topology) {
+    let (mut primary, mut replica) = (&topology.servers[1], &topology.servers[2]);
+    if primary.value("SELECT @@global.read_only").await.unwrap() == "1" {
+        (primary, replica) = (replica, primary);
+    }
+    primary.query("CREATE DATABASE after_failover").await.unwrap();
+    let replicated = async || Ok(!replica.query("SHOW DATABASES LIKE 'after_failover'").await?.is_empty());
+    eventually("the replica follows the new primary", PATIENCE, replicated).await.unwrap();
+}
+
+#[tokio::test]
+async fn failover_finishes_before_its_cluster_and_record_are_deleted() {
+    let _calm = API_SERVER.read().await;
+    let (_scene, topology) = delete_during_failover("prune-cluster", &[CLUSTER, RECORD]).await;
+    assert_recovered(&topology).await;
+}
+
+#[tokio::test]
+async fn failover_finishes_before_its_record_is_deleted_and_leaves_no_finalizer() {
+    let _calm = API_SERVER.read().await;
+    let (scene, topology) = delete_during_failover("prune-record", &[RECORD]).await;
+    assert_recovered(&topology).await;
+    scene.until("released", async || scene.cluster("shop").await.metadata.finalizers.is_none()).await;
+    assert_eq!(scene.cluster("shop").await.data["status"]["epoch"], 1, "there is no second failover");
+}
