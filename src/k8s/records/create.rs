@@ -24,7 +24,8 @@ impl Records {
         name: &str,
         recovery: &Recovery,
     ) -> Result<MysqlFailover, JournalError> {
-        let wanted = new_record(&self.key, cluster, name, recovery);
+        let mut wanted = new_record(&self.key, cluster, name, recovery);
+        wanted.metadata.finalizers = self.turns.as_ref().map(|_| vec![FINALIZER_RECOVERY.to_owned()]);
         let params = params();
         let create = self.records.create(&params, &wanted);
         match within(self.budget, "create the MysqlFailover", create).await {
@@ -68,7 +69,6 @@ fn new_record(key: &ClusterKey, cluster: &StoredCluster, name: &str, recovery: &
         namespace: Some(key.namespace.clone()),
         labels: Some([(LABEL_CLUSTER.to_owned(), key.name.clone())].into()),
         owner_references: cluster.meta().uid.as_deref().map(|uid| vec![owned_by(key, uid)]),
-        finalizers: Some(vec![FINALIZER_RECOVERY.to_owned()]),
         ..ObjectMeta::default()
     };
     record

@@ -59,7 +59,7 @@ where
 }
 
 impl Records {
-    /// Makes this journal patch the finalizers itself, unless `turns` shows many concurrent recoveries.
+    /// Makes this journal set and remove finalizers. It makes no patches while `turns` shows many concurrent recoveries.
     #[must_use]
     pub fn with_finalizers(self, turns: Turns) -> Self {
         Self { turns: Some(turns), ..self }
