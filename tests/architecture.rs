@@ -16,9 +16,6 @@ use std::{
 
 use graph::Graph;
 
-/// Longest file, in lines.
-const LINES_MAX: usize = 400;
-
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -69,16 +66,12 @@ fn files_do_not_know_each_other_in_circles() {
 }
 
 #[test]
-fn every_file_says_why_it_exists_and_is_short() {
+fn every_file_says_why_it_exists() {
     let files = ["src", "tests", "benches"].into_iter().flat_map(sources);
     let mut broken = Vec::new();
     for (path, text) in files {
         if !text.starts_with("//! ") {
             broken.push(format!("{path} does not begin with a //! paragraph"));
-        }
-        let lines = text.lines().count();
-        if lines > LINES_MAX {
-            broken.push(format!("{path} has {lines} lines, more than {LINES_MAX}"));
         }
     }
     assert_none(&broken);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use secrecy::ExposeSecret;
 
 use crate::{
     api::{MysqlFailover, MysqlOperation, MysqlRegistrationSpec, MysqlSwitchover, mysql_cluster as wire},
@@ -161,7 +160,7 @@ fn queries(connect: &Connect) -> Queries {
 
 /// Whether two options reach servers in the same way.
 pub(super) fn same_options(a: &Options, b: &Options) -> bool {
-    let same = |a: &Account, b: &Account| a.user == b.user && a.password.expose_secret() == b.password.expose_secret();
+    let same = Account::is;
     let replication = match (&a.replication, &b.replication) {
         (Some(a), Some(b)) => same(a, b),
         (a, b) => a.is_none() == b.is_none(),

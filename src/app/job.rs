@@ -157,7 +157,7 @@ async fn work(
     let (_routing, routed) = watch::channel(routing(client, &desired));
     let timer = clock.clone();
     let now: Arc<dyn Fn() -> Mono + Send + Sync> = Arc::new(move || timer.now());
-    let servers = Arc::new(MysqlServers::new(options.clone(), Arc::clone(&now)));
+    let servers = Arc::new(MysqlServers::new(options.clone(), Arc::clone(&now)).owned_by(&desired.uid));
     let world = Arc::new(ClusterWorld {
         servers: Arc::clone(&servers),
         records: journal(),

@@ -22,6 +22,7 @@ use crate::{
         operation::Report,
         recovery::{Hold, Part, Recovery},
         request::Request,
+        snapshot::scope::Scope,
         step::{Action, ActionError},
         switchover::Checked,
         time::Mono,
@@ -137,6 +138,10 @@ impl Servers for ClusterWorld {
         let act = self.servers.act(addr, action, budget_ms);
         let act = async { if counts { self.ending.count(act).await } else { act.await } };
         passing(name, Box::pin(act)).await
+    }
+
+    fn set_scope(&self, scope: &Scope) {
+        self.servers.set_scope(scope);
     }
 }
 

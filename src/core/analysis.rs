@@ -15,6 +15,7 @@ mod primary;
 mod replica;
 mod restart;
 mod semi_sync;
+mod setup;
 mod stall;
 mod structure;
 mod witness;
@@ -155,6 +156,7 @@ fn server(cx: &Context<'_>, addr: &ServerAddr, state: &ServerState) -> Vec<Analy
         found.extend(replica::open_at_start(cx, addr, seen));
         found.extend(replica::analyse(cx, addr, seen));
         found.extend(errant::analyse(cx, addr, state, seen));
+        found.extend(setup::analyse(cx, addr, seen));
         found.extend(structure::of_server(addr, seen));
         found.extend(structure::of_source(cx, addr, seen));
     }

@@ -9,24 +9,29 @@ mod catch_up;
 mod co_primary;
 mod errant;
 mod loss;
+mod preconditions;
 mod records;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::acked::decide_acked;
+pub use self::{
+    acked::decide_acked,
+    preconditions::{incompatibility, other_owner},
+};
 use self::{
     catch_up::catcher,
     errant::{clean_total, errant},
     loss::{allowed, loss},
+    preconditions::{exclusion, handicap, too_new},
     records::records,
 };
 use super::{
     gtid::{GtidSet, SetOrder},
     id::ServerAddr,
     observation::{Channel, GtidMode, Observation},
-    policy::{DataLoss, Policy, PromotionRule, RelayLog, ServerFacts, Within},
+    policy::{DataLoss, Policy, PromotionRule, ServerFacts},
     recovery::{CandidateRecord, Loss},
     rules::{Rule, holds},
     snapshot::hearing::no_connection,
@@ -164,88 +169,29 @@ fn parse_rule(text: &str) -> Option<PromotionRule> {
     }
 }
 
-/// Why a server can in no case become primary; `None`: it can.
-fn exclusion(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
-    let policy = ballot.policy;
-    let errant = errant(ballot, addr, seen);
-    let channel = seen.channels.first();
-    let applier_error = channel.and_then(|channel| channel.applier_error.as_ref());
-    let drained = seen.channels.iter().all(|channel| channel.drained(&seen.executed));
-    let max_lag_s = policy.promotion.max_lag_s.filter(|max| seen.facts.lag_s.is_some_and(|lag| lag >= *max));
-    if let Some(reason) = ballot.rejected.get(addr) {
-        Some(reason.clone())
-    } else if rule_of(addr, seen, policy) == PromotionRule::MustNot {
-        Some("its promotion rule is MustNot".to_owned())
-    } else if let Some(reason) = policy.rests(addr) {
-        Some(reason.to_owned())
-    } else if !seen.settings.log_bin {
-        Some("it writes no binary log".to_owned())
-    } else if !seen.settings.log_replica_updates {
-        Some("it does not log replicated transactions".to_owned())
-    } else if seen.settings.gtid_mode != GtidMode::On || channel.is_some_and(|channel| !channel.auto_position) {
-        Some("it does not replicate by GTID".to_owned())
-    } else if holds(Rule::EmptyIsReset) && seen.total().is_empty() && somebody_wrote(ballot) {
-        Some(EMPTY.to_owned())
-    } else if holds(Rule::ErrantOut) && !errant.is_empty() {
-        Some(format!("it has {} errant transactions", errant.count()))
-    } else if channel.is_some_and(|channel| channel.filtered) {
-        Some("its replication is filtered".to_owned())
-    } else if channel.is_some_and(|channel| channel.delay_s > 0) {
-        Some("it is delayed on purpose".to_owned())
-    } else if let Some(error) = applier_error.filter(|_| !drained) {
-        Some(format!("its applier stopped with error {}", error.code))
-    } else if !drained && policy.promotion.relay_log == RelayLog::Refuse {
-        Some("it has not applied everything and relayLog is Refuse".to_owned())
-    } else if let Some(max) = max_lag_s {
-        Some(format!("its lag is not below maxLag of {max} s"))
-    } else {
-        distance(ballot, addr, seen).or_else(|| too_new(ballot, addr, seen))
-    }
-}
-
-/// Whether there is any transaction in the cluster: only then an empty server is a suspicious one.
-fn somebody_wrote(ballot: &Ballot<'_>) -> bool {
-    let old = ballot.old_set.is_some_and(|old| !old.is_empty());
-    old || ballot.replicas.values().any(|seen| !seen.total().is_empty())
-}
-
-/// Why a server is too far from the old primary.
-fn distance(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
-    let old = facts_of(ballot.old_primary, ballot.old, ballot.policy);
-    let own = facts_of(addr, Some(seen), ballot.policy);
-    match ballot.policy.promotion.within {
-        Within::Anywhere => None,
-        Within::Region => (old.region != own.region).then(|| "it is in another region".to_owned()),
-        Within::Zone => (old.zone != own.zone).then(|| "it is in another zone".to_owned()),
-    }
-}
-
-/// Why most of the others could not replicate from a server.
-fn too_new(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
-    let others = || ballot.replicas.iter().filter(|(other, _)| *other != addr).map(|(_, other)| other);
-    let most = |count: usize| count * 2 > others().count();
-    let older = others().filter(|other| other.identity.version.series() < seen.identity.version.series());
-    let plainer = others().filter(|other| other.settings.binlog_format < seen.settings.binlog_format);
-    if most(older.count()) {
-        Some("most replicas have an older version and could not follow it".to_owned())
-    } else if most(plainer.count()) {
-        Some("most replicas log in a format that cannot follow its own".to_owned())
-    } else {
-        None
-    }
-}
-
 /// Decides.
 #[must_use]
 pub fn decide(ballot: &Ballot<'_>) -> Decision {
-    let exclusions: BTreeMap<_, _> = ballot
+    let mut exclusions: BTreeMap<_, _> = ballot
         .replicas
         .iter()
         .filter_map(|(addr, seen)| exclusion(ballot, addr, seen).map(|reason| (addr.clone(), reason)))
         .collect();
+    exclusions.extend(replaceable(ballot, &exclusions));
     let outcome = choose(ballot, &exclusions);
     let candidates = records(ballot, &exclusions, outcome.as_ref().ok().map(|chosen| &chosen.server));
     Decision { candidates, outcome }
+}
+
+/// Servers that most replicas could not follow, where a server without that fault has all their transactions. Having the data
+/// outranks the direction of an upgrade.
+fn replaceable(ballot: &Ballot<'_>, excluded: &BTreeMap<ServerAddr, String>) -> Vec<(ServerAddr, String)> {
+    let eligible = ballot.replicas.iter().filter(|(addr, _)| !excluded.contains_key(*addr));
+    let (new, others): (Vec<_>, Vec<_>) =
+        eligible.map(|(addr, seen)| (addr, seen, too_new(ballot, addr, seen))).partition(|(.., why)| why.is_some());
+    let has_equal = |seen: &Observation| others.iter().any(|(_, other, _)| other.total().contains(&seen.total()));
+    let new = new.into_iter().filter(|(_, seen, _)| has_equal(seen));
+    new.filter_map(|(addr, _, why)| Some((addr.clone(), why?.to_owned()))).collect()
 }
 
 fn choose(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Result<Chosen, NoCandidate> {
@@ -333,10 +279,10 @@ fn furthest<'a>(all: &BTreeMap<&'a ServerAddr, GtidSet>, eligible: &BTreeSet<&'a
     eligible.iter().copied().filter(|addr| !behind(addr)).collect()
 }
 
-/// Sort key of a candidate, best first: chosen before, rule, zone, region, what is left to apply, replicas that would be lost,
+/// Sort key of a candidate, best first: chosen before, handicap, rule, replicas that cannot follow it, zone, region, what is left to apply, replicas that would be lost,
 /// version. Whoever was chosen before may hold an epoch that waits for its acknowledgement: left for another, it could not
 /// follow that; of several such, the one where a commit waits. Clients wait for what is left to apply, one transaction perhaps for long; a lost replica is copied anew.
-type Rank = ((bool, bool), PromotionRule, bool, bool, u64, usize, (u16, u16, u16));
+type Rank = ((bool, bool), bool, PromotionRule, usize, bool, bool, u64, usize, (u16, u16, u16));
 
 fn rank(ballot: &Ballot<'_>, addr: &ServerAddr) -> Option<Rank> {
     let seen = ballot.replicas.get(addr)?;
@@ -347,20 +293,24 @@ fn rank(ballot: &Ballot<'_>, addr: &ServerAddr) -> Option<Rank> {
     let fresh = !ballot.chosen_before.contains(&seen.identity.uuid);
     let idle = fresh || seen.semi_sync.source.as_ref().is_none_or(|source| source.waiting == 0);
     let (zone, region) = (own.zone != old.zone, own.region != old.region);
-    let is_lost =
-        |(other, replica): &(&ServerAddr, &Observation)| lacks_logs(replica, seen) && works(ballot, other, replica);
+    let is_lost = |(other, replica): &(&ServerAddr, &Observation)| {
+        lacks_logs(replica, seen) && works(ballot.policy, other, replica)
+    };
     let lost = ballot.replicas.iter().filter(is_lost).count();
-    Some(((idle, fresh), rule, zone, region, unapplied, lost, seen.identity.version.number))
+    let strands =
+        |(other, replica): &(&ServerAddr, &Observation)| *other != addr && incompatibility(replica, seen).is_some();
+    let stranded = ballot.replicas.iter().filter(strands).count();
+    Some(((idle, fresh), handicap(seen), rule, stranded, zone, region, unapplied, lost, seen.identity.version.number))
 }
 
 /// Whether a replica replicated until now: one that did not is lost already, whoever is chosen.
-fn works(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> bool {
+pub(super) fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> bool {
     // Its receiver may have been stopped for the choice, which leaves the error.
     let broken = |channel: &Channel| {
         let refused = channel.receiver_error.as_ref().is_some_and(|error| !no_connection(error));
         refused || !channel.applier_running
     };
-    let rests = ballot.policy.rests(addr).is_some();
+    let rests = policy.rests(addr).is_some();
     !rests && !seen.channels.is_empty() && !seen.channels.iter().any(broken) && !seen.total().is_empty()
 }
 
@@ -374,7 +324,7 @@ fn lacks_logs(replica: &Observation, source: &Observation) -> bool {
 pub fn cannot_follow(replica: &Observation, source: &Observation, have: &GtidSet) -> Option<String> {
     let own = replica.total();
     // An acker has what the source still waits to commit.
-    let extra = own.subtract(have).subtract(&own.of_source(&source.identity.uuid));
+    let extra = source.not_originated(&own.subtract(have));
     if !extra.is_empty() && replica.identity.version.flavor == Flavor::MySql {
         Some(format!("it has {} transactions that the new primary lacks", extra.count()))
     } else if lacks_logs(replica, source) {
@@ -384,6 +334,6 @@ pub fn cannot_follow(replica: &Observation, source: &Observation, have: &GtidSet
     } else if replica.settings.gtid_mode != GtidMode::On {
         Some("it does not use GTIDs".to_owned())
     } else {
-        None
+        incompatibility(replica, source)
     }
 }

@@ -9,7 +9,7 @@ use super::{
     durability::Durability,
     id::ServerAddr,
     observation::{Channel, Downstream, Observation},
-    policy::{DiscoverFrom, Discovery, Policy},
+    policy::{DiscoverFrom, Policy},
     snapshot::{Reach, ServerState, Snapshot},
     topology::Topology,
 };
@@ -43,7 +43,7 @@ pub fn remembered<'a>(
     policy: &Policy,
 ) -> impl Iterator<Item = &'a ServerAddr> {
     let follow = policy.discovery.follow;
-    known.into_iter().filter(move |addr| follow && !ignored(&policy.discovery, addr)).take(SERVERS_MAX)
+    known.into_iter().filter(move |addr| follow && !policy.discovery.ignores(addr)).take(SERVERS_MAX)
 }
 
 /// Servers that leave: the owner named them and does so no longer (a pod that is gone), or only other
@@ -56,7 +56,7 @@ pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     // Most that were found stay for good, and the topology is not worked out for them.
     let may_leave = |(addr, state): &(&ServerAddr, &ServerState)| {
         let mute = state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
-        !policy.servers.contains_key(*addr) && (state.named || mute || again(addr))
+        !policy.servers.contains_key(*addr) && (state.named || mute || state.is_binlog_reader() || again(addr))
     };
     let mut candidates = snapshot.servers.iter().filter(may_leave).map(|(addr, _)| addr).peekable();
     if candidates.peek().is_none() {
@@ -121,6 +121,7 @@ fn vanished(snapshot: &Snapshot, policy: &Policy, topology: &Topology, addr: &Se
     // One that may have acknowledged counts until others have what it did, whatever answers at its address by now.
     let unnamed = state.named && (!acks() || state.reach() != Reach::Unknown && copied(snapshot, addr, state));
     let patience_ms = if unseen && tells && !acks() { FORGET_UNSEEN_MS } else { FORGET_MS };
+    let patience_ms = if state.is_binlog_reader() && tells { 0 } else { patience_ms };
     let long = failing && state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= patience_ms);
     (unnamed || long) && alone && !follows && !is_primary
 }
@@ -162,14 +163,23 @@ fn neighbours(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
         return BTreeSet::new();
     }
     let answering = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
-    let named = answering
-        .flat_map(|(addr, seen)| sources(snapshot, seen).into_iter().chain(replicas(snapshot, policy, addr, seen)));
-    named.filter(|addr| !ignored(&policy.discovery, addr)).collect()
+    let named = answering.flat_map(|(addr, seen)| {
+        sources(snapshot, policy, seen).into_iter().chain(replicas(snapshot, policy, addr, seen))
+    });
+    named.filter(|addr| !policy.discovery.ignores(addr)).collect()
 }
 
-fn sources(snapshot: &Snapshot, seen: &Observation) -> Vec<ServerAddr> {
-    let unknown = seen.channels.iter().filter(|channel| snapshot.source_of(channel).is_none());
-    unknown.filter_map(|channel| channel.source.clone()).collect()
+/// The unknown source of a server. Of several channels only one can be this cluster's, so none is followed while that is ambiguous.
+fn sources(snapshot: &Snapshot, policy: &Policy, seen: &Observation) -> Vec<ServerAddr> {
+    let ignored = |channel: &Channel| channel.source.as_ref().is_some_and(|source| policy.discovery.ignores(source));
+    let mut channels: Vec<_> = seen.channels.iter().filter(|channel| !ignored(channel)).collect();
+    if channels.len() > 1 {
+        channels.retain(|channel| !channel.stopped());
+    }
+    match channels[..] {
+        [channel] if snapshot.source_of(channel).is_none() => channel.source.iter().cloned().collect(),
+        _ => Vec::new(),
+    }
 }
 
 fn replicas(snapshot: &Snapshot, policy: &Policy, source: &ServerAddr, seen: &Observation) -> Vec<ServerAddr> {
@@ -207,9 +217,14 @@ fn address(policy: &Policy, downstream: &Downstream) -> Option<ServerAddr> {
     ServerAddr::new(&downstream.host, port).ok()
 }
 
-fn ignored(discovery: &Discovery, addr: &ServerAddr) -> bool {
-    let text = addr.to_string();
-    discovery.ignore.iter().any(|pattern| pattern.is_match(&text))
+/// Whether the only evidence for a server at `addr` is a client there that reads a binary log and does not identify itself as a
+/// replica. MariaDB and MySQL 5.6 list all their replicas that way.
+#[must_use]
+pub fn only_listed(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
+    let servers = || snapshot.servers.values().filter_map(|state| state.last.as_ref());
+    let is_source = servers().flat_map(|seen| &seen.channels).any(|channel| channel.source.as_ref() == Some(addr));
+    let identified = |below: &Downstream| below.uuid.is_some() && address(policy, below).as_ref() == Some(addr);
+    !policy.servers.contains_key(addr) && !is_source && !servers().flat_map(|seen| &seen.downstream).any(identified)
 }
 
 #[cfg(test)]

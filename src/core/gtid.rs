@@ -9,7 +9,12 @@
 
 mod mariadb;
 
-use std::{collections::BTreeMap, fmt, str::FromStr, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    str::FromStr,
+    sync::Arc,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -126,6 +131,22 @@ impl GtidSet {
         Self::of(sources.map(|(name, runs)| (name.clone(), runs.clone())).collect())
     }
 
+    /// The server UUIDs, or MariaDB domains, that occur in the set.
+    pub(crate) fn origins(&self) -> BTreeSet<&str> {
+        self.sources.keys().map(|name| origin(name)).collect()
+    }
+
+    /// The part of the set whose server UUID, or MariaDB domain, satisfies `keep`.
+    pub(crate) fn of_origins(&self, keep: impl Fn(&str) -> bool) -> Self {
+        let sources = self.sources.iter().filter(|(name, _)| keep(origin(name)));
+        Self::of(sources.map(|(name, runs)| (name.clone(), runs.clone())).collect())
+    }
+
+    /// Whether the set has tagged GTIDs (MySQL 8.3 and newer).
+    pub(crate) fn has_tags(&self) -> bool {
+        self.sources.keys().any(|name| name.contains(':'))
+    }
+
     /// Whether every transaction of `other` is here.
     #[must_use]
     pub fn contains(&self, other: &Self) -> bool {
@@ -146,6 +167,12 @@ impl GtidSet {
             (false, false) => SetOrder::Incomparable,
         }
     }
+}
+
+/// The UUID of `uuid:tag`, or the domain of `domain-server`.
+fn origin(name: &str) -> &str {
+    let separator = if is_pair(name) { '-' } else { ':' };
+    name.split(separator).next().unwrap_or(name)
 }
 
 /// Sorts and merges what overlaps or touches.

@@ -9,6 +9,7 @@ mod reconnecting;
 mod settings;
 mod succession;
 mod unacknowledged;
+mod workload;
 
 pub use self::{failover::fences, succession::succession};
 use self::{
@@ -21,7 +22,7 @@ use super::{
     id::ServerAddr, observation::Observation, policy::Policy, recovery::Recovery, semi_sync, snapshot::Snapshot,
 };
 
-/// Everything that is due now, at most one action per server.
+/// Everything that is due now, the most urgent action for each server first.
 #[must_use]
 pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<Duty> {
     let answers = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
@@ -57,5 +58,9 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
             due.push(duty);
         }
     }
-    due
+    // These go first because they back off by themselves, and because a feed can keep an old primary from rejoining.
+    let mut moves = workload::due(snapshot, policy, promoted, (primary_addr, primary));
+    moves.retain(|duty| !due.iter().any(|other| other.server == duty.server && other.action == Action::Fence));
+    moves.extend(due);
+    moves
 }

@@ -63,8 +63,7 @@ impl Live {
         let primary = snapshot.primary.as_ref().filter(|primary| *primary != addr);
         let primary = primary.and_then(|primary| snapshot.last(primary)).filter(|_| !own.channels.is_empty());
         // What the primary wrote itself it may be committing.
-        let errant =
-            |primary: &Observation| state.errant.subtract(&state.errant.of_source(&primary.identity.uuid)).count();
+        let errant = |primary: &Observation| primary.not_originated(&state.errant).count();
         Some(Self {
             lag_s: lag_s(own).filter(|_| !own.channels.is_empty()),
             missing: primary.map(|primary| primary.executed.subtract(&own.executed).count()),

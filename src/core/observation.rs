@@ -5,15 +5,19 @@
 //! primary is dead", 1): they are never merged into one "down".
 
 mod failure;
+mod filters;
 mod holder;
+mod setup;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 pub use self::{
     failure::{Failure, FailureKind},
+    filters::{FilterKind, Filters},
     holder::{Holder, HolderKind},
+    setup::{ChannelSetup, EventName, Events, Lock, Login, Setup},
 };
 
 use super::{
@@ -42,7 +46,7 @@ pub struct Observation {
     /// MariaDB: newest transactions in the binary log by domain and server ([`GtidSet::of_binlog_state`]), with what
     /// the applier says of its own; empty elsewhere.
     pub written: GtidSet,
-    /// Replication channels; one for an ordinary replica, none for a primary.
+    /// This cluster's replication channels: one for an ordinary replica, none for a primary. Others are in `outside`.
     pub channels: Vec<Channel>,
     /// Replicas that this server says are connected to it.
     pub downstream: Vec<Downstream>,
@@ -66,6 +70,30 @@ pub struct Observation {
     /// Connections for which it would have to wait before it could refuse writes, then those whose transactions would be
     /// rolled back, the longest first each; `None`: not asked.
     pub holders: Option<Vec<Holder>>,
+    /// Channels and transactions that do not belong to this cluster.
+    #[serde(default)]
+    pub outside: Outside,
+    /// Configuration that decides whether a failover can work.
+    #[serde(default)]
+    pub setup: Setup,
+}
+
+/// The part of a server's replication that does not belong to this cluster. [`Scope`] separates it from the rest.
+///
+/// [`Scope`]: super::snapshot::scope::Scope
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct Outside {
+    /// Channels from another cluster, and channels left over from an earlier topology.
+    pub channels: Vec<Channel>,
+    /// Executed transactions of another cluster. Always empty on the primary, whose feeds are part of the cluster's history.
+    pub executed: GtidSet,
+}
+
+impl Outside {
+    /// The channels of which at least one thread runs.
+    pub fn active(&self) -> impl Iterator<Item = &Channel> {
+        self.channels.iter().filter(|channel| !channel.stopped())
+    }
 }
 
 impl Observation {
@@ -74,6 +102,44 @@ impl Observation {
     pub fn total(&self) -> GtidSet {
         let channels = self.channels.iter().filter(|_| holds(Rule::ReceivedCounts));
         channels.fold(self.executed.clone(), |set, channel| set.union(&channel.received))
+    }
+
+    /// The part of `set` that enters the cluster through this server as its primary: its own transactions and those of its
+    /// outside feeds. A replica can show these before the primary does.
+    #[must_use]
+    pub fn originated(&self, set: &GtidSet) -> GtidSet {
+        let own = set.of_source(&self.identity.uuid);
+        self.outside.channels.iter().fold(own, |all, feed| all.union(&feed.delivered(set)))
+    }
+
+    /// `set` without the part that is [`originated`](Self::originated) by this server.
+    #[must_use]
+    pub fn not_originated(&self, set: &GtidSet) -> GtidSet {
+        set.subtract(&self.originated(set))
+    }
+
+    /// Whether a replica has, or is receiving, transactions of another cluster.
+    #[must_use]
+    pub fn is_multi_source(&self) -> bool {
+        !self.outside.executed.is_empty() || self.outside.active().any(|channel| channel.receiver == Receiver::Running)
+    }
+
+    /// All filters between the source and this server's binary log.
+    #[must_use]
+    pub fn filters(&self) -> Filters {
+        // A channel shows the replicate filters that are in effect for it, server-wide ones included.
+        let server_wide =
+            self.setup.filters.only(|kind| self.channels.is_empty() || !FilterKind::REPLICATE.contains(&kind));
+        self.channels.iter().fold(server_wide, |all, channel| channel.setup.filters.or(&all))
+    }
+
+    /// Whether the source can be changed while the applier runs, which keeps the relay logs. Before MySQL 8.4 this is used only
+    /// when a lock blocks `STOP REPLICA`.
+    #[must_use]
+    pub fn repoints_live(&self) -> bool {
+        let version = self.identity.version;
+        let supported = version.can_repoint_receiver_alone() || self.setup.lock.is_some() && version.has_channels();
+        supported && matches!(&self.channels[..], [channel] if channel.applier_running && channel.auto_position)
     }
 
     /// Whether it can forget its only source: nothing comes from it any more, what came is applied, and where it stopped
@@ -85,13 +151,10 @@ impl Observation {
     }
 
     /// Whether it gets another source before it has applied all that it received: one that is delayed on purpose would take as long
-    /// as its delay is. Relay logs stay while the applier runs.
+    /// as its delay is, and a locked one as long as the lock is held. Relay logs stay while the applier runs.
     #[must_use]
     pub fn moves_undrained(&self) -> bool {
-        let [channel] = &self.channels[..] else { return false };
-        let live =
-            channel.applier_running && channel.auto_position && self.identity.version.can_repoint_receiver_alone();
-        live && channel.delay_s > 0
+        self.repoints_live() && (self.setup.lock.is_some() || self.channels.iter().any(|channel| channel.delay_s > 0))
     }
 
     /// Whether it has no GTIDs and receives nothing, while `history` has some: once started it would ask for all of that, and
@@ -249,8 +312,11 @@ pub struct Channel {
     pub retry_count: u64,
     /// Replication uses TLS.
     pub tls: bool,
-    /// Some tables or databases are filtered.
+    /// Filters drop something that the primary keeps. Filters that the whole cluster shares do not count.
     pub filtered: bool,
+    /// Account, filters and other configuration.
+    #[serde(default)]
+    pub setup: ChannelSetup,
 }
 
 impl Channel {
@@ -263,6 +329,26 @@ impl Channel {
             || self.heartbeats > before.heartbeats
             || self.read_position != before.read_position
             || !before.received.contains(&self.received)
+    }
+
+    /// The part of `set` that was written on the source of this channel, or on a server whose transactions the channel has received.
+    #[must_use]
+    pub fn delivered(&self, set: &GtidSet) -> GtidSet {
+        match self.setup.source_server_id {
+            // MariaDB's received position covers the domains of all channels.
+            Some(id) => set.of_source(&format!("server-id:{id}")),
+            None => {
+                let received = self.received.origins();
+                set.of_origins(|origin| self.source_uuid.as_deref() == Some(origin) || received.contains(origin))
+            }
+        }
+    }
+
+    /// The channel and its source, for messages.
+    #[must_use]
+    pub fn label(&self) -> String {
+        let source = self.source.as_ref().map_or_else(|| "an invalid address".to_owned(), ToString::to_string);
+        format!("channel '{}' from {source}", self.name)
     }
 
     /// Whether neither of its threads runs.
@@ -381,9 +467,21 @@ pub struct Facts {
     pub semi_sync_priority: Option<u32>,
     /// `promotion.lagQuery`, in seconds.
     pub lag_s: Option<f64>,
+    /// Errors of the queries that failed when last run, by field name, for example `promotion.lagQuery`.
+    #[serde(default)]
+    pub errors: BTreeMap<String, String>,
 }
 
 impl Facts {
+    /// Name of the lag query in [`Self::errors`].
+    pub const LAG: &str = "promotion.lagQuery";
+    /// Name of the promotion rule query in [`Self::errors`].
+    pub const PROMOTION_RULE: &str = "queries.promotionRule";
+    /// Name of the zone query in [`Self::errors`].
+    pub const ZONE: &str = "queries.zone";
+    /// Name of the region query in [`Self::errors`].
+    pub const REGION: &str = "queries.region";
+
     /// Whether any of them has a part in who becomes the primary, or acknowledges.
     #[must_use]
     pub fn decide(&self) -> bool {

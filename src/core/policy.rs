@@ -108,6 +108,15 @@ pub struct Discovery {
     pub port: u16,
 }
 
+impl Discovery {
+    /// Whether an address matches `discovery.ignore`.
+    #[must_use]
+    pub fn ignores(&self, addr: &ServerAddr) -> bool {
+        let text = addr.to_string();
+        self.ignore.iter().any(|pattern| pattern.is_match(&text))
+    }
+}
+
 /// Where a server's replicas are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiscoverFrom {

@@ -62,9 +62,9 @@ fn quarantined(
     // It is back, and had more than it had shown before it died: the next look at the primary tells what.
     let unproved = proved.is_none() && replaced.is_some() && grew(seen, primary.last.as_ref(), &state.errant);
     let all = proved.unwrap_or_else(|| state.errant.clone());
-    let upstream = primary.last.as_ref().map(|seen| seen.identity.uuid.as_str()).unwrap_or_default();
+    let upstream = primary.last.as_ref().map(|seen| seen.originated(&all)).unwrap_or_default();
     // A replica may show what the primary is still waiting to commit.
-    let found = if replaced.is_some() { all } else { all.subtract(&all.of_source(upstream)) };
+    let found = if replaced.is_some() { all } else { all.subtract(&upstream) };
     if found.is_empty() {
         return None;
     }

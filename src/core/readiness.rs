@@ -3,8 +3,11 @@
 //! Always worked out, so that people see before the failure what Baton would do in it and what would
 //! be lost (I11).
 
+mod risks;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::risks::Plan;
 use super::{
     candidate::{self, Ballot, Chosen, NoCandidate},
     durability::{Durability, vouching},
@@ -61,7 +64,13 @@ impl Readiness {
     /// Whether one would begin: it may have to wait before anybody is promoted.
     #[must_use]
     pub fn begins(&self) -> bool {
-        self.ready || self.reason == TOO_FEW
+        self.ready || self.reason == TOO_FEW || risks::REASONS.contains(&self.reason)
+    }
+
+    /// Whether a failover would begin and then wait before the new primary can commit.
+    #[must_use]
+    pub fn waits(&self) -> bool {
+        [TOO_FEW, risks::LOCKED].contains(&self.reason)
     }
 
     /// What would be lost by that, as a sentence; `None`: it would not succeed.
@@ -119,6 +128,16 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
             record.reason = format!("rule {:?}", candidate::rule_of(&record.server, seen, policy));
         }
     }
+    let plan = |chosen: &Chosen| {
+        let chosen = replicas.get_key_value(&chosen.server)?;
+        Some(Plan {
+            old: old.map(|seen| (primary, seen)),
+            chosen,
+            replicas: &replicas,
+            durability: &durability,
+            policy,
+        })
+    };
     match decision.outcome {
         _ if policy.paused => Readiness::no("Paused", "the cluster is paused".to_owned(), candidates),
         _ if policy.failover.mode == Mode::DetectOnly => {
@@ -126,6 +145,9 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
         }
         _ if policy.maintenance.contains(primary) => {
             Readiness::no("Maintenance", format!("the primary {primary} is under maintenance"), candidates)
+        }
+        _ if let Some((server, connection)) = snapshot.other_owner() => {
+            Readiness::no("OtherOwner", candidate::other_owner(server, connection), candidates)
         }
         _ if blocked.is_some() => Readiness::no("Blocked", blocked.unwrap_or_default().to_owned(), candidates),
         Ok(_) | Err(NoCandidate::KnownLoss(_)) if !fence => {
@@ -140,11 +162,28 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
         }
         Err(reason @ NoCandidate::MayLose) => Readiness::no("MayLose", reason.to_string(), candidates),
         Err(reason) => Readiness::no("NoCandidate", reason.to_string(), candidates),
-        Ok(chosen) => match too_few(&chosen, snapshot, &replicas, &durability, policy) {
-            Some(message) => Readiness::no(TOO_FEW, message, candidates),
-            None => ready(&durability, Some(chosen), candidates),
-        },
+        Ok(chosen) => {
+            let shortage = too_few(&chosen, snapshot, &replicas, &durability, policy);
+            with_choice(plan(&chosen).as_ref(), shortage, ready(&durability, Some(chosen), candidates))
+        }
     }
+}
+
+/// Withdraws the promise of `ready` if the plan has a risk, or too few semi-sync replicas (`shortage`).
+fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Readiness) -> Readiness {
+    if let Some(shortage) = shortage {
+        let cause = plan.and_then(Plan::stranded).map(|cause| format!("; {cause}")).unwrap_or_default();
+        return Readiness::no(TOO_FEW, shortage + &cause, ready.candidates);
+    }
+    let Some(plan) = plan else { return ready };
+    if let Some((reason, message)) = plan.risk() {
+        return Readiness { ready: false, reason, message, ..ready };
+    }
+    let filters = plan.chosen.1.filters();
+    if !filters.is_empty() {
+        ready.message = format!("{}, apart from what its filters drop ({filters})", ready.message);
+    }
+    ready
 }
 
 /// Why commits on the chosen server would wait for ever; `None`: enough others can acknowledge, or nobody has to. The same as a
@@ -213,7 +252,7 @@ fn sent(snapshot: &Snapshot, primary: &ServerAddr, old: &Observation) -> GtidSet
     let members = snapshot.replicas_of(primary);
     let seen = members.iter().filter_map(|(_, state)| state.answering());
     let shown = seen.flat_map(|seen| seen.channels.iter().map(|channel| &channel.received).chain([&seen.executed]));
-    shown.fold(old.executed.clone(), |sent, set| sent.union(&set.of_source(&old.identity.uuid)))
+    shown.fold(old.executed.clone(), |sent, set| sent.union(&old.originated(set)))
 }
 
 /// A replica as it will be when it has what is on its way to it now: that is not part of the question,
@@ -239,6 +278,9 @@ fn ready(durability: &Durability, chosen: Option<Chosen>, candidates: Vec<Candid
     let lost = match (loss, durability.wait_count, durability.lossless) {
         (Some(Loss::AtLeast(_)), ..) => "transactions that its receiver has not fetched would be lost",
         (_, 0, _) => "replication is asynchronous: what no replica has received would be lost",
+        (Some(Loss::Unknown), _, true) => {
+            "the primary does not show whether it has the replicas' filters; nothing acknowledged would be lost"
+        }
         (_, _, true) => "nothing acknowledged would be lost",
         (_, _, false) => "nothing would be lost unless semi-sync had fallen back to asynchronous before",
     };

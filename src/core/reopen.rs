@@ -121,7 +121,7 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
     if seen.began() < since {
         return Err("it has not been looked at since".to_owned());
     }
-    if let Some(channel) = seen.channels.first() {
+    if let Some(channel) = seen.channels.iter().chain(seen.outside.active()).next() {
         let source = channel.source.as_ref().map_or_else(|| "another server".to_owned(), ToString::to_string);
         return Err(format!("it replicates from {source}"));
     }

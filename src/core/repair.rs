@@ -59,7 +59,7 @@ pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Opt
 
 /// Whether a server has transactions of its own; those of the primary may be on their way to it.
 fn errant(state: &ServerState, primary: &Observation) -> bool {
-    !state.errant.subtract(&state.errant.of_source(&primary.identity.uuid)).is_empty()
+    !primary.not_originated(&state.errant).is_empty()
 }
 
 /// One replica.

@@ -8,21 +8,24 @@ pub mod awaited;
 pub mod forgot;
 pub mod hearing;
 mod made_anew;
+pub mod scope;
+mod scoping;
 mod stall;
 #[cfg(test)]
 mod tests;
+pub mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 pub use self::stall::Stall;
-use self::{awaited::Awaited, forgot::Forgot, hearing::Hearing};
+use self::{awaited::Awaited, forgot::Forgot, hearing::Hearing, scope::Scope, workload::Workload};
 use super::{
     gtid::GtidSet,
     id::ServerAddr,
     membership::Ledger,
-    observation::{Channel, Failure, Look, Observation, Receiver, SemiSyncSource},
+    observation::{Channel, Failure, FailureKind, Look, Observation, Receiver, SemiSyncSource},
     time::Mono,
     version::Flavor,
 };
@@ -75,6 +78,9 @@ pub struct ServerState {
     pub awaited: Awaited,
     /// It lost transactions that it had, and may have acknowledged, and has not made up for it.
     pub forgot: Option<Forgot>,
+    /// Discovery added the address only because a client at that host reads a binary log.
+    #[serde(default)]
+    pub listed: bool,
 }
 
 /// Whether a server can be talked to now.
@@ -97,6 +103,13 @@ impl ServerState {
             (None, Some(observation)) => Reach::Answering(observation),
             (None, None) => Reach::Unknown,
         }
+    }
+
+    /// Whether the address is that of a binlog reader: a client there reads a binary log, and no MySQL server ever answered there.
+    #[must_use]
+    pub fn is_binlog_reader(&self) -> bool {
+        let no_server = |failure: &Failure| !failure.kind.alive() || failure.kind == FailureKind::NotMysql;
+        self.listed && !self.named && self.last.is_none() && self.failure.as_ref().is_some_and(no_server)
     }
 
     /// The newest observation if the newest look succeeded.
@@ -254,11 +267,20 @@ pub struct Snapshot {
     pub watching_since: Mono,
     /// Who may acknowledge, as it is written down.
     pub ledger: Ledger,
+    /// The boundary of the cluster. It has been applied to all stored observations.
+    #[serde(default)]
+    pub scope: Scope,
+    /// The feeds and events that move with the primary.
+    #[serde(default)]
+    pub workload: Workload,
 }
 
 impl Snapshot {
     /// Folds in one look; a server that is not part of the cluster is left out.
-    pub fn apply(&mut self, addr: &ServerAddr, look: Look) {
+    pub fn apply(&mut self, addr: &ServerAddr, mut look: Look) {
+        if let Ok(seen) = &mut look {
+            self.scope.apply(addr, seen);
+        }
         let (answered, first) = (look.is_ok(), self.last(addr).is_none());
         if let Some(server) = self.servers.get_mut(addr) {
             server.apply(look);
@@ -301,6 +323,9 @@ impl Snapshot {
     /// replica had ended, did not show: sets only grow, so only this order proves anything.
     fn compare_with_primary(&mut self, addr: &ServerAddr) {
         let Some(own) = self.servers.remove(addr) else { return };
+        if let Some(primary) = &own.last {
+            self.workload.observe(primary);
+        }
         let empty = |state: &ServerState| state.last.as_ref().is_none_or(|seen| seen.executed.is_empty());
         let nobody = empty(&own) && self.servers.values().all(empty);
         for state in self.servers.values_mut() {

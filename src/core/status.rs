@@ -159,6 +159,8 @@ pub struct ClusterView {
     pub epoch: Epoch,
     /// All servers by address.
     pub servers: Vec<ServerView>,
+    /// Hosts of clients that read a binary log and are not replicas. They count for nothing.
+    pub binlog_readers: BTreeSet<String>,
     /// Servers with transactions that the primary lacks.
     pub quarantined: Vec<Quarantined>,
     /// Servers of which that is not known yet: what was shown of them before stays.

@@ -4,12 +4,14 @@
 //! Each action is one purpose and safe to do twice. What an action needs beyond the session (deadlines
 //! the server evaluates, sets to wait for) is part of it, so that a plan can be printed and compared.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{
     gtid::GtidSet,
     id::{Epoch, ServerAddr},
-    observation::{Failure, FailureKind},
+    observation::{EventName, Events, Failure, FailureKind, Lock},
 };
 
 /// One thing to do to one server.
@@ -17,7 +19,7 @@ use super::{
 pub enum Action {
     /// Look at the server now.
     Look,
-    /// Stop the receiver threads of all channels, also while they connect, then look: the answer
+    /// Stop the receiver threads of this cluster's channels, also while they connect, then look: the answer
     /// proves what this server can have acknowledged.
     StopReceiver,
     /// Start the receivers again towards the source they have.
@@ -153,6 +155,26 @@ pub enum Action {
         /// `replica_net_timeout` in seconds.
         net_timeout_s: u64,
     },
+    /// Start the outside feed from `source`, and create its channel first if the server has none.
+    StartFeed {
+        /// The feed's source.
+        source: ServerAddr,
+    },
+    /// Stop the outside feed from `source` on a former primary, and remove its channel if Baton can recreate it.
+    ReleaseFeed {
+        /// The feed's source.
+        source: ServerAddr,
+    },
+    /// Give replicated events the status that they had on the old primary, and start the scheduler if it ran there.
+    RestoreEvents {
+        /// The changes to make.
+        events: Events,
+    },
+    /// Disable events on a former primary, as replication would have.
+    DisableEvents {
+        /// The events that now run on the new primary.
+        events: BTreeSet<EventName>,
+    },
 }
 
 impl Action {
@@ -194,6 +216,10 @@ impl Action {
             Self::FlushBinaryLogs { .. } => "FlushBinaryLogs",
             Self::DelayReplication { .. } => "DelayReplication",
             Self::EnforceReplicationSettings { .. } => "EnforceReplicationSettings",
+            Self::StartFeed { .. } => "StartFeed",
+            Self::ReleaseFeed { .. } => "ReleaseFeed",
+            Self::RestoreEvents { .. } => "RestoreEvents",
+            Self::DisableEvents { .. } => "DisableEvents",
         }
     }
 }
@@ -239,6 +265,14 @@ pub enum ActionError {
         server: ServerAddr,
         /// What did not hold.
         reason: String,
+    },
+    /// A write waited for another session's lock and was cancelled.
+    #[error("{server}: {lock}")]
+    Locked {
+        /// The server.
+        server: ServerAddr,
+        /// The lock.
+        lock: Lock,
     },
 }
 

@@ -9,7 +9,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use super::{
-    candidate::cannot_follow,
+    candidate::{cannot_follow, other_owner},
     durability::Durability,
     id::ServerAddr,
     observation::{Channel, Holder, Observation, Receiver},
@@ -228,6 +228,11 @@ fn fit(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr)
         Some(result("VersionsMatch", versions(snapshot, from, (to, seen)))),
         Some(result(REPLICATES, replicates)),
         runs.then(|| result("TargetCaughtUp", caught_up(to, channel))),
+        seen.setup
+            .lock
+            .filter(|lock| lock.blocks_commits())
+            .map(|lock| result("TargetCanCommit", Err(format!("{to}: {lock}")))),
+        snapshot.other_owner().map(|(server, connection)| result("ClusterOwned", Err(other_owner(server, connection)))),
         Some(result("EnoughAckers", acknowledged(snapshot, policy, from, (to, seen)))),
         Some(result("ReplicationAccount", Ok(follows(snapshot, policy, from, to)))),
     ];
@@ -240,8 +245,8 @@ fn nothing_alone(
     (to, state): (&ServerAddr, &ServerState),
 ) -> Result<String, String> {
     // What the primary is just committing may be seen on its replica first.
-    let uuid = snapshot.last(from).map(|seen| seen.identity.uuid.as_str()).unwrap_or_default();
-    match state.errant.subtract(&state.errant.of_source(uuid)).count() {
+    let committing = snapshot.last(from).map(|seen| seen.originated(&state.errant)).unwrap_or_default();
+    match state.errant.subtract(&committing).count() {
         0 => Ok(format!("{to} has no transactions that {from} lacks")),
         count => Err(format!("{to}: it has {count} errant transactions")),
     }

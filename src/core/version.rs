@@ -49,7 +49,8 @@ impl Version {
         (self.number.0, self.number.1)
     }
 
-    fn mysql_since(&self, number: (u16, u16, u16)) -> bool {
+    /// Whether this is MySQL of at least the given version.
+    pub(crate) fn mysql_since(&self, number: (u16, u16, u16)) -> bool {
         self.flavor == Flavor::MySql && self.number >= number
     }
 
@@ -162,6 +163,37 @@ impl Version {
     #[must_use]
     pub fn has_clone(&self) -> bool {
         self.mysql_since((8, 0, 17))
+    }
+
+    /// Filters per channel, and `replication_applier_global_filters` (8.0.2).
+    #[must_use]
+    pub fn has_channel_filters(&self) -> bool {
+        self.mysql_since((8, 0, 2))
+    }
+
+    /// Longest `SOURCE_HOST`. Older servers cut a longer name without an error.
+    #[must_use]
+    pub fn source_host_len_max(&self) -> usize {
+        let long = self.mysql_since((8, 0, 17)) || self.flavor == Flavor::MariaDb && self.number >= (10, 6, 0);
+        if long { 255 } else { 60 }
+    }
+
+    /// Longest `SOURCE_PASSWORD`.
+    #[must_use]
+    pub fn source_password_len_max(&self) -> usize {
+        if self.flavor == Flavor::MariaDb { 96 } else { 32 }
+    }
+
+    /// Whether one session can hold several named locks (5.7.5; MariaDB).
+    #[must_use]
+    pub fn has_several_locks(&self) -> bool {
+        self.flavor == Flavor::MariaDb || self.mysql_since((5, 7, 5))
+    }
+
+    /// The `SYSTEM_USER` privilege (8.0.16).
+    #[must_use]
+    pub fn has_system_user(&self) -> bool {
+        self.mysql_since((8, 0, 16))
     }
 
     /// Named channels, `FOR CHANNEL` (5.7.6); MariaDB names them otherwise.

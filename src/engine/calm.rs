@@ -90,7 +90,7 @@ pub(super) fn news(state: Option<&ServerState>, look: &Look) -> bool {
 
 /// Whether nothing is wrong but weaknesses of the structure, and every server answers.
 pub(super) fn is_calm(snapshot: &Snapshot, analyses: &[Analysis]) -> bool {
-    let answering = |state: &ServerState| matches!(state.reach(), Reach::Answering(_));
+    let answering = |state: &ServerState| matches!(state.reach(), Reach::Answering(_)) || state.is_binlog_reader();
     snapshot.servers.values().all(answering) && analyses.iter().all(|analysis| analysis.structure)
 }
 
@@ -114,6 +114,8 @@ fn same(before: &Observation, now: &Observation) -> bool {
         full,
         no_account,
         holders,
+        outside,
+        setup,
     } = now;
     *identity == before.identity
         && *settings == before.settings
@@ -128,6 +130,9 @@ fn same(before: &Observation, now: &Observation) -> bool {
         && *open_at_start == before.open_at_start
         && *full == before.full
         && *no_account == before.no_account
+        && *setup == before.setup
+        && outside.channels.len() == before.outside.channels.len()
+        && outside.channels.iter().zip(&before.outside.channels).all(|(now, before)| same_channel(before, now))
         && blocked(holders.as_deref()) == blocked(before.holders.as_deref())
 }
 
@@ -170,6 +175,7 @@ fn same_channel(before: &Channel, now: &Channel) -> bool {
         retry_count,
         tls,
         filtered,
+        setup,
     } = now;
     *name == before.name
         && *source == before.source
@@ -185,6 +191,7 @@ fn same_channel(before: &Channel, now: &Channel) -> bool {
         && *retry_count == before.retry_count
         && *tls == before.tls
         && *filtered == before.filtered
+        && *setup == before.setup
 }
 
 #[cfg(test)]

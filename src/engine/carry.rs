@@ -21,7 +21,7 @@ use crate::core::{
         Recovery,
         machine::{Event, Machine},
     },
-    snapshot::{Reach, Snapshot},
+    snapshot::{Reach, Snapshot, scope::Scope},
 };
 
 /// Longest wait for the first look at each server, in milliseconds.
@@ -87,6 +87,10 @@ impl<W: World> Carrier<W> {
     }
 
     fn discover(&mut self) {
+        if self.snapshot.rescope(&self.policy) {
+            // The operator holds the owner locks, and outlives the Job.
+            self.world.set_scope(&Scope { owns: false, ..self.snapshot.scope.clone() });
+        }
         for addr in discovery::found(&self.snapshot, &self.policy) {
             self.snapshot.servers.entry(addr).or_default();
         }
@@ -108,6 +112,7 @@ impl<W: World> Carrier<W> {
             let world = Arc::clone(&self.world);
             self.observe(world.sleep_ms(TICK_MS)).await;
         }
+        self.discover();
         self.snapshot.at = self.world.now();
     }
 
@@ -132,8 +137,9 @@ impl<W: World> Carrier<W> {
                     }
                     runner.feed(event)?;
                 }
-                Some((addr, look)) = self.looks.recv() => {
-                    if let Ok(seen) = &look {
+                Some((addr, mut look)) = self.looks.recv() => {
+                    if let Ok(seen) = &mut look {
+                        self.snapshot.scope.apply(&addr, seen);
                         runner.looked(&addr, seen)?;
                     }
                     self.snapshot.apply(&addr, look);

@@ -99,6 +99,8 @@ pub struct Cluster<W> {
     busy: BTreeMap<ServerAddr, Mono>,
     /// Somebody's recovery ended then: what was seen before may be of the time before it.
     settled: Mono,
+    /// The earliest time at which an action may be repeated on a server, by action name. Other actions are not held up.
+    backoff: BTreeMap<(ServerAddr, &'static str), Mono>,
     /// Actions on servers that are under way besides a recovery.
     duties: usize,
     /// Servers that those make replicas, and whether they may acknowledge then.
@@ -160,6 +162,7 @@ impl<W: World> Cluster<W> {
             side: FuturesUnordered::new(),
             busy: BTreeMap::new(),
             settled: now,
+            backoff: BTreeMap::new(),
             duties: 0,
             joining: BTreeMap::new(),
             reconnecting: None,
@@ -249,7 +252,10 @@ impl<W: World> Cluster<W> {
         news
     }
 
-    fn take_look(&mut self, addr: &ServerAddr, look: Look) -> bool {
+    fn take_look(&mut self, addr: &ServerAddr, mut look: Look) -> bool {
+        if let Ok(seen) = &mut look {
+            self.snapshot.scope.apply(addr, seen);
+        }
         if let (Some(runner), Ok(seen)) = (&mut self.runner, &look)
             && runner.looked(addr, seen).is_err()
         {
@@ -274,6 +280,10 @@ impl<W: World> Cluster<W> {
             self.snapshot.follow(decide::primary(&self.snapshot, &self.history));
             self.snapshot.excuse_new_servers();
         }
+        if self.runner.is_some() || self.history.unfinished.is_some() {
+            self.snapshot.workload.interrupt(now);
+        }
+        self.rescope();
         self.end_turn(now);
         let relocations = self.relocations.known(&self.history.relocations, now);
         let readers = self.outputs.view.borrow().as_ref().and_then(|view| view.readers.clone());

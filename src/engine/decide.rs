@@ -94,6 +94,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let calm = rests && facts.recovering.is_none() && is_calm(snapshot, &analyses);
     let failing = analyses.iter().any(|analysis| analysis.calls_for_failover());
     let urgent = !matches!(next, Next::Duties(_)) || failing || facts.history.unfinished.is_some();
+    let urgent = urgent || snapshot.other_owner().is_some();
     let record = semi_sync::plan(snapshot, policy).record;
     let record = record.or_else(|| housekeeping::succession(snapshot, policy, history.last.as_ref()));
     let record = record.filter(|_| !urgent && !policy.paused);
@@ -134,10 +135,13 @@ fn next(
         return if seen { Next::Resume(record.clone()) } else { Next::Duties(Vec::new()) };
     }
     let policy = &facts.desired.policy;
+    if snapshot.other_owner().is_some() {
+        return Next::Duties(Vec::new());
+    }
     let dead = analyses.iter().find(|analysis| analysis.calls_for_failover());
     match dead {
         // One that answers is not fenced for a failover that would wait.
-        Some(analysis) if readiness.ready || readiness.begins() && analysis.code != Code::StalledPrimary => {
+        Some(analysis) if readiness.begins() && !(readiness.waits() && analysis.code == Code::StalledPrimary) => {
             Next::Failover(Box::new(analysis.clone()))
         }
         Some(_) if policy.paused => Next::Duties(Vec::new()),

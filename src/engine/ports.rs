@@ -10,6 +10,7 @@ use crate::core::{
     operation::Report,
     recovery::{Hold, Recovery},
     request::Request,
+    snapshot::scope::Scope,
     step::Action,
     switchover::Checked,
     time::Mono,
@@ -31,6 +32,9 @@ pub trait Servers: Send + Sync + 'static {
         action: Action,
         budget_ms: u64,
     ) -> impl Future<Output = Result<Box<Observation>, ActionError>> + Send;
+
+    /// Sets the boundary of the cluster. From now on actions leave outside channels alone, and return scoped observations.
+    fn set_scope(&self, _scope: &Scope) {}
 }
 
 /// Time.

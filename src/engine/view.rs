@@ -3,7 +3,7 @@
 
 mod clients;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::Facts;
 use crate::core::{
@@ -40,7 +40,7 @@ pub(super) fn view(
     let primary = snapshot.primary.clone();
     let quarantined = quarantine::find(snapshot, analyses, facts.history.last.as_ref());
     let shown = |(addr, state)| server(snapshot, policy, topology, analyses, &quarantined, addr, state);
-    let servers: Vec<_> = snapshot.servers.iter().map(shown).collect();
+    let servers: Vec<_> = members(snapshot).map(shown).collect();
     let shown = |analysis: &Analysis| AnalysisView {
         code: analysis.code.name().to_owned(),
         server: analysis.server.clone(),
@@ -68,11 +68,26 @@ pub(super) fn view(
         readers: clients::readers(snapshot, facts, topology, &quarantined),
         primary,
         servers,
+        binlog_readers: binlog_readers(snapshot),
         quarantined,
         unjudged: quarantine::unjudged(snapshot),
         readiness,
         writable,
     }
+}
+
+/// The servers without the addresses that turned out to be binlog readers. An address that may be one is left out until its first
+/// probe ends, because the status is also what a restarted operator takes for the cluster's servers.
+fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&ServerAddr, &ServerState)> + Clone {
+    let unprobed = |state: &ServerState| state.listed && !state.named && state.reach() == Reach::Unknown;
+    snapshot.servers.iter().filter(move |(_, state)| !state.is_binlog_reader() && !unprobed(state))
+}
+
+fn binlog_readers(snapshot: &Snapshot) -> BTreeSet<String> {
+    let probed = snapshot.servers.iter().filter(|(_, state)| state.is_binlog_reader());
+    let listed =
+        snapshot.servers.values().filter_map(ServerState::answering).flat_map(|seen| &seen.setup.binlog_readers);
+    probed.map(|(addr, _)| addr.host().to_owned()).chain(listed.cloned()).collect()
 }
 
 /// Adds why a server is left as it is.
@@ -211,7 +226,7 @@ fn replicating(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> Answer {
     let Some(primary) = primary else {
         return Answer::new(None, "NoPrimary", "no primary is known");
     };
-    let replicas = snapshot.servers.iter().filter(|(addr, _)| *addr != primary);
+    let replicas = members(snapshot).filter(|(addr, _)| *addr != primary);
     let broken = replicas.clone().filter(|(_, state)| !state.answering().is_some_and(replicates));
     let broken: Vec<_> = broken.map(|(addr, _)| addr.to_string()).collect();
     match (replicas.count(), broken.is_empty()) {

@@ -67,9 +67,18 @@ pub fn watching(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> Watch
         lag: primary.is_none_or(|state| state.answering().is_some() && state.stall.is_none()),
         closes: None,
         reigned: open.clone(),
-        canary: open.clone().filter(|_| policy.detection.write_canary),
-        prepared: open.filter(|_| policy.failover.mode == Mode::Automatic),
+        canary: open.clone().filter(|_| policy.detection.write_canary && writes_replicate(snapshot)),
+        prepared: open.filter(|_| policy.failover.mode == Mode::Automatic && writes_replicate(snapshot)),
     }
+}
+
+/// Whether every server that answers is known to be able to apply writes to Baton's own schema.
+fn writes_replicate(snapshot: &Snapshot) -> bool {
+    let applies = |state: &ServerState| {
+        let unread = state.reach() == Reach::Unknown || state.answering().is_some_and(|seen| seen.setup.pending);
+        !unread && state.last.as_ref().is_none_or(|seen| !seen.setup.restricted_applier)
+    };
+    snapshot.servers.values().all(applies) && snapshot.other_owner().is_none()
 }
 
 /// The primary, where nothing speaks against writing there. A commit that hangs is what the canary is there for, so a

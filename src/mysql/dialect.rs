@@ -8,15 +8,21 @@ pub mod canary;
 pub mod change;
 pub mod clone;
 pub mod errant;
+pub(crate) mod events;
 pub mod look;
 pub mod quarantine;
 pub mod reign;
 pub mod semi_sync;
+pub(crate) mod survey;
 
 use crate::core::version::{Flavor, Version};
 
 /// Asks for the version and whether there is a `performance_schema` to ask, in every dialect.
-pub const VERSION: &str = "SELECT @@version AS version, @@performance_schema AS performance_schema";
+pub const VERSION: &str = "SELECT @@version AS version, @@performance_schema AS performance_schema LIMIT 1";
+
+/// Asks MariaDB for the start time of its process. `Uptime` counts to the start of the statement, so the answer is constant.
+pub(crate) const STARTED: &str = "SELECT CAST(UNIX_TIMESTAMP() - VARIABLE_VALUE AS UNSIGNED) AS started \
+    FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'";
 /// The file with which the server itself checks certificates.
 pub const SSL_CA: &str = "SELECT @@ssl_ca AS ssl_ca";
 /// Remembers the server's clock in the session, when the statement runs and not when it arrived.
@@ -40,15 +46,32 @@ pub const READ_ONLY_BEGIN: &str = "START TRANSACTION READ ONLY";
 /// Ends it.
 pub const READ_ONLY_END: &str = "ROLLBACK";
 
-/// Puts a new session into the state that all other texts rely on: no backslash surprises, no
-/// transaction, short lock waits.
+/// Sets every session variable that Baton's statements depend on, so that no global default or `init_connect` affects them.
 #[must_use]
 pub fn prepare(version: Version) -> String {
-    let limit = if version.has_max_execution_time() { ", SESSION max_execution_time = 5000" } else { "" };
+    let limit = match version.flavor {
+        Flavor::MariaDb => ", max_statement_time = 0",
+        Flavor::MySql if version.has_max_execution_time() => ", max_execution_time = 5000",
+        Flavor::MySql => "",
+    };
     format!(
-        "SET SESSION sql_mode = 'NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION', SESSION autocommit = 1, \
-         SESSION lock_wait_timeout = 3, SESSION innodb_lock_wait_timeout = 2, SESSION time_zone = '+00:00'{limit}; {MARK}"
+        "SET NAMES utf8mb4, SESSION sql_mode = 'NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION', autocommit = 1, \
+         completion_type = 'NO_CHAIN', lock_wait_timeout = 3, innodb_lock_wait_timeout = 2, time_zone = '+00:00', \
+         wait_timeout = 3600, net_read_timeout = 30, net_write_timeout = 60, sql_select_limit = {unlimited}, \
+         max_join_size = {unlimited}, sql_big_selects = 1, sql_safe_updates = 0, sql_buffer_result = 0{limit}; \
+         SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE; {MARK}",
+        unlimited = u64::MAX
     )
+}
+
+/// A name as an SQL identifier.
+fn identifier(name: &str) -> String {
+    format!("`{}`", name.replace('\0', "").replace('`', "``"))
+}
+
+/// A user and a host as an SQL account name.
+fn account_name(user: &str, host: &str) -> String {
+    format!("{}@{}", quote(user), quote(host))
 }
 
 /// Asks for the port that takes administrators when there is no connection left; `None`: it has none.

@@ -145,7 +145,9 @@ fn tls_words(tls: &rustls::Error) -> String {
 fn driver_kind(driver: &DriverError) -> FailureKind {
     match driver {
         DriverError::ConnectionClosed | DriverError::PoolDisconnected => FailureKind::Refused,
-        DriverError::UnknownAuthPlugin { .. } => FailureKind::Credentials,
+        DriverError::UnknownAuthPlugin { .. }
+        | DriverError::CleartextPluginDisabled
+        | DriverError::MysqlOldPasswordDisabled => FailureKind::Credentials,
         DriverError::NoClientSslFlagFromServer => FailureKind::Tls,
         _ => FailureKind::NotMysql,
     }
@@ -155,10 +157,19 @@ fn driver_words(driver: &DriverError) -> String {
     match driver {
         DriverError::ConnectionClosed => "connection closed".to_owned(),
         DriverError::NoClientSslFlagFromServer => "the server offers no TLS".to_owned(),
-        DriverError::UnknownAuthPlugin { name } => format!("unknown authentication plugin {name:?}"),
+        DriverError::UnknownAuthPlugin { name } => unsupported_plugin(name),
+        DriverError::CleartextPluginDisabled => unsupported_plugin("mysql_clear_password"),
+        DriverError::MysqlOldPasswordDisabled => unsupported_plugin("mysql_old_password"),
         // The others carry packets and values, which may hold anything.
         _ => "the answer is not one of a MySQL server".to_owned(),
     }
+}
+
+fn unsupported_plugin(name: &str) -> String {
+    format!(
+        "the account uses the unsupported authentication plugin {name:?}; \
+         use caching_sha2_password, mysql_native_password, ed25519 or parsec"
+    )
 }
 
 /// One line, bounded.

@@ -1,22 +1,28 @@
 //! Actions on servers: one session per server kept ready for them, apart from the observing one.
 
 mod errant;
+mod inventory;
 mod reign;
 mod replication;
+mod repoint;
 mod semi_sync;
+mod threads;
 mod work;
+mod workload;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, PoisonError},
+    sync::{Arc, MutexGuard, PoisonError},
 };
 
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Duration, Instant, timeout};
 
-use self::work::{Failed, Work};
+use self::{
+    inventory::Inventory,
+    work::{Failed, Work},
+};
 use super::{
-    account,
     error::SessionError,
     look::{Beside, Kept},
     options::Options,
@@ -26,6 +32,7 @@ use crate::{
     core::{
         id::ServerAddr,
         observation::{FailureKind, Observation},
+        snapshot::scope::Scope,
         step::{Action, ActionError},
         time::Mono,
     },
@@ -36,8 +43,9 @@ use crate::{
 pub struct MysqlServers {
     options: watch::Receiver<Arc<Options>>,
     slots: std::sync::Mutex<BTreeMap<ServerAddr, Arc<Mutex<Slot>>>>,
-    /// What the watches found out on connections of their own.
-    beside: std::sync::Mutex<BTreeMap<ServerAddr, Beside>>,
+    inventory: std::sync::Mutex<Inventory>,
+    /// UID of the `MysqlCluster`, which signs the owner locks.
+    owner: Option<String>,
     now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
 
@@ -94,7 +102,21 @@ impl MysqlServers {
     /// watch ([`MysqlServers::adopt`]).
     #[must_use]
     pub fn new(options: watch::Receiver<Arc<Options>>, now: Arc<dyn Fn() -> Mono + Send + Sync>) -> Self {
-        Self { options, slots: std::sync::Mutex::default(), beside: std::sync::Mutex::default(), now }
+        Self { options, slots: std::sync::Mutex::default(), inventory: std::sync::Mutex::default(), owner: None, now }
+    }
+
+    /// Makes the watches hold the servers' owner locks for the `MysqlCluster` with this UID.
+    #[must_use]
+    pub fn owned_by(self, uid: &str) -> Self {
+        Self { owner: Some(uid.to_owned()), ..self }
+    }
+
+    pub(crate) fn owner(&self) -> Option<&str> {
+        self.owner.as_deref()
+    }
+
+    pub(crate) fn inventory(&self) -> MutexGuard<'_, Inventory> {
+        self.inventory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn slot(&self, addr: &ServerAddr) -> Arc<Mutex<Slot>> {
@@ -106,21 +128,19 @@ impl MysqlServers {
     pub fn keep_only(&self, keep: impl Fn(&ServerAddr) -> bool) {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         slots.retain(|addr, _| keep(addr));
-        self.beside.lock().unwrap_or_else(PoisonError::into_inner).retain(|addr, _| keep(addr));
+        self.inventory().keep_only(keep);
     }
 
     /// Takes note of what a watch found out beside its looks: the looks that actions end with say it too. A failover
     /// chooses by those.
     pub fn note(&self, addr: &ServerAddr, beside: Beside) {
-        self.beside.lock().unwrap_or_else(PoisonError::into_inner).insert(addr.clone(), beside);
+        self.inventory().note(addr, beside);
     }
 
     /// Whether a server without a channel has an account to replicate with: that in the Secret, or one that a replica shows.
     #[must_use]
     pub fn has_account(&self) -> bool {
-        let beside = self.beside.lock().unwrap_or_else(PoisonError::into_inner);
-        let shown = account::best(beside.values().map(|beside| &beside.account));
-        self.options.borrow().replication.is_some() || shown.is_some()
+        self.options.borrow().replication.is_some() || self.inventory().shown_account().is_some()
     }
 
     /// Makes sure that a session is ready, so that a recovery need not connect first.
@@ -166,7 +186,7 @@ impl MysqlServers {
         let reused = slot.ready.is_some();
         match self.attempt(addr, action, &options, &mut slot, time).await {
             // A warm session may have died unnoticed, with its server long since back.
-            Err(Failed::Session(error)) if reused && error.kind == FailureKind::Refused && !needs_claim(action) => {
+            Err(Failed::Session(error)) if reused && was_closed(&error) && !needs_claim(action) => {
                 self.attempt(addr, action, &options, &mut slot, time).await
             }
             result => result,
@@ -185,20 +205,25 @@ impl MysqlServers {
     ) -> Result<Box<Observation>, Failed> {
         let Time { begun, until } = time;
         let mut ready = self.ready(addr, action, options, slot, until).await?;
-        let account = {
-            let beside = self.beside.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(beside) = beside.get(addr) {
+        let scope = {
+            let inventory = self.inventory();
+            if let Some(beside) = inventory.beside(addr) {
                 ready.kept.beside.clone_from(beside);
             }
-            account::best(beside.values().map(|beside| &beside.account))
+            Arc::clone(&inventory.scope)
         };
         let now = Arc::clone(&self.now);
-        let mut work = Work { addr, ready: &mut ready, slot, options, account, until, begun, now };
+        let inventory = &self.inventory;
+        let mut work =
+            Work { addr, ready: &mut ready, slot, options, inventory, scope, own_channels: None, until, begun, now };
         let result = async {
             if !work.ready.kept.filled {
                 work.look().await?;
+            } else if work.scope.may_have_outside(addr) {
+                // Statements must name this cluster's channels.
+                work.quick_look().await?;
             }
-            work.run(action).await
+            Box::pin(work.run(action)).await
         }
         .await;
         let broken = matches!(&result, Err(Failed::Session(error)) if error.code.is_none());
@@ -251,6 +276,11 @@ impl MysqlServers {
     }
 }
 
+/// Whether the server had closed the session. MySQL 8.0.24 and newer send an unrequested error packet when they close an idle one.
+fn was_closed(error: &SessionError) -> bool {
+    matches!(error.kind, FailureKind::Refused | FailureKind::NotMysql)
+}
+
 /// Actions that mean something only in the session that made the claim.
 fn needs_claim(action: &Action) -> bool {
     matches!(action, Action::WriteEpoch { .. } | Action::Unfence)
@@ -279,6 +309,11 @@ impl Servers for MysqlServers {
                 message: error.message,
             },
             Failed::Precondition(reason) => ActionError::Precondition { server: addr.clone(), reason },
+            Failed::Locked(lock) => ActionError::Locked { server: addr.clone(), lock },
         })
+    }
+
+    fn set_scope(&self, scope: &Scope) {
+        self.inventory().scope = Arc::new(scope.clone());
     }
 }

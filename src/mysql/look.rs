@@ -4,7 +4,10 @@ mod channels;
 pub(super) mod processes;
 mod semi_sync;
 mod sets;
+mod setup;
 mod texts;
+
+use std::{collections::BTreeSet, sync::Arc};
 
 use mysql_async::Row;
 
@@ -17,15 +20,17 @@ use super::{
         look::{Ask, LookText, Part},
     },
     error::SessionError,
+    login::Trial,
     rows::{Named, pair},
     session::Session,
+    survey::Survey,
 };
 use crate::core::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::{
-        BinlogFormat, Commits, Downstream, Facts, Failure, FailureKind, GtidMode, Holder, HolderKind, Identity,
-        Observation, Settings,
+        BinlogFormat, Commits, Downstream, Facts, Failure, FailureKind, GtidMode, Holder, HolderKind, Identity, Lock,
+        Observation, Outside, Settings,
     },
     time::Mono,
     version::{Flavor, Version},
@@ -43,8 +48,20 @@ pub struct Beside {
     pub refuses_new: Option<Failure>,
     /// What is asked now and then.
     pub checkup: Checkup,
-    /// With which account it replicates; asked for where the Secret has none.
+    /// The account that it replicates with.
     pub account: account::Found,
+    /// Its configuration; `None` until the first survey.
+    pub survey: Option<Arc<Survey>>,
+    /// Results of logging in to it with the replication accounts.
+    pub trials: Vec<Trial>,
+    /// The connection that holds its owner lock for another `MysqlCluster`.
+    pub other_owner: Option<u64>,
+    /// Length of its host name.
+    pub host_len: usize,
+    /// The name in its certificate, if it is a pod with a stable name.
+    pub certificate_name: Option<String>,
+    /// The Secret has a replication account.
+    pub secret_account: bool,
 }
 
 /// What was read with the newest slow look.
@@ -55,6 +72,8 @@ pub struct Kept {
     status: Vec<(String, String)>,
     intervals: Vec<(String, u64)>,
     downstream: Vec<Downstream>,
+    binlog_readers: BTreeSet<String>,
+    lock: Option<Lock>,
     /// UUIDs of connections that acknowledge, one for each; empty where a replica did not say its own.
     acknowledging: Vec<String>,
     /// How many were counted right after they were listed.
@@ -71,6 +90,11 @@ pub struct Kept {
 }
 
 impl Kept {
+    /// The lock that the last complete probe showed.
+    pub(crate) fn lock(&self) -> Option<Lock> {
+        self.lock
+    }
+
     /// The words the server's semi-sync plugins use; `None`: there are none.
     #[must_use]
     pub fn words(&self) -> Option<SemiSyncWords> {
@@ -149,6 +173,7 @@ pub async fn take(
         kept.sets.turn();
         kept.filled |= glance.slow;
         let mut seen = answer.observation(kept, at, at.since_ms(started).saturating_sub(pause_ms))?;
+        seen.setup.started = session.started;
         seen.holders = glance.holders.then(|| answer.holders());
         return Ok(seen);
     }
@@ -179,14 +204,25 @@ impl Answer {
             Some((row.text(&["CHANNEL_NAME"]).unwrap_or_default(), channels::seconds_to_ms(seconds)))
         };
         kept.intervals = self.rows(Part::Intervals).iter().filter_map(interval).collect();
-        kept.downstream = self.downstream();
+        (kept.downstream, kept.binlog_readers) = self.downstream();
+        kept.lock = self.lock();
         kept.commits = self.commits();
         kept.clients_after = self.rows(Part::Clients).iter().filter_map(pair).find_map(|(_, value)| value.parse().ok());
         let acknowledging = |row: &Row| {
             let row = Named(row);
             row.flag(&["acknowledges"])?.then(|| row.text(&["uuid"]).unwrap_or_default())
         };
-        kept.acknowledging = self.rows(Part::Dumps).iter().filter_map(acknowledging).collect();
+        kept.acknowledging = self.dumps().filter_map(acknowledging).collect();
+    }
+
+    /// One row for each connection that reads the binary log. Of two rows for a thread, one that acknowledges is kept.
+    fn dumps(&self) -> impl Iterator<Item = &Row> {
+        let mut rows: Vec<_> = self.rows(Part::Dumps).iter().collect();
+        rows.sort_by_cached_key(|row| {
+            (Named(row).number::<u64>(&["thread"]), Named(row).flag(&["acknowledges"]) != Some(true))
+        });
+        rows.dedup_by_key(|row| Named(row).number::<u64>(&["thread"]));
+        rows.into_iter()
     }
 
     fn commits(&self) -> Option<Commits> {
@@ -199,7 +235,8 @@ impl Answer {
             .then(|| Commits { waiting: u32::try_from(waiting).unwrap_or(u32::MAX), binlog_writes: None })
     }
 
-    fn downstream(&self) -> Vec<Downstream> {
+    /// The replicas that the server lists, and the hosts of the other clients that read its binary log.
+    fn downstream(&self) -> (Vec<Downstream>, BTreeSet<String>) {
         let dump = |row: &Row| {
             let host = host_part(&Named(row).text(&["host"])?);
             Some(Downstream { host, port: None, server_id: None, uuid: Named(row).text(&["uuid"]) })
@@ -213,7 +250,11 @@ impl Answer {
                 uuid: row.text(&["Replica_UUID", "Slave_UUID"]),
             })
         };
-        let dumps = self.rows(Part::Dumps).iter().filter_map(dump);
+        let is_replica =
+            |row: &&Row| Named(row).flag(&["is_server"]) == Some(true) && Named(row).text(&["uuid"]).is_some();
+        let (replicas, readers): (Vec<_>, Vec<_>) = self.dumps().partition(is_replica);
+        let readers: Vec<_> = readers.into_iter().filter_map(dump).take(DOWNSTREAM_MAX).collect();
+        let dumps = replicas.into_iter().filter_map(dump);
         let processes = self.rows(Part::Processes).iter().filter_map(Process::read).filter(Process::dumps);
         let listed = processes.map(|process| Downstream {
             host: host_part(&process.host),
@@ -221,11 +262,15 @@ impl Answer {
             server_id: None,
             uuid: None,
         });
-        let hosts = self.rows(Part::ReplicaHosts).iter().filter_map(registered);
+        // Some readers, such as canal, register as replicas.
+        let is_reader = |host: &Downstream| {
+            readers.iter().any(|it| it.uuid.as_deref().unwrap_or_default() == host.uuid.as_deref().unwrap_or_default())
+        };
+        let hosts = self.rows(Part::ReplicaHosts).iter().filter_map(registered).filter(|host| !is_reader(host));
         let mut all: Vec<_> = dumps.chain(listed).chain(hosts).take(DOWNSTREAM_MAX).collect();
         all.sort();
         all.dedup();
-        all
+        (all, readers.into_iter().map(|reader| reader.host).collect())
     }
 
     fn holders(&self) -> Vec<Holder> {
@@ -241,6 +286,7 @@ impl Answer {
         let purged = kept.sets.parse(row.text(&["gtid_purged"]).unwrap_or_default());
         let purged = purged.ok_or_else(|| unusable("gtid_purged"))?;
         let channels = self.channels(kept);
+        let setup = setup::read(kept, self.version, &executed);
         Ok(Box::new(Observation {
             at,
             took_ms,
@@ -260,6 +306,8 @@ impl Answer {
             full: kept.beside.checkup.full,
             no_account: kept.beside.account.none(),
             holders: None,
+            outside: Outside::default(),
+            setup,
         }))
     }
 

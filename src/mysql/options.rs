@@ -7,7 +7,7 @@ use std::{
 };
 
 use mysql_async::Opts;
-use secrecy::SecretString;
+use secrecy::{ExposeSecret, SecretString};
 
 use crate::core::id::ServerAddr;
 
@@ -18,6 +18,18 @@ pub struct Account {
     pub user: String,
     /// Password; never printed.
     pub password: SecretString,
+}
+
+impl Account {
+    /// Whether user and password are equal.
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        self.credentials() == other.credentials()
+    }
+
+    /// User and password, for a statement.
+    pub(crate) fn credentials(&self) -> (&str, &str) {
+        (&self.user, self.password.expose_secret())
+    }
 }
 
 /// How much TLS is asked for.

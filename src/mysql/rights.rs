@@ -13,6 +13,8 @@ const GRANTS: &str = "SHOW GRANTS";
 /// This one is all the others.
 const ALL: &str = "ALL PRIVILEGES";
 
+const SYSTEM_USER: &str = "SYSTEM_USER";
+
 /// Rights for everything that a failover needs, by docs/mysql.md. `SUPER` is the other ones with an underscore.
 const MYSQL_80: &[&str] = &[
     "PROCESS",
@@ -56,7 +58,28 @@ pub fn missing(version: Version, held: &BTreeSet<String>) -> Vec<&'static str> {
     let has = |right: &str| {
         held.contains(right) || (version.flavor == Flavor::MySql && right.contains('_') && held.contains("SUPER"))
     };
-    needed.iter().copied().filter(|right| !held.contains(ALL) && !has(right)).collect()
+    let mut missing: Vec<_> = needed.iter().copied().filter(|right| !has(right)).collect();
+    // Without it a fence cannot end the sessions of accounts that have it, and their waiting commits return OK. SUPER does not imply it.
+    missing.extend((version.has_system_user() && !held.contains(SYSTEM_USER)).then_some(SYSTEM_USER));
+    missing.retain(|_| !held.contains(ALL));
+    missing
+}
+
+/// The privileges that moving scheduled events needs and `held` lacks. `visible`: the account sees the events, so it has `EVENT`
+/// on their schemas.
+pub(crate) fn missing_for_events(version: Version, held: &BTreeSet<String>, visible: bool) -> Vec<&'static str> {
+    let keep_definer: &[&str] = match version.flavor {
+        Flavor::MariaDb => &["SET USER", "BINLOG ADMIN"],
+        Flavor::MySql if version.has_binary_log_words() => &["SET_ANY_DEFINER"],
+        Flavor::MySql => &["SET_USER_ID"],
+    };
+    let keep_definer = keep_definer.iter().copied().filter(|right| !held.contains(*right) && !held.contains("SUPER"));
+    (!visible).then_some("EVENT").into_iter().chain(keep_definer).filter(|_| !held.contains(ALL)).collect()
+}
+
+/// Whether `held` includes a static privilege.
+pub(crate) fn holds(held: &BTreeSet<String>, right: &str) -> bool {
+    held.contains(right) || held.contains(ALL)
 }
 
 fn text(row: &Row) -> Option<String> {

@@ -84,6 +84,8 @@ pub struct Session {
     pub tls: bool,
     /// Why it goes through the port for administrators: the ordinary one took no connection.
     pub refused: Option<SessionError>,
+    /// Start time of the server process in Unix seconds; MariaDB only.
+    pub(crate) started: Option<u64>,
     /// When the server's clock was last marked.
     marked: Option<Instant>,
 }
@@ -132,10 +134,14 @@ impl Session {
         let performance_schema = row.and_then(|row| row.flag(&["performance_schema"])).unwrap_or(false);
         let version: Version =
             text.parse().map_err(|error| SessionError::new(FailureKind::NotMysql, &format!("{error}")))?;
-        let mut session = Self { conn, version, performance_schema, tls, refused: None, marked: None };
+        let mut session = Self { conn, version, performance_schema, tls, refused: None, started: None, marked: None };
         let asked = Instant::now();
-        session.run_all(&dialect::prepare(version), 2).await?;
+        session.run_all(&dialect::prepare(version), 3).await?;
         session.marked = Some(Instant::now()).filter(|_| asked.elapsed() <= MARK_TOOK);
+        if version.flavor == Flavor::MariaDb {
+            let rows = session.run_all(dialect::STARTED, 1).await?;
+            session.started = rows.iter().flatten().find_map(|row| rows::Named(row).number(&["started"]));
+        }
         Ok(session)
     }
 
@@ -166,6 +172,23 @@ impl Session {
         let answered = timeout(limit, self.run_all(text, results)).await;
         tracing::trace!(session = self.id(), took_us = begun.elapsed().as_micros(), "{what}");
         answered.unwrap_or_else(|_| Err(SessionError::silent(what, budget_ms)))
+    }
+
+    /// Runs one query and returns its rows; `None` if the server refuses it, for example for lack of a privilege.
+    pub(crate) async fn optional_rows(
+        &mut self,
+        what: &str,
+        text: &str,
+        budget_ms: u64,
+    ) -> Result<Option<Vec<Row>>, SessionError> {
+        match self.query(what, text, 1, budget_ms).await {
+            Ok(results) => Ok(results.into_iter().next()),
+            Err(error) if error.code.is_some() => {
+                tracing::debug!(%error, "failed to {what}");
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Runs a statement that changes something, and answers when it is done. It does nothing when it reaches the server

@@ -7,6 +7,7 @@
 //! queries) goes through connections of its own (`side`).
 
 mod side;
+mod surveyor;
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -18,7 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::side::Side;
+use self::{side::Side, surveyor::Surveyor};
 use super::{
     error::SessionError,
     execute::MysqlServers,
@@ -34,6 +35,8 @@ use crate::core::{
 
 /// What changes rarely is asked for this often.
 const SLOW_EVERY: Duration = Duration::from_secs(1);
+/// Longest wait for the first survey of a server.
+const FIRST_SURVEY: Duration = Duration::from_millis(500);
 /// Longest pause between connection attempts in the first ten seconds, and ever, in milliseconds.
 const RETRY_MS: (u64, u64) = (250, 2000);
 
@@ -91,6 +94,8 @@ struct State {
     connected: watch::Sender<bool>,
     slow_at: Option<Instant>,
     failing: Option<(Instant, u32)>,
+    /// A probe has succeeded before.
+    reached: bool,
 }
 
 impl Watch {
@@ -109,8 +114,10 @@ impl Watch {
             servers: self.servers.clone(),
             now: Arc::clone(&self.now),
         };
+        let _surveyor = AbortOnDropHandle::new(tokio::spawn(Surveyor::new(side.clone()).run()));
         let _side = AbortOnDropHandle::new(tokio::spawn(side.run()));
-        let mut state = State { known, kept: Kept::default(), beside, connected, slow_at: None, failing: None };
+        let mut state =
+            State { known, kept: Kept::default(), beside, connected, slow_at: None, failing: None, reached: false };
         while !self.looks.is_closed() {
             let error = match self.serve(&mut state).await {
                 Ok(Ended::OptionsChanged) => continue,
@@ -154,6 +161,12 @@ impl Watch {
             }
             state.failing = None;
             state.connected.send_replace(true);
+            if !std::mem::replace(&mut state.reached, true) {
+                // Decisions on a server depend on its configuration, so the first report waits a moment for it.
+                drop(timeout(FIRST_SURVEY, state.beside.wait_for(|beside| beside.survey.is_some())).await);
+                state.slow_at = None;
+                continue;
+            }
             if self.report(Ok(seen)).await.is_err() {
                 return Ok(Ended::NobodyListens);
             }

@@ -300,6 +300,8 @@ fn observation(name: &str, number: u32) -> Observation {
         full: false,
         no_account: false,
         holders: Some(Vec::new()),
+        outside: Default::default(),
+        setup: Default::default(),
     }
 }
 
@@ -325,5 +327,6 @@ fn channel(index: usize, source: ServerAddr, source_number: u32) -> Channel {
         retry_count: 86_400,
         tls: true,
         filtered: false,
+        setup: Default::default(),
     }
 }

@@ -141,6 +141,7 @@ fn ended(result: &Result<(), ActionError>) -> String {
         Err(ActionError::Contact { .. }) => "no answer".to_owned(),
         Err(ActionError::Refused { code, .. }) => format!("refused with {code}"),
         Err(ActionError::Precondition { .. }) => "nothing was done".to_owned(),
+        Err(ActionError::Locked { .. }) => "locked".to_owned(),
     }
 }
 

@@ -134,6 +134,7 @@ impl Server {
             retry_count: 86400,
             tls: false,
             filtered: false,
+            setup: Default::default(),
         })
     }
 
@@ -199,6 +200,8 @@ impl Server {
             full: false,
             no_account: false,
             holders: Some(Vec::new()),
+            outside: Default::default(),
+            setup: Default::default(),
         }
     }
 }

@@ -255,6 +255,10 @@ impl Work<'_> {
             Action::StartReplication
             | Action::StopReplication
             | Action::SkipTransaction
+            | Action::StartFeed { .. }
+            | Action::ReleaseFeed { .. }
+            | Action::RestoreEvents { .. }
+            | Action::DisableEvents { .. }
             | Action::InjectEmpty { .. }
             | Action::ResetGtids { .. }
             | Action::PurgeBinaryLogs { .. }

@@ -327,6 +327,8 @@ impl Server {
             full: false,
             no_account: false,
             holders: Some(Vec::new()),
+            outside: Default::default(),
+            setup: Default::default(),
         }
     }
 }
@@ -357,5 +359,6 @@ fn shown(channel: &Channel, now: u64, heartbeat_ms: u64) -> observation::Channel
         retry_count: 86_400,
         tls: false,
         filtered: false,
+        setup: Default::default(),
     }
 }

@@ -40,6 +40,11 @@ pub struct MysqlClusterStatus {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["address".into()]))]
     pub servers: Vec<ServerStatus>,
 
+    /// Hosts of clients that read a binary log but are not replicas, such as Debezium, canal or mysqlbinlog. They have no effect on a
+    /// failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub binlog_readers: Vec<String>,
+
     /// Servers with transactions that the primary lacks: an old primary that is back, or a replica that somebody wrote
     /// to. They are kept out until a person, or the policy, decides.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

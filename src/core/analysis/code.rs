@@ -227,6 +227,24 @@ codes! {
     MissingRights, -, Major, Nothing, structure,
         "Baton's account lacks rights that a failover needs: its step would be refused.",
         "Grant what the message names.";
+    QueryFailed, -, Major, Nothing, structure,
+        "A query in spec.queries or promotion.lagQuery fails on the server.",
+        "Correct the query, or grant Baton's account SELECT on the tables that it reads.";
+    OutsideFeedAtRisk, -, Major, Nothing, structure,
+        "A channel that feeds the primary from outside the cluster did not move with it, or could not.",
+        "Create the channel on the primary, and prepare a stopped copy of it on each replica.";
+    ScheduledEventsNotRunning, -, Major, Nothing, structure,
+        "Scheduled events that ran on an earlier primary may not run on this one.",
+        "Enable or disable each event on the primary, and keep its definer.";
+    ReplicationAccountRefused, -, Warning, Nothing, structure,
+        "Baton could not log in to the server with a replication account.",
+        "Correct replication-password in the Secret, or create the account on the server.";
+    LeftoverChannel, -, Warning, Nothing, structure,
+        "The server has a replication channel that is not part of this cluster and receives nothing.",
+        "Remove the channel if it is left over from an earlier topology.";
+    ActionWithheld, -, Warning, Nothing, structure,
+        "Baton does not apply a setting of the spec, because doing so could stop replication.",
+        "Remove the cause that the message names, or turn the setting off.";
     PrimaryWithTooManySemiSyncReplicas, "MasterWithTooManySemiSyncReplicas", Warning, Nothing, failure,
         "The primary counts more acknowledging replicas than the cluster has: an unknown server may acknowledge.",
         "Find the unknown server in the primary's process list; add it to the cluster or switch its semi-sync off.";

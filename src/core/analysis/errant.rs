@@ -25,7 +25,7 @@ pub(super) fn analyse(
         return None;
     }
     let found = extra(seen, primary).unwrap_or_else(|| state.errant.clone());
-    let errant = found.subtract(&found.of_source(&primary.identity.uuid));
+    let errant = primary.not_originated(&found);
     (!errant.is_empty()).then(|| {
         let saw = format!("has {} transactions that {primary_addr} lacks", errant.count());
         Analysis::new(Code::ErrantTransactions, addr, vec![Evidence::new(addr, seen.at, saw)])

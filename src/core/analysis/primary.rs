@@ -75,8 +75,8 @@ pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analy
     if !nobody_answers && analysis.act == Act::Nothing {
         return analysis;
     }
-    let states = &cx.snapshot.servers;
-    let unseen = states.values().filter(|state| state.last.is_none()).count();
+    let states: Vec<_> = cx.snapshot.servers.values().filter(|state| !state.is_binlog_reader()).collect();
+    let unseen = states.iter().filter(|state| state.last.is_none()).count();
     if unseen.saturating_mul(2) > states.len() {
         // They may be starting, or out of our reach alone: what they could tell is missing.
         let saw = format!("{unseen} of {} servers were never seen: nothing is done about it", states.len());

@@ -38,9 +38,9 @@ pub(super) fn refusing_new(addr: &ServerAddr, seen: &Observation) -> Option<Anal
 
 /// A server on which a step of a failover would be refused.
 pub(super) fn without_rights(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
-    let saw = || format!("grants the account no {}", seen.lacks.join(", "));
-    (!seen.lacks.is_empty())
-        .then(|| Analysis::new(Code::MissingRights, addr, vec![Evidence::new(addr, seen.at, saw())]))
+    let lacks: Vec<&str> = seen.lacks.iter().chain(&seen.setup.optional_rights).map(String::as_str).collect();
+    let saw = || format!("grants the account no {}", lacks.join(", "));
+    (!lacks.is_empty()).then(|| Analysis::new(Code::MissingRights, addr, vec![Evidence::new(addr, seen.at, saw())]))
 }
 
 /// A server that goes on and cannot take what needs more space.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Ballot, CatchUp, Chosen, cannot_follow, errant, loss, rank, rule_of};
+use super::{Ballot, CatchUp, Chosen, cannot_follow, errant, handicap, loss, rank, rule_of};
 use crate::core::{gtid::GtidSet, id::ServerAddr, observation::Observation, recovery::Loss, version::Flavor};
 
 /// How long a preferred server may take while another one has everything, in milliseconds.
@@ -35,7 +35,8 @@ pub(super) fn catcher(
         Some(wanted) => able.into_iter().find(|addr| *addr == wanted)?,
         None => able.filter_map(|addr| Some((rank(ballot, addr)?, addr))).min()?.1,
     };
-    let rule = |addr: &ServerAddr| Some(rule_of(addr, ballot.replicas.get(addr)?, ballot.policy));
+    let rule =
+        |addr: &ServerAddr| ballot.replicas.get(addr).map(|seen| (handicap(seen), rule_of(addr, seen, ballot.policy)));
     let other = complete.iter().copied().filter_map(rule).min();
     let patience_ms = match other {
         _ if ballot.wanted.is_some() => None,
@@ -60,5 +61,6 @@ fn serves(ballot: &Ballot<'_>, addr: &ServerAddr) -> bool {
         && !ballot.rejected.contains_key(addr)
         && applies
         && !delayed
+        && !seen.is_multi_source()
         && errant(ballot, addr, seen).is_empty()
 }

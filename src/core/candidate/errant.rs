@@ -16,9 +16,23 @@ pub(super) fn errant(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation)
         Flavor::MariaDb if old_uuid.is_none() => GtidSet::default(),
         Flavor::MariaDb => unseen_in_binlog(ballot, seen),
     };
+    let unseen = unseen.subtract(&fed(ballot, seen, &unseen));
     let co_primary = co_primary::open(ballot).map(|(_, seen)| seen.identity.uuid.as_str());
     let others = ballot.chosen_before.iter().map(String::as_str).chain(co_primary);
     old_uuid.into_iter().chain(others).fold(unseen, |left, uuid| left.subtract(&left.of_source(uuid)))
+}
+
+/// The part of `unseen` that came through an outside feed of the old primary after its last probe.
+fn fed(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
+    if unseen.is_empty() || ballot.old.is_some_and(|old| old.outside.channels.is_empty()) {
+        return GtidSet::default();
+    }
+    // The feed's source may have changed, or this operator never saw the old primary. A transaction that the replica received
+    // and that no replica wrote can only have come from there.
+    let is_replica = |origin: &str| ballot.replicas.values().any(|other| other.identity.uuid == origin);
+    let received = seen.channels.iter().fold(GtidSet::default(), |all, channel| all.union(&channel.received));
+    let received = unseen.subtract(&unseen.subtract(&received)).of_origins(|origin| !is_replica(origin));
+    received.union(&ballot.old.map(|old| old.originated(unseen)).unwrap_or_default())
 }
 
 /// What the old primary is known to have had; where nobody knows, what the other replicas have.

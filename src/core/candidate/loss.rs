@@ -1,7 +1,7 @@
 //! What a choice may cost, and whether its owner wants that.
 
 use super::{Ballot, Chosen, NoCandidate};
-use crate::core::{gtid::GtidSet, policy::DataLoss, recovery::Loss, version::Flavor};
+use crate::core::{gtid::GtidSet, observation::Observation, policy::DataLoss, recovery::Loss, version::Flavor};
 
 /// The choice, unless its owner does not want what it may cost: of what is lost for sure by default, where commits wait
 /// for replicas; of what may be lost only when that was said.
@@ -19,7 +19,10 @@ pub(super) fn loss(ballot: &Ballot<'_>, set: &GtidSet, front: &GtidSet) -> Loss 
     let mariadb = ballot.replicas.values().any(|seen| seen.identity.version.flavor == Flavor::MariaDb);
     let seen = ballot.old_set.filter(|_| !mariadb || !ballot.lossless).cloned().unwrap_or_default();
     let missing = seen.union(front).subtract(set);
-    match (missing.is_empty(), ballot.lossless) {
+    // A filter that the old primary was not seen to have may have dropped its rows on every replica.
+    let shown = ballot.old.map(|old| old.setup.filters.clone()).unwrap_or_default();
+    let unproven = |seen: &Observation| !seen.filters().beyond(&shown).is_empty();
+    match (missing.is_empty(), ballot.lossless && !ballot.replicas.values().all(unproven)) {
         (true, true) => Loss::None,
         (true, false) => Loss::Unknown,
         (false, _) => Loss::AtLeast(missing),

@@ -6,6 +6,7 @@ use super::*;
 use crate::{
     core::{
         observation::{BinlogFormat, SemiSyncSource, ThreadError},
+        policy::Within,
         version::Version,
     },
     testing::snapshot::{Cluster, addr, policy, transactions},

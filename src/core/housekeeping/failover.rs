@@ -6,7 +6,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use super::Duty;
+use super::{Duty, workload::holds_feed};
 use crate::core::{
     candidate,
     durability::source_side_on,
@@ -53,6 +53,9 @@ pub(super) fn after_failover(
         return match () {
             () if wish == OldPrimary::Leave => None,
             () if wish == OldPrimary::Fence => None,
+            () if seen.channels.is_empty() && holds_feed(snapshot, seen) => None,
+            // An incompatible server would only collect errors. It rejoins once that is fixed.
+            () if seen.channels.is_empty() && candidate::incompatibility(seen, primary).is_some() => None,
             // It has lost its data, or a copy to it was broken off: it is not behind.
             () if seen.executed.is_empty() && !primary.executed.is_empty() && !was_empty(policy, record, seen) => None,
             () if !seen.channels.iter().any(follows)

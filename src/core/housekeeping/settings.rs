@@ -21,7 +21,9 @@ pub(super) fn settings(
     seen: &Observation,
     primary: &ServerAddr,
 ) -> Option<Duty> {
-    if !policy.detection.enforce {
+    // replica_net_timeout is global, and would make an outside channel with rare heartbeats reconnect all the time.
+    let risky = seen.setup.pending || seen.setup.restart_risk.is_some() || seen.outside.active().next().is_some();
+    if !policy.detection.enforce || risky {
         return None;
     }
     let channel = seen.channels.iter().find(|channel| snapshot.source_of(channel) == Some(primary))?;

@@ -30,7 +30,7 @@ impl Scene<'_> {
     /// Transactions that the primary lacks; its own are left out, for it may be committing them.
     pub(super) fn errant(&self, addr: &ServerAddr) -> GtidSet {
         let errant = self.snapshot.servers.get(addr).map(|state| state.errant.clone()).unwrap_or_default();
-        errant.subtract(&errant.of_source(&self.primary.1.identity.uuid))
+        self.primary.1.not_originated(&errant)
     }
 
     /// Why the server that the newest failover replaced may have some of these transactions alone, too.

@@ -50,7 +50,7 @@ impl Scene<'_> {
         }
         let Some(extra) = extra(seen, at_primary) else { return compared() };
         // The primary may be committing its own.
-        let errant = extra.subtract(&extra.of_source(&at_primary.identity.uuid));
+        let errant = at_primary.not_originated(&extra);
         if errant.is_empty() {
             return self.go_on(addr, seen, course);
         }

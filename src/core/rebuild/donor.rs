@@ -76,6 +76,7 @@ fn replica(
     let reason = match () {
         () if look.identity.uuid == uuid(primary) => "it is the primary",
         () if !follows || channel.source_uuid.as_deref() != Some(uuid(primary)) => "it does not follow the primary",
+        () if !look.outside.channels.is_empty() => "it has a channel from outside the cluster",
         () if !runs(channel) => "it does not replicate",
         () if !channel.auto_position => "it does not replicate by GTID",
         () if channel.filtered => "its replication is filtered",

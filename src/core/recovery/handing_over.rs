@@ -239,7 +239,7 @@ impl Machine {
         match result {
             Ok(set) => force.hand_over = HandOver::Sends(set, gate.now),
             // It is as it was.
-            Err(ActionError::Refused { .. } | ActionError::Precondition { .. }) => {
+            Err(ActionError::Refused { .. } | ActionError::Precondition { .. } | ActionError::Locked { .. }) => {
                 force.touched = force.resumed && self.old_lives.is_none();
             }
             Err(ActionError::Contact { .. }) => {}

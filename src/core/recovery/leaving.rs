@@ -11,7 +11,7 @@ use super::{
     member::Member,
     stage::Stage,
 };
-use crate::core::policy::Within;
+use crate::core::{observation::Observation, policy::Within};
 
 impl Machine {
     /// The record is to be left to the Job `name`, which is created beforehand.
@@ -21,11 +21,22 @@ impl Machine {
     }
 
     /// Whether the record says all that a Job, which sees the servers for the first time, has to know to choose a
-    /// new primary: not whom the old one replicated from, nor what queries said, nor who lost data, nor that commits
+    /// new primary: not whom the old one replicated from, nor what queries said, nor who lost data, nor which channels and filters are the cluster's, nor that commits
     /// hang.
     #[must_use]
     pub fn tells_all(&self) -> bool {
         let asked = |member: &Member| member.seen.as_ref().is_some_and(|seen| seen.facts.decide());
+        let untidy = |seen: &Observation| !seen.outside.channels.is_empty() || !seen.filters().is_empty();
+        if self
+            .members
+            .values()
+            .filter_map(|member| member.seen.as_ref())
+            .chain(&self.old)
+            .chain(&self.old_lives)
+            .any(untidy)
+        {
+            return false;
+        }
         let hangs = self.force.as_ref().is_some_and(|force| force.hangs);
         if hangs || self.members.values().any(|member| member.forgot.is_some() || asked(member)) {
             return false;

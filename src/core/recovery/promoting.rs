@@ -127,15 +127,22 @@ impl Machine {
     /// Whether another candidate has all that a chosen server received, and less of it to apply. Threads that run
     /// prove nothing: with a full disk they wait for ever.
     fn has_substitute(&self, winner: &ServerAddr) -> bool {
-        let of = |addr: &ServerAddr| self.members.get(addr).filter(|member| member.left_old())?.seen.as_ref();
-        let Some(stuck) = of(winner) else { return false };
-        let wanted = stuck.total();
         let left = |seen: &Observation| seen.total().subtract(&seen.executed).count();
-        let mut others = self.record.candidates.iter().filter(|judged| judged.verdict == Verdict::Eligible);
-        others.any(|judged| {
-            let seen = of(&judged.server).filter(|_| !self.rejected.contains_key(&judged.server));
-            seen.is_some_and(|seen| seen.total().contains(&wanted) && left(seen) < left(stuck))
-        })
+        self.fenced_member(winner).is_some_and(|stuck| self.equals(winner).any(|seen| left(seen) < left(stuck)))
+    }
+
+    /// The observation of a replica that receives nothing more from the old primary.
+    fn fenced_member(&self, addr: &ServerAddr) -> Option<&Observation> {
+        self.members.get(addr).filter(|member| member.left_old())?.seen.as_ref()
+    }
+
+    /// The other eligible candidates that have every transaction of the chosen server.
+    fn equals(&self, winner: &ServerAddr) -> impl Iterator<Item = &Observation> {
+        let wanted = self.fenced_member(winner).map(Observation::total);
+        let eligible = self.record.candidates.iter().filter(|judged| judged.verdict == Verdict::Eligible);
+        let others = eligible.filter(|judged| !self.rejected.contains_key(&judged.server));
+        let others = others.filter_map(|judged| self.fenced_member(&judged.server));
+        others.filter(move |seen| wanted.as_ref().is_some_and(|wanted| seen.total().contains(wanted)))
     }
 
     /// The next action until everything received is applied; `None`: it is.
@@ -160,7 +167,9 @@ impl Machine {
     /// Says that a server makes no progress. Of others than the chosen one nobody has to know before the end.
     fn waits_for(&mut self, server: &ServerAddr, gate: Gate) {
         let chosen = self.record.new_primary.as_ref() == Some(server);
-        let message = format!("waiting for {server} to apply what it received: no progress");
+        let lock = self.members.get(server).and_then(|member| member.seen.as_ref()?.setup.lock);
+        let cause = lock.map_or_else(|| "no progress".to_owned(), |lock| lock.to_string());
+        let message = format!("waiting for {server} to apply what it received: {cause}");
         if self.record.message != message && (chosen || self.record.message.is_empty()) {
             self.record.message = message;
             if chosen {
@@ -296,7 +305,9 @@ impl Machine {
             let others = self.members.iter_mut().filter(|(addr, _)| **addr != winner);
             others.for_each(|(_, member)| member.failures = 0);
         }
-        if error.found_no_process() || (failures >= FAILURES_MAX && !keep) {
+        let locked =
+            matches!(error, ActionError::Locked { .. }) && self.equals(&winner).any(|seen| seen.setup.lock.is_none());
+        if error.found_no_process() || locked || (failures >= FAILURES_MAX && !keep) {
             self.reject_winner(gate, &error.to_string());
             return;
         }

@@ -187,6 +187,7 @@ impl Machine {
         let recorded = self.record.old_primary_set.as_ref().filter(|_| !lost);
         let closed = self.force.as_ref().and_then(|force| force.after.as_ref()).filter(|_| !lost);
         let own = total.subtract(&total.of_source(old_uuid));
+        let own = old.map_or(own.clone(), |old| old.not_originated(&own));
         let known = recorded.into_iter().chain(old.into_iter().chain(closed).map(|seen| &seen.executed));
         known.fold(own, |own, known| own.subtract(known))
     }

@@ -41,7 +41,7 @@ pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observati
         let there = source.executed.contains(&own);
         return (!there).then(|| Obstacle::NotYet("it is ahead of the new source".to_owned()));
     }
-    let known = source.total().union(&primary.executed).union(&own.of_source(&primary.identity.uuid));
+    let known = source.total().union(&primary.executed).union(&primary.originated(&own));
     let extra = own.subtract(&known);
     let forgotten = own.of_source(&source.identity.uuid).subtract(&source.executed);
     match () {

@@ -68,7 +68,7 @@ impl<'a> Scene<'a> {
             () if addr == self.primary.0 => return None,
             () if !self.errant(addr).is_empty() => "it has transactions that the primary lacks",
             () if !seen.settings.log_replica_updates => "it does not log replicated transactions",
-            () if seen.channels.len() != 1 => "it does not have exactly one source",
+            () if seen.channels.len() != 1 || seen.is_multi_source() => "it does not have exactly one source",
             () if seen.channels.iter().any(|channel| channel.filtered) => "its replication is filtered",
             () if seen.channels.iter().any(|channel| channel.delay_s > 0) => "it is delayed on purpose",
             () if !replicates(seen) => "it does not replicate",
@@ -81,7 +81,7 @@ impl<'a> Scene<'a> {
     /// Transactions that the primary lacks; its own are left out, for it may be committing them.
     pub(super) fn errant(&self, addr: &ServerAddr) -> GtidSet {
         let errant = self.snapshot.servers.get(addr).map(|state| state.errant.clone()).unwrap_or_default();
-        errant.subtract(&errant.of_source(&self.primary.1.identity.uuid))
+        self.primary.1.not_originated(&errant)
     }
 
     /// Whether a chain of replicating servers leads from the primary to this one, without those that are

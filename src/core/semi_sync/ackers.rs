@@ -88,7 +88,7 @@ pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Opti
         }
         () if channel.is_some_and(|channel| channel.filtered) => Some("its replication is filtered"),
         () if channel.is_some_and(|channel| channel.delay_s > 0) => Some("it is delayed on purpose"),
-        () if seen.channels.len() > 1 => Some("it has several sources"),
+        () if seen.channels.len() > 1 || seen.is_multi_source() => Some("it has several sources"),
         () => None,
     }
 }

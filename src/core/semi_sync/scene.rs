@@ -167,6 +167,6 @@ impl<'a> Scene<'a> {
 
     /// Transactions that the primary lacks; its own are left out, for it may be committing them.
     fn strays_on(&self, state: &ServerState) -> GtidSet {
-        state.errant.subtract(&state.errant.of_source(&self.seen.identity.uuid))
+        self.seen.not_originated(&state.errant)
     }
 }

@@ -34,11 +34,10 @@ pub struct Forgot {
 }
 
 /// Whether a look shows that the server may have lost something since the one `before`; `returned`: looks in between
-/// found nobody there. MariaDB's positions name one writer of each domain, the newest: there only one that has nothing any
-/// more tells.
+/// found nobody there.
 fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool {
     if now.identity.version.flavor != Flavor::MySql {
-        return now.total().is_empty() && before.is_some_and(|before| !before.total().is_empty());
+        return lost_on_mariadb(before, now);
     }
     let Some(before) = before else { return now.total().is_empty() };
     let received = || before.channels.iter().zip(&now.channels);
@@ -54,6 +53,19 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
     let another = before.identity.uuid != now.identity.uuid;
     let discards = returned && now.settings.relay_log_recovery && !now.channels.is_empty();
     another || discards && !received().any(keeps) || !same && !now.total().contains(&before.total())
+}
+
+/// MariaDB discards the relay logs of a GTID channel at every restart (MDEV-4698), and whenever a thread starts while both are
+/// stopped. They may have held acknowledged transactions that no probe saw.
+fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
+    let Some(before) = before else {
+        // A channel that never connected has been in this state since the server started.
+        let restarted = |channel: &Channel| channel.setup.source_server_id == Some(0);
+        return now.semi_sync.acknowledges() && now.channels.iter().any(restarted);
+    };
+    let restarted = before.setup.started != now.setup.started && !now.channels.is_empty();
+    let unapplied = before.total().subtract(&before.executed);
+    restarted || !now.total().contains(&unapplied) || now.total().is_empty() && !before.total().is_empty()
 }
 
 impl Forgot {

@@ -33,6 +33,8 @@ const LOAD_RETRY_MS: u64 = 60_000;
 const ADMIT_MS: u64 = 5000;
 /// After a commit of Baton's own those of clients have so long to be acknowledged, in milliseconds.
 const COMMIT_MS: u64 = 2000;
+/// Backoff for moving feeds and events, in milliseconds. The status of events is read every few seconds.
+const WORKLOAD_MS: u64 = 5000;
 /// Connections that this process allows a primary besides, at most.
 const ADMITTED_MAX: u32 = 60;
 
@@ -41,12 +43,15 @@ const ADMITTED_MAX: u32 = 60;
 pub(super) struct Rest {
     done_ms: u64,
     failed_ms: u64,
+    /// Name of the action.
+    action: &'static str,
+    /// How long this action alone is not repeated after it succeeded, and after it failed.
+    backoff_ms: (u64, u64),
 }
 
 impl Rest {
     fn after(action: &Action) -> Self {
         let (done_ms, failed_ms) = match action {
-            Action::RestartReceiver => (RESTART_MS, DUTY_RETRY_MS),
             // Looks show it only with their next slow part.
             Action::EnforceReplicationSettings { .. } => (SETTINGS_MS, DUTY_RETRY_MS),
             Action::Acknowledge { .. } => (RECONNECT_MS, DUTY_RETRY_MS),
@@ -54,9 +59,17 @@ impl Rest {
             Action::LoadSemiSync => (SEMI_SYNC_MS, LOAD_RETRY_MS),
             Action::AllowConnections { .. } => (ADMIT_MS, DUTY_RETRY_MS),
             Action::EmptyCommit => (COMMIT_MS, DUTY_RETRY_MS),
+            // These have a backoff of their own, and must not keep the server from other actions when they fail.
+            _ if moves_workload(action) => (0, 0),
             _ => (0, DUTY_RETRY_MS),
         };
-        Self { done_ms, failed_ms }
+        let backoff_ms = match action {
+            Action::RestartReceiver => (RESTART_MS, 0),
+            Action::StartFeed { .. } | Action::ReleaseFeed { .. } => (0, WORKLOAD_MS),
+            Action::RestoreEvents { .. } | Action::DisableEvents { .. } => (WORKLOAD_MS, WORKLOAD_MS),
+            _ => (0, 0),
+        };
+        Self { done_ms, failed_ms, action: action.name(), backoff_ms }
     }
 }
 
@@ -64,6 +77,11 @@ impl Rest {
 /// do not have to wait for all of them.
 fn reconnects(action: &Action) -> bool {
     matches!(action, Action::Acknowledge { .. } | Action::EnforceReplicationSettings { .. })
+}
+
+fn moves_workload(action: &Action) -> bool {
+    use Action::{DisableEvents, ReleaseFeed, RestoreEvents, StartFeed};
+    matches!(action, StartFeed { .. } | ReleaseFeed { .. } | RestoreEvents { .. } | DisableEvents { .. })
 }
 
 /// Whether an action makes a replica acknowledge.
@@ -74,8 +92,10 @@ fn acknowledges(action: &Action) -> bool {
 impl<W: World> Cluster<W> {
     /// Begins what can be begun now; the rest comes again with the next pass.
     pub(super) fn begin_duties(&mut self, now: Mono, until: Mono, duties: Vec<Duty>) {
+        self.backoff.retain(|_, until| *until > now);
         for duty in duties {
-            let waits = reconnects(&duty.action) && self.reconnecting.is_some();
+            let backs_off = self.backoff.contains_key(&(duty.server.clone(), duty.action.name()));
+            let waits = backs_off || reconnects(&duty.action) && self.reconnecting.is_some();
             if self.free_at(&duty.server, now) && !waits && self.admits(&duty) {
                 self.start(now, until, duty);
             }
@@ -144,6 +164,8 @@ impl<W: World> Cluster<W> {
         if self.reconnecting.as_ref() == Some(addr) {
             self.reconnecting = None;
         }
+        let backoff_ms = if result.is_ok() { rest.backoff_ms.0 } else { rest.backoff_ms.1 };
+        self.backoff.insert((addr.clone(), rest.action), now.plus_ms(backoff_ms));
         match result {
             Ok(seen) => {
                 self.busy.insert(addr.clone(), now.plus_ms(rest.done_ms));

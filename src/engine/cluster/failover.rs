@@ -89,7 +89,10 @@ impl<W: World> Cluster<W> {
         self.launch(machine);
     }
 
-    pub(super) fn recovery_event(&mut self, event: Event) {
+    pub(super) fn recovery_event(&mut self, mut event: Event) {
+        if let Event::Acted(addr, Ok(seen)) = &mut event {
+            self.snapshot.scope.apply(addr, seen);
+        }
         if let Event::Acted(addr, result) = &event {
             match result {
                 Ok(seen) => self.fold_look(addr, Ok(seen.clone())),

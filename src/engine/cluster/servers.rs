@@ -80,13 +80,22 @@ impl<W: World> Cluster<W> {
         self.snapshot.apply(addr, look);
     }
 
+    /// Derives the boundary of the cluster again, and passes a change on to the sessions that act on servers.
+    pub(super) fn rescope(&mut self) {
+        if self.snapshot.rescope(&self.desired.policy) {
+            self.world.set_scope(&self.snapshot.scope);
+        }
+    }
+
     /// Servers named by the owner or found by discovery are looked at; forgotten ones leave.
     pub(super) fn adopt_servers(&mut self) {
         self.snapshot.adopt(self.desired.policy.servers.keys());
+        self.rescope();
         self.snapshot.ledger.moved = pods::whereabouts(&self.snapshot, &self.desired.policy);
         let (found, gone) = decide::membership(&self.snapshot, &self.desired.policy);
         for addr in found {
-            self.snapshot.servers.entry(addr).or_default();
+            let listed = discovery::only_listed(&self.snapshot, &self.desired.policy, &addr);
+            self.snapshot.servers.entry(addr).or_insert_with(|| ServerState { listed, ..ServerState::default() });
         }
         let moved = self.moved_away();
         let gone = gone.into_iter().filter(|addr| !moved.contains_key(addr)).map(|addr| (addr, None));

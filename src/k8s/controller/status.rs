@@ -158,6 +158,7 @@ fn render_view(status: &mut MysqlClusterStatus, view: &ClusterView, previous: &M
     let answering = view.servers.iter().filter(|server| server.state == Reachability::Answering).count();
     status.answering = Some(format!("{answering}/{}", view.servers.len()));
     status.servers = view.servers.iter().map(server).collect();
+    status.binlog_readers = view.binlog_readers.iter().cloned().collect();
     status.analyses = view
         .analyses
         .iter()

@@ -7,10 +7,10 @@ pub const LOCK: &str = "SELECT GET_LOCK('baton.canary', 0) AS answer";
 pub const TABLE: &str = "SELECT COUNT(*) AS answer FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'canary'";
 
-/// Makes the table.
+/// Creates the table. See [`epoch_table_make`](super::reign::epoch_table_make) for the `USE`.
 pub const MAKE: [&str; 2] = [
     "CREATE DATABASE IF NOT EXISTS baton",
-    "CREATE TABLE IF NOT EXISTS baton.canary (id TINYINT UNSIGNED NOT NULL PRIMARY KEY, \
+    "USE baton; CREATE TABLE IF NOT EXISTS baton.canary (id TINYINT UNSIGNED NOT NULL PRIMARY KEY, \
      beat BIGINT UNSIGNED NOT NULL) ENGINE = InnoDB",
 ];
 
@@ -18,4 +18,5 @@ pub const MAKE: [&str; 2] = [
 pub const WRITABLE: &str = "SELECT CONCAT(@@global.read_only) IN ('0', 'OFF') AS answer";
 
 /// What is committed.
-pub const WRITE: &str = "INSERT INTO baton.canary (id, beat) VALUES (1, 1) ON DUPLICATE KEY UPDATE beat = beat + 1";
+pub const WRITE: &str =
+    "USE baton; INSERT INTO baton.canary (id, beat) VALUES (1, 1) ON DUPLICATE KEY UPDATE beat = beat + 1";

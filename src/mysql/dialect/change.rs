@@ -1,9 +1,10 @@
 //! The texts that start, stop and move replication, by what a version understands.
 
-use super::{quote, replica, seconds};
+use super::{account_name, identifier, quote, replica, seconds};
 use crate::core::{
     gtid::GtidSet,
     id::ServerAddr,
+    observation::{FilterKind, Filters},
     version::{Flavor, Version},
 };
 
@@ -13,6 +14,73 @@ fn threads(version: Version, verb: &str, thread: &str) -> String {
         Flavor::MariaDb => format!("{verb} ALL SLAVES{thread}"),
         Flavor::MySql => format!("{verb} {}{thread}", replica(version)),
     }
+}
+
+/// The threads of a channel that a statement starts or stops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Threads {
+    Receiver,
+    Applier,
+    Both,
+}
+
+impl Threads {
+    fn clause(self) -> &'static str {
+        match self {
+            Self::Receiver => " IO_THREAD",
+            Self::Applier => " SQL_THREAD",
+            Self::Both => "",
+        }
+    }
+}
+
+/// A statement for the named channels, or for all if `channels` is `None`.
+fn for_each(version: Version, verb: &str, clause: &str, channels: Option<&[String]>) -> String {
+    let one = |name: &String| match version.flavor {
+        Flavor::MariaDb => format!("{verb} SLAVE {}{clause}", quote(name)),
+        Flavor::MySql => format!("{verb} {}{clause}{}", replica(version), for_channel(version, name)),
+    };
+    match channels {
+        None => threads(version, verb, clause),
+        Some([]) => "DO 0".to_owned(),
+        Some(names) => names.iter().map(one).collect::<Vec<_>>().join("; "),
+    }
+}
+
+/// Stops threads of the named channels, or of all.
+pub(crate) fn stop(version: Version, which: Threads, channels: Option<&[String]>) -> String {
+    for_each(version, "STOP", which.clause(), channels)
+}
+
+/// Starts threads of the named channels, or of all. The receiver uses `account`, a user and a password, until it stops.
+pub(crate) fn start(
+    version: Version,
+    which: Threads,
+    channels: Option<&[String]>,
+    account: Option<(&str, &str)>,
+) -> String {
+    let account = account.map(|(user, password)| format!(" USER = {} PASSWORD = {}", quote(user), quote(password)));
+    for_each(version, "START", &format!("{}{}", which.clause(), account.unwrap_or_default()), channels)
+}
+
+/// Restricts [`APPLIERS`] to the named channels.
+pub(crate) fn appliers(channels: Option<&[String]>) -> String {
+    channels.map_or_else(|| APPLIERS.to_owned(), |names| format!("{APPLIERS} AND w.CHANNEL_NAME IN ({})", list(names)))
+}
+
+/// Restricts [`COORDINATORS`] to the named channels.
+pub(crate) fn coordinators(channels: Option<&[String]>) -> String {
+    let Some(names) = channels.map(list) else { return COORDINATORS.to_owned() };
+    let of = |table: &str| {
+        format!("THREAD_ID IN (SELECT THREAD_ID FROM performance_schema.{table} WHERE CHANNEL_NAME IN ({names}))")
+    };
+    let (parallel, single) =
+        (of("replication_applier_status_by_coordinator"), of("replication_applier_status_by_worker"));
+    format!("{COORDINATORS} AND ({parallel} OR {single})")
+}
+
+fn list(names: &[String]) -> String {
+    names.iter().map(|name| quote(name)).chain(["NULL".to_owned()]).collect::<Vec<_>>().join(", ")
 }
 
 /// Stops all receiver threads.
@@ -135,6 +203,79 @@ pub struct ChannelTls {
     pub versions: Option<String>,
 }
 
+/// A channel option that a new channel takes over from an existing one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ChannelOption {
+    /// `SOURCE_TLS_CIPHERSUITES`.
+    TlsCiphersuites(String),
+    /// `SOURCE_PUBLIC_KEY_PATH`.
+    PublicKeyPath(String),
+    /// `SOURCE_COMPRESSION_ALGORITHMS` and `SOURCE_ZSTD_COMPRESSION_LEVEL`.
+    Compression(String, u8),
+    /// `PRIVILEGE_CHECKS_USER`: user and host.
+    PrivilegeChecksUser(String, String),
+    /// `REQUIRE_ROW_FORMAT = 1`.
+    RequireRowFormat,
+    /// `REQUIRE_TABLE_PRIMARY_KEY_CHECK`: `ON`, `OFF` or `GENERATE`.
+    PrimaryKeyCheck(&'static str),
+    /// `GTID_ONLY = 1`.
+    GtidOnly,
+    /// `SOURCE_DELAY` in seconds.
+    Delay(u64),
+    /// `IGNORE_SERVER_IDS`, `DO_DOMAIN_IDS` or `IGNORE_DOMAIN_IDS`, by name.
+    Ids(&'static str, Vec<u32>),
+}
+
+impl ChannelOption {
+    /// The clause; `None` if the version does not have the option.
+    fn clause(&self, version: Version, word: &str) -> Option<String> {
+        let (since, clause) = match self {
+            Self::TlsCiphersuites(suites) => (19, format!("{word}_TLS_CIPHERSUITES = {}", quote(suites))),
+            Self::PublicKeyPath(path) => (4, format!("{word}_PUBLIC_KEY_PATH = {}", quote(path))),
+            Self::Compression(algorithms, level) => (
+                18,
+                format!(
+                    "{word}_COMPRESSION_ALGORITHMS = {}, {word}_ZSTD_COMPRESSION_LEVEL = {level}",
+                    quote(algorithms)
+                ),
+            ),
+            Self::PrivilegeChecksUser(user, host) => {
+                (18, format!("PRIVILEGE_CHECKS_USER = {}", account_name(user, host)))
+            }
+            Self::RequireRowFormat => (19, "REQUIRE_ROW_FORMAT = 1".to_owned()),
+            Self::PrimaryKeyCheck(check) => (20, format!("REQUIRE_TABLE_PRIMARY_KEY_CHECK = {check}")),
+            Self::GtidOnly => (27, "GTID_ONLY = 1".to_owned()),
+            Self::Delay(seconds) => return Some(format!("{word}_DELAY = {seconds}")),
+            Self::Ids(name, ids) => {
+                return Some(format!("{name} = ({})", ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")));
+            }
+        };
+        version.mysql_since((8, 0, since)).then_some(clause)
+    }
+}
+
+/// Sets the replication filters of one channel; `None` if there are none, or the version has only server-wide filters.
+pub(crate) fn filters(version: Version, channel: &str, filters: &Filters) -> Option<String> {
+    let rule = |kind: FilterKind, rule: &str| match kind {
+        FilterKind::WildDoTable | FilterKind::WildIgnoreTable => quote(rule),
+        FilterKind::DoTable | FilterKind::IgnoreTable => {
+            rule.splitn(2, '.').map(identifier).collect::<Vec<_>>().join(".")
+        }
+        FilterKind::RewriteDb => {
+            let pair = |pair: &str| format!("({})", pair.splitn(2, ',').map(identifier).collect::<Vec<_>>().join(", "));
+            rule.trim_matches(['(', ')']).split("),(").map(pair).collect::<Vec<_>>().join(", ")
+        }
+        _ => identifier(rule),
+    };
+    let clause = |kind: FilterKind| {
+        let rules: Vec<_> = filters.rules(kind).map(|text| rule(kind, text)).collect();
+        (!rules.is_empty()).then(|| format!("{} = ({})", kind.name(), rules.join(", ")))
+    };
+    let clauses: Vec<_> = FilterKind::REPLICATE.into_iter().filter_map(clause).collect();
+    (version.has_channel_filters() && !clauses.is_empty())
+        .then(|| format!("CHANGE REPLICATION FILTER {}{}", clauses.join(", "), for_channel(version, channel)))
+}
+
 /// Where a channel is to point, and with what; an account that is not given stays as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Repoint {
@@ -169,6 +310,16 @@ fn change(version: Version, channel: &str) -> (String, &'static str) {
 /// Points a channel at a source, by GTID. `account` is user and password.
 #[must_use]
 pub fn repoint(version: Version, how: &Repoint, account: Option<(&str, &str)>) -> String {
+    configure(version, how, account, &[])
+}
+
+/// Like [`repoint`], with further options for a channel that does not exist yet.
+pub(crate) fn configure(
+    version: Version,
+    how: &Repoint,
+    account: Option<(&str, &str)>,
+    options: &[ChannelOption],
+) -> String {
     let (verb, word) = change(version, &how.channel);
     let source = &how.source;
     let mut parts = vec![format!("{word}_HOST = {}", quote(source.host())), format!("{word}_PORT = {}", source.port())];
@@ -185,6 +336,7 @@ pub fn repoint(version: Version, how: &Repoint, account: Option<(&str, &str)>) -
     if version.has_public_key_request() && !how.tls.on {
         parts.push(format!("GET_{word}_PUBLIC_KEY = 1"));
     }
+    parts.extend(options.iter().filter_map(|option| option.clause(version, word)));
     parts.extend(settings(version, word, how.heartbeat_ms, how.connect_retry_s, how.retry_count));
     format!("{verb} {}{}", parts.join(", "), for_channel(version, &how.channel))
 }

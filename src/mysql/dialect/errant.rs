@@ -13,6 +13,11 @@ pub fn failed(version: Version) -> String {
     )
 }
 
+/// Restricts [`failed`] to one channel.
+pub(crate) fn failed_in(version: Version, channel: &str) -> String {
+    format!("{} AND CHANNEL_NAME = {}", failed(version), quote(channel))
+}
+
 /// Number of threads that apply at the same time, before there was a table about them.
 pub const WORKERS: &str = "SELECT @@GLOBAL.slave_parallel_workers AS workers";
 

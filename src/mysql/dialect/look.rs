@@ -36,6 +36,8 @@ pub enum Part {
     Holders,
     /// A row per connection whose transaction would be rolled back then.
     Uncommitted,
+    /// A row per global lock, and per applier thread that waits for a lock.
+    Locks,
 }
 
 /// A look as text, with the meaning of each result.
@@ -98,6 +100,7 @@ pub fn look(ask: Ask<'_>) -> LookText {
         (ask.slow && !tables, Part::Processes),
         (ask.slow && ask.replica_hosts, Part::ReplicaHosts),
         (ask.slow && tables && ask.commits, Part::Commits),
+        (ask.slow && tables && !ask.commits, Part::Locks),
         (ask.holders, Part::Holders),
         (ask.holders, Part::Uncommitted),
     ];
@@ -127,6 +130,7 @@ fn text(part: Part, ask: Ask<'_>) -> String {
                 .to_owned()
         }
         Part::Dumps => DUMPS.to_owned(),
+        Part::Locks => locks(version),
         Part::Clients => CLIENTS.to_owned(),
         Part::Commits => commits(version),
         Part::Holders => reign::holders(version, ask.performance_schema).to_owned(),
@@ -202,7 +206,11 @@ const CLIENTS: &str =
 
 /// The threads table takes no lock that connecting clients need, so it is asked where there is one. A
 /// replica says its UUID, and that it acknowledges, by variables of its session. What Baton itself reads is no replica.
-const DUMPS: &str = "SELECT t.PROCESSLIST_HOST AS host, u.VARIABLE_VALUE AS uuid, a.VARIABLE_VALUE AS acknowledges \
+/// MySQL 8.4 sets both semi-sync variables, which gives two rows for one thread. Only a server names its channel when it connects.
+const DUMPS: &str = "SELECT t.PROCESSLIST_HOST AS host, u.VARIABLE_VALUE AS uuid, a.VARIABLE_VALUE AS acknowledges, \
+    t.THREAD_ID AS thread, @@performance_schema_session_connect_attrs_size BETWEEN 0 AND 255 \
+    OR EXISTS (SELECT 1 FROM performance_schema.session_connect_attrs c \
+    WHERE c.PROCESSLIST_ID = t.PROCESSLIST_ID AND c.ATTR_NAME = '_client_replication_channel_name') AS is_server \
     FROM performance_schema.threads t \
     LEFT JOIN performance_schema.user_variables_by_thread u \
     ON u.THREAD_ID = t.THREAD_ID AND u.VARIABLE_NAME = 'slave_uuid' \
@@ -211,6 +219,16 @@ const DUMPS: &str = "SELECT t.PROCESSLIST_HOST AS host, u.VARIABLE_VALUE AS uuid
     WHERE t.PROCESSLIST_COMMAND LIKE 'Binlog Dump%' \
     AND NOT EXISTS (SELECT 1 FROM performance_schema.session_connect_attrs c \
     WHERE c.PROCESSLIST_ID = t.PROCESSLIST_ID AND c.ATTR_NAME = 'program_name' AND c.ATTR_VALUE = 'baton/export')";
+
+/// Locks that keep a replica from committing. Before MySQL 8.0 only their effect on the applier is visible.
+fn locks(version: Version) -> String {
+    let waiting = "SELECT PROCESSLIST_STATE AS what, NULL AS id FROM performance_schema.threads \
+        WHERE (NAME LIKE 'thread/sql/slave%' OR NAME LIKE 'thread/sql/replica%') AND PROCESSLIST_STATE LIKE 'Waiting for % lock'";
+    let held = "SELECT l.OBJECT_TYPE AS what, t.PROCESSLIST_ID AS id FROM performance_schema.metadata_locks l \
+        JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID \
+        WHERE l.OBJECT_TYPE IN ('GLOBAL', 'BACKUP LOCK') AND l.LOCK_TYPE = 'SHARED' AND l.LOCK_STATUS = 'GRANTED'";
+    if version.shows_locks() { format!("{held} UNION ALL {waiting}") } else { waiting.to_owned() }
+}
 
 /// Every connection, with the beginning of what it runs.
 pub const PROCESSES: &str = "SHOW PROCESSLIST";

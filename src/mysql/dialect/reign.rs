@@ -136,12 +136,15 @@ pub const EPOCH_TABLE_LOCK: &str = "SELECT GET_LOCK('baton.epochs', 0) AS answer
 /// The newest epoch written.
 pub const EPOCH_NEWEST: &str = "SELECT MAX(epoch) AS answer FROM baton.epoch";
 
-/// Makes the table of epochs.
+/// Creates the epoch table.
+///
+/// `binlog-do-db` and `replicate-do-db` judge a statement by the session's default schema, and let one without a default schema
+/// through. `USE` makes them treat the table as they treat `CREATE DATABASE`: replicas get both or neither.
 #[must_use]
 pub fn epoch_table_make() -> [&'static str; 2] {
     [
         "CREATE DATABASE IF NOT EXISTS baton",
-        "CREATE TABLE IF NOT EXISTS baton.epoch (epoch BIGINT UNSIGNED NOT NULL PRIMARY KEY, \
+        "USE baton; CREATE TABLE IF NOT EXISTS baton.epoch (epoch BIGINT UNSIGNED NOT NULL PRIMARY KEY, \
          server_uuid VARCHAR(64) NOT NULL, old_primary VARCHAR(300) NOT NULL, written_at DATETIME NOT NULL) ENGINE = InnoDB",
     ]
 }
@@ -151,7 +154,7 @@ pub fn epoch_table_make() -> [&'static str; 2] {
 pub fn epoch_write(epoch: Epoch, server: &str, old_primary: Option<&ServerAddr>) -> String {
     let old = old_primary.map(ToString::to_string).unwrap_or_default();
     format!(
-        "INSERT INTO baton.epoch (epoch, server_uuid, old_primary, written_at) VALUES ({epoch}, {}, {}, UTC_TIMESTAMP())",
+        "USE baton; INSERT INTO baton.epoch (epoch, server_uuid, old_primary, written_at) VALUES ({epoch}, {}, {}, UTC_TIMESTAMP())",
         quote(server),
         quote(&old)
     )

@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        dialect::{binlog, change, errant},
+        dialect::{binlog, change::Threads, errant},
         rows::Named,
     },
     work::{Failed, Work},
@@ -18,21 +18,19 @@ const FLUSHED_MAX: u32 = 100;
 impl Work<'_> {
     /// The receiver goes first: an applier that holds a part of a transaction waits for the rest.
     pub(super) async fn stop_replication(&mut self) -> Result<(), Failed> {
-        let version = self.version();
         if self.is_mariadb() {
             // It would discard what is not applied when it is started again.
             let seen = self.quick_look().await?;
             return self.stop_drained(&seen).await;
         }
-        self.threads("stop receiver", &change::stop_receiver(version)).await?;
+        self.stop_threads(Threads::Receiver).await?;
         self.wait_drained().await?;
         let seen = self.quick_look().await?;
         self.end_half_applied(&seen).await?;
-        self.threads("stop replication", &change::stop_replication(version)).await
+        self.stop_threads(Threads::Both).await
     }
 
     pub(super) async fn skip_transaction(&mut self) -> Result<(), Failed> {
-        let version = self.version();
         let seen = self.quick_look().await?;
         let stopped = |channel: &&Channel| channel.applier_error.is_some() && !channel.applier_running;
         let Some(channel) = seen.channels.iter().find(stopped).filter(|_| seen.channels.len() == 1) else {
@@ -41,12 +39,17 @@ impl Work<'_> {
         // Before anything is skipped: the next start would leave something out, whoever does it.
         self.keep_relay_logs(false).await?;
         if self.is_mariadb() || seen.settings.gtid_mode != GtidMode::On {
+            if !seen.outside.channels.is_empty() {
+                return Err(precondition(
+                    "it has a channel from outside the cluster, which the skip counter may apply to",
+                ));
+            }
             self.say("skip a transaction", errant::SKIP_NEXT).await?;
         } else {
             let failed = self.failed(&seen, channel).await?;
             self.inject_empty(&failed).await?;
         }
-        self.threads("start replication", &change::start_replication(version)).await
+        self.start_threads(Threads::Both).await
     }
 
     /// The transaction at which the applier of `channel` stopped.
@@ -54,7 +57,7 @@ impl Work<'_> {
         let version = self.version();
         let unknown = || precondition("which transaction it stopped at is not known");
         if version.has_replication_tables() {
-            let rows = self.ask("find the transaction that failed", &errant::failed(version)).await?;
+            let rows = self.ask("find the transaction that failed", &errant::failed_in(version, &channel.name)).await?;
             let names: Vec<_> = rows.iter().filter_map(|row| Named(row).text(&["name"])).collect();
             let [name] = &names[..] else { return Err(unknown()) };
             return name.parse().ok().filter(|set: &GtidSet| set.count() == 1).ok_or_else(unknown);
@@ -110,6 +113,9 @@ impl Work<'_> {
     async fn reset_locked(&mut self, from: &GtidSet, to: &GtidSet) -> Result<(), Failed> {
         let seen = self.look().await?;
         match () {
+            () if !seen.outside.channels.is_empty() => {
+                Err(precondition("it has a channel from outside the cluster, whose GTIDs would be lost"))
+            }
             () if seen.executed == *to => Ok(()),
             () if !seen.channels.iter().all(Channel::stopped) => Err(precondition("it replicates")),
             () if !seen.settings.closed() => Err(precondition("it accepts writes")),

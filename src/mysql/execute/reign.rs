@@ -7,11 +7,15 @@ mod fence;
 use std::time::Duration;
 
 use mysql_async::Row;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{
     super::{
-        dialect::{change, look::PROCESSES, reign},
+        dialect::{
+            change::{self, Threads},
+            look::PROCESSES,
+            reign,
+        },
         error::SessionError,
         look::processes::Process,
         rows::Named,
@@ -22,7 +26,7 @@ use super::{
 };
 use crate::core::{
     id::{Epoch, ServerAddr},
-    observation::{Channel, FailureKind, Observation, Receiver},
+    observation::{Channel, FailureKind, Lock, Observation, Receiver},
     version::Flavor,
 };
 
@@ -32,6 +36,8 @@ const KILLS_MAX: usize = 10_000;
 const FORGET_WAIT: Duration = Duration::from_millis(200);
 /// Longest wait for the appliers of a new primary to stop: they have nothing to do.
 const STOP_WAIT: Duration = Duration::from_millis(300);
+/// Time after which the epoch's commit is checked for a lock that it waits for.
+const LOCK_CHECK: Duration = Duration::from_millis(150);
 /// Connections ended with one text.
 const KILLS_AT_ONCE: usize = 100;
 
@@ -168,6 +174,13 @@ impl Work<'_> {
         if newest == Some(epoch.0) && epoch.0 > 0 {
             return if forgets { self.forget_at_once(epoch).await } else { Ok(()) };
         }
+        if let Some(reason) = self.epoch_would_not_replicate() {
+            if forgets {
+                self.forget_at_once(epoch).await?;
+            }
+            // The recovery goes on without the row, as it does when the privilege is missing.
+            return Err(Failed::Refused("write the epoch", SessionError::new(FailureKind::Statement, &reason)));
+        }
         let mut texts = vec![reign::epoch_write(epoch, &seen.identity.uuid, old_primary)];
         if newest.is_none() {
             texts.splice(0..0, reign::epoch_table_make().map(str::to_owned));
@@ -182,15 +195,52 @@ impl Work<'_> {
             None => self.connect_writer(epoch).await.map_err(Failed::Writer)?,
         };
         // A session that had been idle may be gone; a fresh one tells whether the server is.
-        if let Err(error) = write(&mut writer, &texts, until).await {
-            if error.kind != FailureKind::Refused {
-                return Err(not_written(error));
+        match self.write_unless_locked(&mut writer, &texts, until).await {
+            Err(Failed::Writer(error)) if error.kind == FailureKind::Refused => {
+                writer = self.connect_writer(epoch).await.map_err(Failed::Writer)?;
+                self.write_unless_locked(&mut writer, &texts, until).await?;
             }
-            writer = self.connect_writer(epoch).await.map_err(Failed::Writer)?;
-            write(&mut writer, &texts, until).await.map_err(not_written)?;
+            written => written?,
         }
         self.slot.writer = Some(writer);
         if forgets { self.forget_at_once(epoch).await } else { Ok(()) }
+    }
+
+    /// The reason why writing the epoch row could stop a replica.
+    fn epoch_would_not_replicate(&self) -> Option<String> {
+        let inventory = self.inventory();
+        let restricted =
+            inventory.restricted_applier().map(|server| format!("skipped: {server} has a PRIVILEGE_CHECKS_USER"));
+        restricted.or_else(|| {
+            inventory
+                .without_epoch_table(self.addr)
+                .map(|server| format!("skipped: {server} lacks the table baton.epoch"))
+        })
+    }
+
+    /// Executes the epoch's statements, and cancels them if they wait for a backup's lock. Before MySQL 8.0 and on MariaDB such a lock
+    /// shows in no other way.
+    async fn write_unless_locked(
+        &mut self,
+        writer: &mut Session,
+        texts: &[String],
+        until: Instant,
+    ) -> Result<(), Failed> {
+        let id = writer.id();
+        let mut writing = Box::pin(write(writer, texts, until));
+        loop {
+            if let Ok(written) = timeout(LOCK_CHECK, &mut writing).await {
+                return written.map_err(not_written);
+            }
+            let rows = self.ask("list connections", PROCESSES).await?;
+            let waits =
+                rows.iter().filter_map(Process::read).find(|process| process.id == id).and_then(|it| it.waits_for());
+            // A table lock may be that of an earlier attempt, which waits for its semi-sync ACK.
+            if let Some(lock @ Lock::GlobalRead(_)) = waits {
+                self.kill(&[id]).await?;
+                return Err(Failed::Locked(self.ready.kept.lock().unwrap_or(lock)));
+            }
+        }
     }
 
     /// Stops the replication of a new primary. MySQL 9.7.4 waits a minute for the rest of a transaction of which it
@@ -198,9 +248,9 @@ impl Work<'_> {
     /// stopped, so nothing comes. Ended while it waits, whoever hands out transactions mostly stops at once; else it goes
     /// on by itself, in a session that nobody needs.
     async fn stop_for_good(&mut self, epoch: Epoch) -> Result<(), Failed> {
-        let (what, text) = ("stop replication", change::stop_replication(self.version()));
+        let (what, text) = ("stop replication", self.stop_text(Threads::Both));
         if !self.version().tells_what_is_applied() {
-            return self.threads(what, &text).await;
+            return self.switch_threads(what, &text).await;
         }
         let mut writer = match self.slot.writer.take() {
             Some(writer) => writer,
@@ -219,11 +269,11 @@ impl Work<'_> {
                     return Err(Failed::Writer(error));
                 }
                 tracing::info!(server = %self.addr, "{}: its replication stops later: it waits for what does not come", self.addr);
-                let waiting = self.ids("find appliers", change::COORDINATORS).await?;
+                let waiting = self.ids("find appliers", &change::coordinators(self.own_channels.as_deref())).await?;
                 self.kill(&waiting).await
             }
             // It was gone, or has nothing to stop.
-            Err(_) => self.threads(what, &text).await,
+            Err(_) => self.switch_threads(what, &text).await,
         }
     }
 

@@ -73,6 +73,7 @@ impl Work<'_> {
     /// Switches acknowledging and has the receiver connect anew, then waits a moment for it to be there
     /// again. One that is stopped is started only in order to acknowledge.
     pub(super) async fn acknowledge(&mut self, on: bool) -> Result<(), Failed> {
+        self.check_restartable()?;
         self.semi_sync_replica(on).await?;
         let before = self.quick_look().await?;
         let stopped = before.channels.iter().all(|channel| channel.receiver == Receiver::Stopped);
@@ -91,6 +92,11 @@ impl Work<'_> {
         let Some(text) = semi_sync::empty_commit(self.version()).filter(|_| !refuses) else {
             return Err(Failed::Precondition("it refuses writes, or has no such commit".to_owned()));
         };
+        if let Some(server) = self.inventory().restricted_applier() {
+            return Err(Failed::Precondition(format!(
+                "the PRIVILEGE_CHECKS_USER on {server} might refuse to apply the commit"
+            )));
+        }
         let rows = self.ask("list connections", PROCESSES).await?;
         let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
         let newest = |of: &dyn Fn(&Process) -> bool| processes.iter().filter(|one| of(one)).map(|one| one.id).max();

@@ -1,24 +1,31 @@
 //! One action under way on one session: what it may use, how it speaks, and the actions that are one
 //! statement or two.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mysql_async::Row;
 use tokio::time::{Duration, Instant};
 
 use super::{
     super::{
-        dialect::{SemiSyncWords, change, errant, reign},
+        dialect::{
+            SemiSyncWords,
+            change::{self, Threads},
+            errant, reign,
+        },
         error::SessionError,
         look::{self, Glance},
-        options::{Account, Options},
+        options::Options,
         rows::Named,
     },
-    Ready, Slot, left_ms,
+    Ready, Slot,
+    inventory::Inventory,
+    left_ms,
 };
 use crate::core::{
     id::ServerAddr,
-    observation::{Channel, FailureKind, Observation, Receiver},
+    observation::{FailureKind, Lock, Observation},
+    snapshot::scope::Scope,
     step::Action,
     time::Mono,
     version::{Flavor, Version},
@@ -35,6 +42,20 @@ pub(super) enum Failed {
     Refused(&'static str, SessionError),
     /// Something did not hold; nothing was done.
     Precondition(String),
+    /// A write waited for another session's lock and was cancelled.
+    Locked(Lock),
+}
+
+impl Failed {
+    /// Removes the server's message if it may quote a password: a syntax error, or a value that is too long.
+    pub(super) fn without_secrets(self) -> Self {
+        match self {
+            Self::Refused(what, error) if matches!(error.code, Some(1064 | 1470 | 1525)) => {
+                Self::Refused(what, error.without_words())
+            }
+            other => other,
+        }
+    }
 }
 
 impl From<SessionError> for Failed {
@@ -49,8 +70,10 @@ pub(super) struct Work<'a> {
     pub(super) ready: &'a mut Ready,
     pub(super) slot: &'a mut Slot,
     pub(super) options: &'a Options,
-    /// What another server replicates with, for one that has no channel.
-    pub(super) account: Option<Arc<Account>>,
+    pub(super) inventory: &'a Mutex<Inventory>,
+    pub(super) scope: Arc<Scope>,
+    /// Names of this cluster's channels at the last probe; `None` if the server has no others.
+    pub(super) own_channels: Option<Vec<String>>,
     pub(super) until: Instant,
     /// When the action was asked for.
     pub(super) begun: Instant,
@@ -62,6 +85,10 @@ impl Work<'_> {
         self.ready.session.version
     }
 
+    pub(super) fn inventory(&self) -> MutexGuard<'_, Inventory> {
+        self.inventory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn is_mariadb(&self) -> bool {
         self.version().flavor == Flavor::MariaDb
     }
@@ -71,19 +98,23 @@ impl Work<'_> {
         match action {
             Action::Look => {}
             Action::StopReceiver => self.stop_receiver().await?,
-            Action::StartReceiver => self.start("start receiver", &change::start_receiver(version)).await?,
+            Action::StartReceiver => self.start(Threads::Receiver).await?,
             Action::RestartReceiver => {
                 self.keep_relay_logs(true).await?;
                 self.restart_receiver().await?;
             }
-            Action::StartApplier => self.start("start applier", &change::start_applier(version)).await?,
-            Action::StartReplication => self.start("start replication", &change::start_replication(version)).await?,
+            Action::StartApplier => self.start(Threads::Applier).await?,
+            Action::StartReplication => self.start(Threads::Both).await?,
             Action::StopReplication => self.stop_replication().await?,
             Action::WaitApplied { set, wait_ms } => {
                 let wait_ms = (*wait_ms).min(left_ms(self.until));
                 self.ask("wait for the applier", &change::wait_applied(version, set, wait_ms)).await?;
             }
-            Action::Fence => self.fence().await?,
+            Action::Fence => {
+                self.fence().await?;
+                self.demote_events().await;
+                self.stop_feeds().await?;
+            }
             Action::SetReadOnly => {
                 self.say("set read only", &reign::read_only(version)).await?;
                 if let Some(text) = reign::offline(version, false) {
@@ -104,13 +135,17 @@ impl Work<'_> {
             }
             Action::Unfence => return self.unfence().await,
             Action::ForgetSource => self.forget_source().await?,
-            Action::Repoint { source, semi_sync } => self.repoint(source, *semi_sync, None).await?,
-            Action::Join { source, has } => self.repoint(source, Some(true), Some(has)).await?,
+            Action::Repoint { source, semi_sync } => Box::pin(self.repoint(source, *semi_sync, None)).await?,
+            Action::Join { source, has } => Box::pin(self.repoint(source, Some(true), Some(has))).await?,
             Action::SkipTransaction => self.skip_transaction().await?,
             Action::InjectEmpty { set } => self.inject_empty(set).await?,
             Action::ResetGtids { from, to } => self.reset_gtids(from, to).await?,
             Action::PurgeBinaryLogs { to } => self.say("purge binary logs", &errant::purge(to)).await?,
             Action::FlushBinaryLogs { to } => self.flush_binary_logs(to.as_deref()).await?,
+            Action::StartFeed { source } => Box::pin(self.start_feed(source)).await?,
+            Action::ReleaseFeed { source } => self.release_feed(source).await?,
+            Action::RestoreEvents { events } => self.restore_events(events).await?,
+            Action::DisableEvents { events } => self.disable_events(events).await?,
             Action::DelayReplication { seconds } => self.delay(*seconds).await?,
             Action::EnforceReplicationSettings { heartbeat_ms, net_timeout_s } => {
                 self.enforce(*heartbeat_ms, *net_timeout_s).await?;
@@ -139,7 +174,11 @@ impl Work<'_> {
         let now = Arc::clone(&self.now);
         let glance = Glance { slow, budget_ms: left_ms(self.until), ..Glance::default() };
         let Ready { session, kept, .. } = &mut *self.ready;
-        look::take(session, kept, glance, move || now()).await
+        let mut seen = look::take(session, kept, glance, move || now()).await?;
+        self.scope.apply(self.addr, &mut seen);
+        let names = || seen.channels.iter().map(|channel| channel.name.clone()).collect();
+        self.own_channels = (!seen.outside.channels.is_empty()).then(names);
+        Ok(seen)
     }
 
     /// Says something that changes something; a refusal names the statement, never its text. It happens within the
@@ -170,75 +209,6 @@ impl Work<'_> {
         self.in_time(what)?;
         let results = self.ready.session.query(what, text, 1, left_ms(self.until)).await;
         Ok(results.map_err(|error| refused(what, error))?.into_iter().flatten().collect())
-    }
-
-    /// Says something about replication threads; a server without a channel has nothing to do.
-    pub(super) async fn threads(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
-        match self.say(what, text).await {
-            // Already running or stopped (MariaDB and old versions).
-            Err(Failed::Refused(_, error)) if matches!(error.code, Some(1199 | 1254 | 1255)) => Ok(()),
-            // Servers have several numbers for "not configured".
-            Err(Failed::Refused(what, error)) => {
-                if self.look().await?.channels.is_empty() {
-                    Ok(())
-                } else {
-                    Err(Failed::Refused(what, error))
-                }
-            }
-            other => other,
-        }
-    }
-
-    /// MariaDB throws its relay logs away when a thread starts while both are stopped, so an applier
-    /// that somebody had stopped is started while the receiver still runs.
-    pub(super) async fn stop_receiver(&mut self) -> Result<(), Failed> {
-        let version = self.version();
-        if self.is_mariadb() {
-            let seen = self.look().await?;
-            let idle = |channel: &Channel| !channel.applier_running && channel.applier_error.is_none();
-            if seen.channels.iter().any(|channel| idle(channel) && channel.receiver != Receiver::Stopped) {
-                self.threads("start applier", &change::start_applier(version)).await?;
-            }
-        }
-        self.threads("stop receiver", &change::stop_receiver(version)).await
-    }
-
-    /// Stops the receivers and starts them again, with one text: whoever says it may die in between, and nobody starts what
-    /// is stopped. On MariaDB that could cost relay logs.
-    pub(super) async fn restart_receiver(&mut self) -> Result<(), Failed> {
-        let version = self.version();
-        let start = change::start_receiver(version);
-        if !self.is_mariadb() {
-            return self.threads("restart receiver", &format!("{}; {start}", change::stop_receiver(version))).await;
-        }
-        self.stop_receiver().await?;
-        // It may ask its source again for what is not applied, and its source may be gone by then.
-        self.wait_drained().await?;
-        self.start("start receiver", &start).await
-    }
-
-    /// Starts threads, unless that would cost relay logs.
-    pub(super) async fn start(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
-        self.keep_relay_logs(false).await?;
-        self.threads(what, text).await
-    }
-
-    /// Fails where MariaDB would throw away what is not applied, because a thread starts while both are stopped.
-    /// `anew`: the receivers are to be stopped before, which leaves appliers stopped that met an error.
-    pub(super) async fn keep_relay_logs(&mut self, anew: bool) -> Result<(), Failed> {
-        if !self.is_mariadb() {
-            return Ok(());
-        }
-        let seen = self.look().await?;
-        let discards = |channel: &Channel| {
-            let stopped = channel.receiver == Receiver::Stopped || anew && channel.applier_error.is_some();
-            stopped && !channel.applier_running && !channel.drained(&seen.executed)
-        };
-        if seen.channels.iter().any(discards) {
-            let reason = "its applier is stopped: starting a thread would discard what is not applied";
-            return Err(Failed::Precondition(reason.to_owned()));
-        }
-        Ok(())
     }
 
     /// Says something that a server may not know.

@@ -3,13 +3,13 @@
 use mysql_async::Row;
 
 use super::{
-    super::{dialect::look::Part, rows::Named},
+    super::{definition, dialect::look::Part, rows::Named},
     Answer, Kept,
 };
 use crate::core::{
     gtid::GtidSet,
     id::ServerAddr,
-    observation::{Channel, Receiver, ThreadError},
+    observation::{Channel, ChannelSetup, Receiver, ThreadError},
     version::Flavor,
 };
 
@@ -27,14 +27,20 @@ impl Answer {
     }
 
     fn channel(&self, row: &Named<'_>, kept: &mut Kept) -> Option<Channel> {
-        let name = row.text(&["Channel_Name", "Connection_name"]).unwrap_or_default();
+        let name = definition::name(row.0);
         let host = row.text(&["Source_Host", "Master_Host"])?;
         let port = row.number(&["Source_Port", "Master_Port"])?;
         let received = row.text(&["Retrieved_Gtid_Set", "Gtid_IO_Pos"]).unwrap_or_default();
         let auto = row.flag(&["Auto_Position"]);
         let using = row.text(&["Using_Gtid"]).is_some_and(|using| !using.eq_ignore_ascii_case("no"));
-        let filters = ["Do_DB", "Ignore_DB", "Do_Table", "Ignore_Table", "Wild_Do_Table", "Wild_Ignore_Table"];
-        let filtered = |name: &&str| row.text(&[&format!("Replicate_{name}")]).is_some_and(|text| !text.is_empty());
+        let tls = row.flag(&["Source_SSL_Allowed", "Master_SSL_Allowed"]).unwrap_or(false);
+        let verifies = row.flag(&["Source_SSL_Verify_Server_Cert", "Master_SSL_Verify_Server_Cert"]).unwrap_or(false);
+        let setup = ChannelSetup {
+            user: row.text(&["Source_User", "Master_User"]),
+            source_server_id: row.number(&["Master_Server_Id"]).filter(|_| self.version.flavor == Flavor::MariaDb),
+            verifies_host: tls && verifies,
+            filters: definition::filters(row.0),
+        };
         Some(Channel {
             source: ServerAddr::new(&host, port).ok(),
             source_uuid: row.text(&["Source_UUID", "Master_UUID"]).filter(|uuid| !uuid.is_empty()),
@@ -61,8 +67,9 @@ impl Answer {
             delay_s: row.number(&["SQL_Delay"]).unwrap_or_default(),
             connect_retry_s: row.number(&["Connect_Retry"]).unwrap_or_default(),
             retry_count: row.number(&["Source_Retry_Count", "Master_Retry_Count"]).unwrap_or(86_400),
-            tls: row.flag(&["Source_SSL_Allowed", "Master_SSL_Allowed"]).unwrap_or(false),
-            filtered: filters.iter().any(filtered),
+            tls,
+            filtered: !setup.filters.is_empty(),
+            setup,
             name,
         })
     }

@@ -4,6 +4,7 @@
 use mysql_async::Row;
 
 use super::super::rows::Named;
+use crate::core::observation::Lock;
 
 /// One connection.
 #[derive(Debug)]
@@ -20,7 +21,26 @@ pub(crate) struct Process {
 /// States of a statement in its commit; one that waits for an acknowledgement or a lock is in another.
 const IN_COMMIT: [&str; 4] = ["waiting for handler commit", "query end", "Commit", "Commit_implicit"];
 
+/// The lock that a thread in this state waits for.
+pub(crate) fn waits_for(state: &str) -> Option<Lock> {
+    match state.strip_prefix("Waiting for ")? {
+        "global read lock" | "commit lock" | "backup lock" => Some(Lock::GlobalRead(None)),
+        "table metadata lock" => Some(Lock::Table),
+        _ => None,
+    }
+}
+
 impl Process {
+    /// Whether it is a replication thread.
+    pub(crate) fn is_system(&self) -> bool {
+        self.user == "system user"
+    }
+
+    /// The lock that it waits for.
+    pub(crate) fn waits_for(&self) -> Option<Lock> {
+        waits_for(&self.state)
+    }
+
     /// Reads one row of `SHOW PROCESSLIST`.
     pub(crate) fn read(row: &Row) -> Option<Self> {
         let row = Named(row);

@@ -1,14 +1,13 @@
 //! What goes on beside a standing watch, on connections of its own, because it may be slow: a new
 //! connection now and then, which notices a server that serves only old ones, and the user's queries.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::{
     super::{
-        account,
         canary::ask,
         checkup,
         dialect::{change, reign},
@@ -22,13 +21,13 @@ use super::{
 };
 use crate::core::{
     id::ServerAddr,
-    observation::{Channel, Facts, FailureKind, Observation, Receiver},
+    observation::{Facts, FailureKind},
     time::Mono,
 };
 
 /// Time between two rounds of this task.
 const ROUND: Duration = Duration::from_secs(1);
-/// The user's queries are asked this often.
+/// Time between two runs of the user's queries. The lag query runs in every round.
 const QUERIES_EVERY: Duration = Duration::from_secs(5);
 /// Budget of one of the user's queries, in milliseconds.
 const QUERY_MS: u64 = 500;
@@ -40,10 +39,9 @@ const FRESH_EVERY: Duration = Duration::from_secs(10);
 const FRESH_RETRY: Duration = Duration::from_secs(1);
 /// New connections that must have failed in a row before it counts: one may be bad luck.
 const REFUSALS_MIN: u32 = 2;
-/// Number of queries a user can configure.
-const QUERIES: usize = 9;
 
 /// The task beside one watch.
+#[derive(Clone)]
 pub(super) struct Side {
     pub(super) addr: ServerAddr,
     pub(super) options: watch::Receiver<Arc<Options>>,
@@ -60,7 +58,7 @@ pub(super) struct Side {
 #[derive(Default)]
 struct Asking {
     session: Option<Session>,
-    rests: [Option<Instant>; QUERIES],
+    rests: BTreeMap<&'static str, Instant>,
 }
 
 impl Side {
@@ -90,16 +88,17 @@ impl Side {
                 if self.beside.borrow().facts != Facts::default() {
                     self.learn(|beside| beside.facts = Facts::default());
                 }
-            } else if due(asked_at, QUERIES_EVERY) {
-                asked_at = Some(Instant::now());
-                Box::pin(self.ask(&options, &mut asking)).await;
+            } else {
+                let all = due(asked_at, QUERIES_EVERY);
+                asked_at = if all { Some(Instant::now()) } else { asked_at };
+                Box::pin(self.ask(&options, &mut asking, all)).await;
             }
         }
     }
 
     /// Makes a new connection; `refusals` is how many were not taken in a row, and so is the answer.
     async fn try_fresh(&self, options: &Options, refusals: u32) -> u32 {
-        let (mut session, kept, seen) = match self.new_session(options).await {
+        let (mut session, kept) = match self.new_session(options).await {
             Ok(made) => made,
             Err(error) => {
                 let refusals = refusals.saturating_add(1);
@@ -123,12 +122,7 @@ impl Side {
         let silent = |error: SessionError| error.kind == FailureKind::Silent;
         let left = match &self.servers {
             // An answer may still come, and whoever uses the session next would take it for theirs.
-            _ if found.is_err_and(silent)
-                || self.read_account(options, &mut session, &seen).await.is_err_and(silent)
-                || rehearse(&mut session).await.is_err_and(silent) =>
-            {
-                None
-            }
+            _ if found.is_err_and(silent) || rehearse(&mut session).await.is_err_and(silent) => None,
             Some(servers) => servers.adopt(&self.addr, session, kept),
             None => Some(session),
         };
@@ -139,104 +133,94 @@ impl Side {
     }
 
     /// A new connection counts when it answers a look.
-    async fn new_session(&self, options: &Options) -> Result<(Session, Kept, Box<Observation>), SessionError> {
+    async fn new_session(&self, options: &Options) -> Result<(Session, Kept), SessionError> {
         let mut session = Session::connect(&self.addr, options, &self.known, "baton/act", options.connect_ms).await?;
         let mut kept = Kept::default();
         let glance = Glance { slow: true, budget_ms: options.connect_ms, ..Glance::default() };
         let now = Arc::clone(&self.now);
-        let seen = look::take(&mut session, &mut kept, glance, move || now()).await?;
-        Ok((session, kept, seen))
+        look::take(&mut session, &mut kept, glance, move || now()).await?;
+        Ok((session, kept))
     }
 
-    /// Finds out with which account a replica replicates, where the Secret has none.
-    async fn read_account(
-        &self,
-        options: &Options,
-        session: &mut Session,
-        seen: &Observation,
-    ) -> Result<(), SessionError> {
-        if options.replication.is_some() {
-            return Ok(());
-        }
-        // An account that does not work is of no use, and what the primary follows is another cluster.
-        let works = matches!(&seen.channels[..], [Channel { receiver: Receiver::Running, .. }]);
-        let replicates = works && !self.pace.borrow().held;
-        // The answer has the password as it is.
-        let read = if replicates && session.tls { account::read(session, QUERY_MS).await? } else { None };
-        self.learn(|beside| beside.account.note(read));
-        Ok(())
-    }
-
-    /// Asks all queries once; one that fails leaves its fact unknown. Lag stays as it was while it means nothing.
-    async fn ask(&self, options: &Options, asking: &mut Asking) {
+    /// Runs the lag query, and the other queries too if `all` is set. A fact whose query fails keeps its last value, except for the
+    /// lag, which becomes unknown. The lag is not queried while the primary cannot write its heartbeat.
+    async fn ask(&self, options: &Options, asking: &mut Asking, all: bool) {
         let queries = &options.queries;
-        let old_lag = Some(self.beside.borrow().facts.lag_s).filter(|_| !self.pace.borrow().lag);
-        let texts: [&Option<String>; QUERIES] = [
-            &queries.cluster_name,
-            &queries.domain,
-            &queries.promotion_rule,
-            &queries.zone,
-            &queries.region,
-            &queries.environment,
-            &queries.server_alias,
-            &queries.semi_sync_priority,
-            if old_lag.is_none() { &queries.lag } else { &None },
+        let mut facts = self.beside.borrow().facts.clone();
+        let Facts { cluster_name, domain, promotion_rule, zone, region, environment, server_alias, errors, .. } =
+            &mut facts;
+        let mut priority = self.beside.borrow().facts.semi_sync_priority.map(|number| number.to_string());
+        let texts = [
+            ("queries.clusterName", &queries.cluster_name, cluster_name),
+            ("queries.domain", &queries.domain, domain),
+            (Facts::PROMOTION_RULE, &queries.promotion_rule, promotion_rule),
+            (Facts::ZONE, &queries.zone, zone),
+            (Facts::REGION, &queries.region, region),
+            ("queries.environment", &queries.environment, environment),
+            ("queries.serverAlias", &queries.server_alias, server_alias),
+            ("queries.semiSyncPriority", &queries.semi_sync_priority, &mut priority),
         ];
-        let mut values: [Option<String>; QUERIES] = Default::default();
-        for ((query, value), index) in texts.into_iter().zip(&mut values).zip(0..) {
-            if let Some(query) = query {
-                *value = self.value(options, asking, query, index).await;
+        for (name, query, fact) in texts.into_iter().filter(|_| all) {
+            errors.remove(name);
+            match self.value(options, asking, name, query.as_deref()).await {
+                Ok(value) => *fact = value,
+                Err(error) => drop(errors.insert(name.to_owned(), error)),
             }
         }
-        let [cluster_name, domain, promotion_rule, zone, region, environment, server_alias, priority, lag] = values;
-        let number = |text: Option<String>| text?.trim().parse::<f64>().ok().filter(|number| number.is_finite());
-        let facts = Facts {
-            cluster_name,
-            domain,
-            promotion_rule,
-            zone,
-            region,
-            environment,
-            server_alias,
-            semi_sync_priority: priority.and_then(|text| text.trim().parse().ok()),
-            lag_s: old_lag.unwrap_or_else(|| number(lag)),
-        };
+        facts.semi_sync_priority = priority.and_then(|text| text.trim().parse().ok());
+        if self.pace.borrow().lag {
+            let lag = self.value(options, asking, Facts::LAG, queries.lag.as_deref()).await.and_then(|text| {
+                let number = text.and_then(|text| text.trim().parse::<f64>().ok()).filter(|number| number.is_finite());
+                // The primary need not have a lag.
+                let expected = queries.lag.is_some() && !self.pace.borrow().held;
+                if expected && number.is_none() { Err("it returned no number".to_owned()) } else { Ok(number) }
+            });
+            facts.errors.remove(Facts::LAG);
+            facts.errors.extend(lag.clone().err().map(|error| (Facts::LAG.to_owned(), error)));
+            facts.lag_s = lag.unwrap_or_default();
+        }
         self.learn(|beside| beside.facts = facts);
     }
 
     /// What was found out is part of every look from now on, of those that actions end with too.
-    fn learn(&self, change: impl FnOnce(&mut Beside)) {
+    pub(super) fn learn(&self, change: impl FnOnce(&mut Beside)) {
         self.beside.send_modify(change);
         if let Some(servers) = &self.servers {
             servers.note(&self.addr, self.beside.borrow().clone());
         }
     }
 
-    async fn value(&self, options: &Options, asking: &mut Asking, query: &str, index: usize) -> Option<String> {
-        let rest = asking.rests.get_mut(index)?;
-        if rest.is_some_and(|until| until > Instant::now()) {
-            return None;
+    /// The value of one query, or its error. A query that is not configured has no value.
+    async fn value(
+        &self,
+        options: &Options,
+        asking: &mut Asking,
+        name: &'static str,
+        query: Option<&str>,
+    ) -> Result<Option<String>, String> {
+        let Some(query) = query else { return Ok(None) };
+        let timed_out = || format!("it took longer than {QUERY_MS} ms");
+        if asking.rests.get(name).is_some_and(|until| *until > Instant::now()) {
+            return Err(timed_out());
         }
-        let asked = async {
-            let mut session = match asking.session.take() {
-                Some(session) => session,
-                None => Session::connect(&self.addr, options, &self.known, "baton/queries", options.connect_ms).await?,
-            };
-            let value = session.user_query(query, QUERY_MS).await;
-            match &value {
-                Err(error) if error.kind == FailureKind::Silent => {
-                    *rest = Some(Instant::now() + SLOW_QUERY_REST);
-                    self.end(options, session.id()).await;
-                }
-                Err(error) if error.code.is_none() && error.kind != FailureKind::Statement => {}
-                _ => asking.session = Some(session),
-            }
-            value
+        let mut session = match asking.session.take() {
+            Some(session) => session,
+            None => Session::connect(&self.addr, options, &self.known, "baton/queries", options.connect_ms)
+                .await
+                .map_err(|error| error.message)?,
         };
-        asked.await.unwrap_or_else(|error| {
-            tracing::debug!(server = %self.addr, "{}: a query of the cluster failed: {error}", self.addr);
-            None
-        })
+        match session.user_query(query, QUERY_MS).await {
+            Err(error) if error.kind == FailureKind::Silent => {
+                asking.rests.insert(name, Instant::now() + SLOW_QUERY_REST);
+                self.end(options, session.id()).await;
+                Err(timed_out())
+            }
+            Err(error) if error.code.is_none() && error.kind != FailureKind::Statement => Err(error.message),
+            value => {
+                asking.session = Some(session);
+                value.map_err(|error| error.message)
+            }
+        }
     }
 
     /// Ends a query that goes on without us: the server would run it to its end.

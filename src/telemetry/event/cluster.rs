@@ -115,6 +115,7 @@ mod tests {
             domain: None,
             primary: Some("db-1:3306".parse().unwrap()),
             epoch: Epoch(3),
+            binlog_readers: std::collections::BTreeSet::new(),
             servers: Vec::new(),
             quarantined: Vec::new(),
             unjudged: std::collections::BTreeSet::new(),

@@ -120,6 +120,7 @@ impl Work<'_> {
         if let Some(holder) = rows.iter().find_map(holder) {
             return Err(Failed::Precondition(holder.to_string()));
         }
+        self.demote_events().await;
         self.say("limit the wait", reign::LOCK_WAIT_SHORT).await?;
         let refuses = self.say("refuse writes", &reign::read_only(self.version())).await;
         // One that is closed has no use for it.
@@ -130,7 +131,13 @@ impl Work<'_> {
             // `read_only` and `super_read_only` take their locks one after the other: it is not as it was.
             return Err(Failed::Session(error.clone()));
         }
-        refuses
+        refuses?;
+        // The server is read-only by now, so a failure here must not look as if nothing had changed.
+        self.stop_feeds().await.map_err(|failed| match failed {
+            Failed::Refused(_, error) => Failed::Session(error),
+            Failed::Precondition(reason) => Failed::Session(SessionError::new(FailureKind::Silent, &reason)),
+            other => other,
+        })
     }
 }
 
