@@ -30,6 +30,8 @@ mod foretold;
 mod gitops;
 #[path = "input/hooks.rs"]
 mod hooks;
+#[path = "input/installations.rs"]
+mod installations;
 #[path = "input/jobs.rs"]
 mod jobs;
 #[path = "input/operated.rs"]

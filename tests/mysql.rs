@@ -24,6 +24,8 @@ mod failures;
 mod grants;
 #[path = "mysql/hung.rs"]
 mod hung;
+#[path = "mysql/installations.rs"]
+mod installations;
 #[path = "mysql/late.rs"]
 mod late;
 #[path = "mysql/looks.rs"]

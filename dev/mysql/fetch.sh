@@ -96,7 +96,7 @@ exec "$here/server/mysqld" "$@" $user --basedir="$here/server" --lc-messages-dir
 # download: what MariaDB needs beyond what every Debian has, into this folder.
 download() {
   apt-get -o APT::Sandbox::User=root download 'mariadb-server-core=1:10.11.*' 'mariadb-client=1:10.11.*' \
-    libaio1 liburing2 libnuma1 libssl3
+    'mariadb-server=1:10.11.*' libaio1 liburing2 libnuma1 libssl3
 }
 
 build_mariadb() {

@@ -113,10 +113,10 @@ mod tests {
         let version = |text: &str| text.parse::<Version>().unwrap();
         let held = |grant: &str| rights(&format!("GRANT {grant} ON *.* TO `baton`@`%`"));
         let old = "PROCESS, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT";
-        let admin = ["REPLICATION_SLAVE_ADMIN", "SYSTEM_VARIABLES_ADMIN", "CONNECTION_ADMIN"];
+        let admin = ["REPLICATION_SLAVE_ADMIN", "SYSTEM_VARIABLES_ADMIN", "CONNECTION_ADMIN", "SYSTEM_USER"];
         assert_eq!(missing(version("8.4.6"), &held(old)), admin);
         assert_eq!(missing(version("5.7.44"), &held(old)), ["SUPER"]);
-        assert_eq!(missing(version("9.7.0"), &held(&format!("{old}, SUPER"))).len(), 0);
+        assert_eq!(missing(version("9.7.0"), &held(&format!("{old}, SUPER"))), ["SYSTEM_USER"]);
         assert_eq!(missing(version("5.6.24"), &held("ALL PRIVILEGES")).len(), 0);
         assert_eq!(missing(version("10.11.6-MariaDB"), &held("ALL PRIVILEGES")).len(), 0);
         assert!(missing(version("10.11.6-MariaDB"), &held("SUPER")).contains(&"READ_ONLY ADMIN"));

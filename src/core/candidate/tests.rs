@@ -82,7 +82,10 @@ fn what_speaks_against_a_server_is_told_and_another_one_is_chosen() {
     use Within::{Region, Zone};
     let cases: [(Change, &str); 12] = [
         (|c, p| place(c, p, Zone, ["a", "b", "a", "b"]), "it is in another zone"),
-        (|c, p| place(c, p, Zone, ["a", "", "a", "a"]), "it is in another zone"),
+        (
+            |c, p| place(c, p, Zone, ["a", "", "a", "a"]),
+            "its zone is unknown: set it in spec.servers or by queries.zone",
+        ),
         (|c, p| place(c, p, Region, ["a", "b", "a", "b"]), "it is in another region"),
         (|c, _| c.server("r1").observation.channels[0].delay_s = 1, "it is delayed on purpose"),
         (|c, _| c.server("r1").observation.channels[0].filtered = true, "its replication is filtered"),

@@ -62,7 +62,8 @@ impl Plan<'_> {
         let (addr, seen) = needed.find(|(_, seen)| !seen.lacks.is_empty())?;
         let rights = seen.lacks.join(", ");
         Some(format!(
-            "a failover would start but may fail: Baton's account lacks privileges on {addr}; run GRANT {rights} ON *.* for it"
+            "{} would be promoted, but Baton's account lacks privileges on {addr}; run GRANT {rights} ON *.* for it",
+            self.chosen.0
         ))
     }
 

@@ -1,0 +1,116 @@
+//! `FailoverReady=True` means that the failover works. Whatever would stop it is reported beforehand.
+
+use baton::testing::series::Series;
+use serde_json::json;
+
+use super::site::{Site, assert_mentions, semi_sync, three};
+
+#[tokio::test]
+async fn binlog_readers_are_not_servers() {
+    let mut site = Site::start("readers", three(Series::Mysql80, &[])).await;
+    (0..4).for_each(|_| site.add_reader(0));
+    let dumps = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
+    site.scene.until("reading", async || site.value(0, dumps).await == "6").await;
+    site.ready(json!({})).await;
+    site.scene.until("showing readers", async || site.status().await["binlogReaders"] == json!(["127.0.0.1"])).await;
+    assert_eq!(site.status().await["answering"], "3/3");
+    assert_eq!(site.condition("Replicating").await["status"], "True");
+
+    let new = site.fail_over(0).await;
+    site.replicated(new, &[3 - new]).await;
+}
+
+async fn a_working_account_is_kept(name: &str, series: Series, password: &str) {
+    let mut site = Site::start(name, semi_sync(series, &[])).await;
+    let secret = json!({ "username": "baton", "password": "baton", "replication-username": "repl", "replication-password": password });
+    site.set_secret(secret).await;
+    site.ready(json!({})).await;
+    assert_mentions(&site.analysis("ReplicationAccountRefused").await, &["repl", "Secret"]);
+
+    let new = site.fail_over(0).await;
+    site.replicated(new, &[3 - new]).await;
+    assert!(!site.scene.log().contains(&password[..8]));
+}
+
+#[tokio::test]
+async fn an_outdated_password_does_not_replace_a_working_one() {
+    a_working_account_is_kept("outdated-password", Series::Mysql57, "p4ssw0rd-of-last-year").await;
+}
+
+#[tokio::test]
+async fn a_password_that_is_too_long_does_not_replace_a_working_one() {
+    a_working_account_is_kept("long-password", Series::MariaDb1011, &"s3cr3t".repeat(20)).await;
+}
+
+#[tokio::test]
+async fn a_candidate_under_a_backup_lock_is_named_and_avoided() {
+    let mut site = Site::start("backup-lock", three(Series::Mysql80, &[])).await;
+    site.ready(site.preferring(1)).await;
+    let backup = site.session(1, "FLUSH TABLES WITH READ LOCK").await;
+    let second = site.session(2, "FLUSH TABLES WITH READ LOCK").await;
+    let kill = format!("KILL {}", backup.id());
+    assert_mentions(
+        &site.failover_ready("False", "Locked").await,
+        &[&site.addr(1), "FLUSH TABLES WITH READ LOCK", &kill],
+    );
+    assert_mentions(&site.doctor(), &[&kill]);
+    second.disconnect().await.unwrap();
+    site.failover_ready("True", "Ready").await;
+
+    assert_eq!(site.fail_over(0).await, 2);
+    site.write(2, 1).await;
+    backup.disconnect().await.unwrap();
+    site.replicated(2, &[1]).await;
+}
+
+/// MySQL 5.7 does not show an idle lock, so the failover only meets it when it tries to commit.
+#[tokio::test]
+async fn a_candidate_that_cannot_commit_is_given_up_for_an_equal_one() {
+    let mut site = Site::start("hidden-lock", three(Series::Mysql57, &[])).await;
+    site.ready(site.preferring(1)).await;
+    site.replicated(0, &[1, 2]).await;
+    let backup = site.session(1, "FLUSH TABLES WITH READ LOCK").await;
+
+    assert_eq!(site.fail_over(0).await, 2);
+    assert_mentions(&site.failover(0, "Succeeded").await, &["READ LOCK"]);
+    site.write(2, 1).await;
+    backup.disconnect().await.unwrap();
+    site.replicated(2, &[1]).await;
+}
+
+#[tokio::test]
+async fn equal_server_ids_and_failing_queries_are_reported() {
+    let site = Site::start("preconditions", semi_sync(Series::Mysql57, &[])).await;
+    site.ready(json!({})).await;
+    site.sql(2, "SET GLOBAL server_id=2").await;
+    let names_it = async || site.condition("FailoverReady").await.to_string().contains("server_id 2");
+    site.scene.until("naming the server_id", names_it).await;
+    assert_eq!(site.condition("FailoverReady").await["status"], "False");
+    site.sql(2, "SET GLOBAL server_id=3").await;
+    site.failover_ready("True", "Ready").await;
+
+    site.watch(json!({ "promotion": { "maxLag": "5s", "lagQuery": "SELECT lag FROM app.heartbeat" } })).await;
+    assert_mentions(&site.failover_ready("False", "NoCandidate").await, &["lagQuery", "app.heartbeat"]);
+    assert_mentions(&site.analysis("QueryFailed").await, &["lagQuery", "1146"]);
+
+    site.watch(
+        json!({ "promotion": { "within": "Region" }, "queries": { "region": "SELECT region FROM app.places" } }),
+    )
+    .await;
+    let names_it = async || site.condition("FailoverReady").await.to_string().contains("region is unknown");
+    site.scene.until("naming the region", names_it).await;
+    assert_mentions(&site.condition("FailoverReady").await, &["False", "app.places"]);
+}
+
+#[tokio::test]
+async fn a_missing_system_user_privilege_is_reported() {
+    let site = Site::start("system-user", three(Series::Mysql80, &[])).await;
+    let account = "CREATE USER limited IDENTIFIED BY 'limited'; GRANT ALL ON *.* TO limited; REVOKE SYSTEM_USER ON *.* FROM limited";
+    site.sql(0, account).await;
+    site.replicated(0, &[1, 2]).await;
+    site.set_secret(json!({ "username": "limited", "password": "limited" })).await;
+    site.watch(json!({})).await;
+    assert_mentions(&site.failover_ready("False", "MissingRights").await, &["GRANT SYSTEM_USER"]);
+    site.sql(0, "GRANT SYSTEM_USER ON *.* TO limited").await;
+    site.failover_ready("True", "Ready").await;
+}

@@ -1,0 +1,293 @@
+//! A cluster named `shop` with its operator. Servers are addressed by index; server 0 starts as the primary.
+
+use std::{
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
+
+use baton::testing::{
+    folder::Folder,
+    process::Process,
+    series::Series,
+    servers::{Account, Server},
+    topology::{Options, Topology, channel, free_port},
+};
+use mysql_async::{Conn, Row, prelude::Queryable};
+use serde_json::{Value, json};
+use tokio::sync::RwLockReadGuard;
+
+use crate::scene::{API_SERVER, Scene, condition};
+
+pub struct Site {
+    pub scene: Scene,
+    pub topology: Topology,
+    /// Number of servers that the spec lists. Later ones are outside the cluster.
+    pub members: usize,
+    options: Options,
+    next_row: AtomicU32,
+    readers: Vec<Process>,
+    folder: Folder,
+    _calm: RwLockReadGuard<'static, ()>,
+}
+
+/// Options for a primary with two asynchronous replicas.
+pub fn three(series: Series, more: &[&str]) -> Options {
+    let more = more.iter().map(|option| (*option).to_owned()).collect();
+    Options { durable: false, more, heartbeat_ms: Some(500), connect_retry_s: Some(1), ..Options::new(series, 2) }
+}
+
+/// The same with lossless semi-sync.
+pub fn semi_sync(series: Series, more: &[&str]) -> Options {
+    Options { semi_sync_acks: Some(1), ..three(series, more) }
+}
+
+pub fn column(row: &Row, name: &str) -> String {
+    row.get::<Option<String>, _>(name).unwrap_or_else(|| panic!("no column {name}")).unwrap_or_default()
+}
+
+#[track_caller]
+pub fn assert_mentions(text: &Value, parts: &[&str]) {
+    let text = text.to_string();
+    assert!(parts.iter().all(|part| text.contains(part)), "expected {parts:?} in {text}");
+}
+
+impl Site {
+    /// Starts the servers with a table `app.t`, and an operator that does not watch them yet.
+    pub async fn start(name: &str, options: Options) -> Self {
+        let calm = API_SERVER.read().await;
+        let (topology, scene) = tokio::join!(Topology::start(&options), Scene::new(name));
+        let topology = topology.unwrap();
+        let site = Self {
+            scene,
+            members: topology.servers.len(),
+            topology,
+            options,
+            next_row: AtomicU32::new(1),
+            readers: Vec::new(),
+            folder: Folder::new().unwrap(),
+            _calm: calm,
+        };
+        site.sql(0, "USE app; CREATE TABLE t (id INT PRIMARY KEY)").await;
+        site.replicated(0, &(1..site.members).collect::<Vec<_>>()).await;
+        site
+    }
+
+    /// Starts a writable server that follows nobody, and returns its index.
+    pub async fn add(&mut self, series: Series, more: &[&str]) -> usize {
+        let index = self.topology.servers.len();
+        let id = u32::try_from(index).unwrap() + 1;
+        let mut server = Server::prepare(series, id, free_port().unwrap(), self.folder.path(), None).unwrap();
+        server.add_options(more.iter().map(|option| (*option).to_owned()));
+        server.restart().await.unwrap();
+        self.topology.servers.push(server);
+        index
+    }
+
+    /// Starts `mysqlbinlog` as a change data capture tool would connect.
+    pub fn add_reader(&mut self, source: usize) {
+        let (server, id) = (self.server(source), 100 + self.readers.len());
+        let args = format!(
+            "--read-from-remote-server --stop-never --connection-server-id={id} --get-server-public-key \
+             --host=127.0.0.1 --port={} --user=repl --password=repl bin.000001",
+            server.addr().port()
+        );
+        let args: Vec<_> = args.split(' ').map(str::to_owned).collect();
+        let program = server.series().binlog_reader().unwrap();
+        let log = self.folder.path().join(format!("reader-{id}"));
+        self.readers.push(Process::start(&program.to_string_lossy(), &args, &log).unwrap());
+    }
+
+    pub fn server(&self, index: usize) -> &Server {
+        &self.topology.servers[index]
+    }
+
+    pub fn addr(&self, index: usize) -> String {
+        self.server(index).addr().to_string()
+    }
+
+    /// Runs statements, written for the newest MySQL, in one session that stays open.
+    pub async fn session(&self, index: usize, statements: &str) -> Conn {
+        let server = self.server(index);
+        let mut session = server.connect(Account::Baton).await.unwrap();
+        for statement in statements.split("; ") {
+            let statement = server.series().words(statement);
+            let result = tokio::time::timeout(Duration::from_secs(30), session.query_drop(&statement)).await;
+            assert!(matches!(result, Ok(Ok(()))), "server {index}: {statement}: {result:?}\n{}", self.scene.log_tail());
+        }
+        session
+    }
+
+    pub async fn sql(&self, index: usize, statements: &str) {
+        drop(self.session(index, statements).await.disconnect().await);
+    }
+
+    /// Runs statements on a replica alone, without logging them.
+    pub async fn locally(&self, index: usize, statements: &str) {
+        if self.server(index).series().version().has_super_read_only() {
+            let text =
+                format!("SET GLOBAL super_read_only=0; SET sql_log_bin=0; {statements}; SET GLOBAL super_read_only=1");
+            self.sql(index, &text).await;
+        } else {
+            self.sql(index, &format!("SET sql_log_bin=0; {statements}")).await;
+        }
+    }
+
+    pub async fn value(&self, index: usize, query: &str) -> String {
+        self.server(index).value(&self.server(index).series().words(query)).await.unwrap()
+    }
+
+    /// Changes options of a replica's default channel.
+    pub async fn change(&self, index: usize, options: &str) {
+        self.sql(index, &format!("STOP REPLICA; CHANGE REPLICATION SOURCE TO {options}; START REPLICA")).await;
+    }
+
+    /// Creates and starts a channel. `suffix` is empty or a `FOR CHANNEL` clause.
+    pub async fn follow(&self, index: usize, source: usize, suffix: &str) {
+        let options = Options { series: self.server(index).series(), ..self.options.clone() };
+        for statement in channel(&options, self.server(source).addr()) {
+            self.sql(index, &format!("{statement} {suffix}")).await;
+        }
+    }
+
+    pub async fn channels(&self, index: usize) -> Vec<Row> {
+        let series = self.server(index).series();
+        let show = if series == Series::MariaDb1011 { "SHOW ALL SLAVES STATUS" } else { "SHOW REPLICA STATUS" };
+        self.server(index).query(&series.words(show)).await.unwrap()
+    }
+
+    /// A column of the server's channel to `source`; `None` if there is no such channel.
+    pub async fn channel(&self, index: usize, source: usize, name: &str) -> Option<String> {
+        let (series, port) = (self.server(index).series(), self.server(source).addr().port().to_string());
+        let rows = self.channels(index).await;
+        let row = rows.iter().find(|row| column(row, &series.words("Source_Port")) == port)?;
+        Some(column(row, &series.words(name)))
+    }
+
+    pub async fn follows(&self, index: usize, source: usize) -> bool {
+        let runs = async |thread| self.channel(index, source, thread).await.as_deref() == Some("Yes");
+        runs("Replica_IO_Running").await && runs("Replica_SQL_Running").await
+    }
+
+    pub async fn write(&self, index: usize, rows: u32) {
+        let insert = |_| format!("INSERT INTO t VALUES ({})", self.next_row.fetch_add(1, Ordering::Relaxed));
+        self.sql(
+            index,
+            &format!("USE app; SET autocommit=1; {}", (0..rows).map(insert).collect::<Vec<_>>().join("; ")),
+        )
+        .await;
+    }
+
+    pub async fn rows(&self, index: usize) -> u32 {
+        self.server(index).value("SELECT COUNT(*) FROM app.t").await.map_or(0, |count| count.parse().unwrap())
+    }
+
+    /// Writes a row on `source` and waits until the replicas follow it and have all its rows.
+    pub async fn replicated(&self, source: usize, replicas: &[usize]) {
+        self.write(source, 1).await;
+        let rows = self.rows(source).await;
+        for replica in replicas.iter().copied() {
+            let done = async || self.follows(replica, source).await && self.rows(replica).await == rows;
+            self.scene.until(&format!("server {replica} replicating from server {source}"), done).await;
+        }
+    }
+
+    /// Applies the `MysqlCluster`; `spec` is added to its servers and credentials.
+    pub async fn watch(&self, spec: Value) {
+        let members = &self.topology.addresses()[..self.members];
+        self.scene.kubernetes.apply_cluster("shop", members, "accounts", &spec).await.unwrap();
+    }
+
+    /// The same, and waits for `FailoverReady`.
+    pub async fn ready(&self, spec: Value) {
+        self.watch(spec).await;
+        self.failover_ready("True", "Ready").await;
+        // A primary that dies while it creates this table has a transaction of its own.
+        let exists = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA='baton' AND TABLE_NAME='epoch'";
+        for _ in 0..20 {
+            if self.value(self.members - 1, exists).await == "1" || !self.options.series.version().has_super_read_only()
+            {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Waits for this status and reason of `FailoverReady`, and returns its message.
+    pub async fn failover_ready(&self, status: &str, reason: &str) -> Value {
+        self.scene.condition("shop", "FailoverReady", status, reason).await["message"].clone()
+    }
+
+    /// A spec in which one server is the preferred candidate.
+    pub fn preferring(&self, preferred: usize) -> Value {
+        let server = |index| {
+            let promotion = if index == preferred { "Prefer" } else { "Neutral" };
+            json!({ "host": "127.0.0.1", "port": self.server(index).addr().port(), "promotion": promotion })
+        };
+        json!({ "servers": (0..self.members).map(server).collect::<Vec<_>>() })
+    }
+
+    pub async fn set_secret(&self, data: Value) {
+        let secret =
+            json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "accounts" }, "stringData": data });
+        self.scene.kubernetes.apply("Secret", secret).await.unwrap();
+    }
+
+    pub async fn status(&self) -> Value {
+        self.scene.cluster("shop").await.data["status"].clone()
+    }
+
+    pub async fn condition(&self, kind: &str) -> Value {
+        condition(&self.scene.cluster("shop").await, kind).unwrap()
+    }
+
+    /// Waits for an analysis with this code, and returns it.
+    pub async fn analysis(&self, code: &str) -> Value {
+        let find = async || {
+            let status = self.status().await;
+            status["analyses"].as_array().and_then(|all| all.iter().find(|it| it["code"] == code).cloned())
+        };
+        self.scene.until(&format!("reporting {code}"), async || find().await.is_some()).await;
+        find().await.unwrap()
+    }
+
+    /// The output of `kubectl baton doctor`.
+    pub fn doctor(&self) -> Value {
+        let args = ["kubectl", "doctor", "shop", "-n", self.scene.namespace()];
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_baton")).args(args).output().unwrap();
+        json!(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()))
+    }
+
+    /// Requests a switchover and returns its final status.
+    pub async fn try_switchover(&self, to: usize) -> Value {
+        let name = format!("switchover-{}", self.next_row.fetch_add(1, Ordering::Relaxed));
+        self.scene.ask("MysqlSwitchover", &name, json!({ "clusterName": "shop", "to": self.addr(to) })).await
+    }
+
+    pub async fn switch_over(&self, to: usize) {
+        let status = self.try_switchover(to).await;
+        assert_eq!(status["phase"], "Succeeded", "{status:#}\n{}", self.scene.log_tail());
+        self.scene.until("showing the new primary", async || self.status().await["primary"] == self.addr(to)).await;
+    }
+
+    pub fn kill(&mut self, index: usize) {
+        self.topology.servers[index].crash().unwrap();
+    }
+
+    /// Waits until the failover of `old` is in this phase, and returns its status.
+    pub async fn failover(&self, old: usize, phase: &str) -> Value {
+        let find = async || {
+            let records = self.scene.kubernetes.list("MysqlFailover").await.unwrap();
+            let mut all = records.into_iter().map(|record| record.data["status"].clone());
+            all.find(|it| it["oldPrimary"] == self.addr(old) && it["switchover"].is_null() && it["phase"] == phase)
+        };
+        self.scene.until(&format!("a failover in phase {phase}"), async || find().await.is_some()).await;
+        find().await.unwrap()
+    }
+
+    /// Kills the primary and returns the index of its successor.
+    pub async fn fail_over(&mut self, old: usize) -> usize {
+        self.kill(old);
+        let status = self.failover(old, "Succeeded").await;
+        (0..self.members).find(|index| status["newPrimary"] == self.addr(*index)).unwrap()
+    }
+}
