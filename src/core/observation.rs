@@ -134,11 +134,11 @@ impl Observation {
     }
 
     /// Whether the source can be changed while the applier runs, which keeps the relay logs. Before MySQL 8.4 this is used only
-    /// when a lock blocks `STOP REPLICA`.
+    /// when a lock or a delay keeps the applier from finishing.
     #[must_use]
     pub fn repoints_live(&self) -> bool {
         let version = self.identity.version;
-        let supported = version.can_repoint_receiver_alone() || self.setup.lock.is_some() && version.has_channels();
+        let supported = version.can_repoint_receiver_alone() || self.cannot_drain() && version.has_channels();
         supported && matches!(&self.channels[..], [channel] if channel.applier_running && channel.auto_position)
     }
 
@@ -154,7 +154,11 @@ impl Observation {
     /// as its delay is, and a locked one as long as the lock is held. Relay logs stay while the applier runs.
     #[must_use]
     pub fn moves_undrained(&self) -> bool {
-        self.repoints_live() && (self.setup.lock.is_some() || self.channels.iter().any(|channel| channel.delay_s > 0))
+        self.repoints_live() && self.cannot_drain()
+    }
+
+    fn cannot_drain(&self) -> bool {
+        self.setup.lock.is_some() || self.channels.iter().any(|channel| channel.delay_s > 0)
     }
 
     /// Whether it has no GTIDs and receives nothing, while `history` has some: once started it would ask for all of that, and

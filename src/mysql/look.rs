@@ -243,11 +243,15 @@ impl Answer {
         };
         let registered = |row: &Row| {
             let row = Named(row);
+            let uuid = row.text(&["Replica_UUID", "Slave_UUID"]);
+            // A replica without report_host registers its port alone.
+            let connected_from =
+                || self.dumps().filter_map(dump).find(|it| uuid.is_some() && it.uuid == uuid).map(|it| it.host);
             Some(Downstream {
-                host: row.text(&["Host"])?,
+                host: row.text(&["Host"]).filter(|host| !host.is_empty()).or_else(connected_from)?,
                 port: row.number(&["Port"]),
                 server_id: row.number(&["Server_Id", "Server_id"]),
-                uuid: row.text(&["Replica_UUID", "Slave_UUID"]),
+                uuid,
             })
         };
         let is_replica =

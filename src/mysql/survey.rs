@@ -34,6 +34,7 @@ pub struct Survey {
     pub(crate) at: Instant,
     pub(crate) filters: Filters,
     pub(crate) hides_filters: bool,
+    pub(crate) skips_errors: bool,
     pub(crate) no_tls: bool,
     pub(crate) requires_tls: bool,
     pub(crate) channels: Vec<Definition>,
@@ -80,6 +81,7 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
         at,
         filters,
         hides_filters: global.is_none() && session.version.flavor == Flavor::MySql,
+        skips_errors: variables.iter().any(|(name, value)| skips_errors(name, value)),
         no_tls: !session.tls && !has_certificate(session, variable("have_ssl")).await?,
         requires_tls: variable("require_secure_transport").is_some_and(is_on),
         channels: channels(session).await?,
@@ -88,6 +90,11 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
         privileges,
         has_epoch_table: ask(session, reign::EPOCH_TABLE).await? == Some(1),
     })
+}
+
+fn skips_errors(variable: &str, value: &str) -> bool {
+    variable.ends_with("_skip_errors") && !["", "OFF"].contains(&value)
+        || variable.ends_with("_exec_mode") && value == "IDEMPOTENT"
 }
 
 /// MySQL's server-wide filters by name; `None` if the server does not show them.

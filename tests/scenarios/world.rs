@@ -4,7 +4,8 @@ use baton::{
     core::{
         gtid::GtidSet,
         observation::{
-            BinlogFormat, Channel, Commits, Failure, FailureKind, GtidMode, Receiver, SemiSyncSource, ThreadError,
+            BinlogFormat, Channel, Commits, EventName, Facts, Failure, FailureKind, FilterKind, GtidMode, Lock, Login,
+            Receiver, SemiSyncSource, ThreadError,
         },
         policy::{Detection, Mode, Policy, Tier},
         snapshot::Snapshot,
@@ -35,7 +36,10 @@ pub(crate) fn play(scenario: &Scenario) -> (Snapshot, Policy) {
         cluster.snapshot.primary = Some(addr(&line.text));
     }
     let policy = wishes(scenario);
-    scenario.lines("events").iter().for_each(|line| happen(&mut cluster, &line.text));
+    for line in scenario.lines("events") {
+        happen(&mut cluster, &line.text);
+        cluster.snapshot.rescope(&policy);
+    }
     (cluster.snapshot, policy)
 }
 
@@ -47,6 +51,9 @@ fn wishes(scenario: &Scenario) -> Policy {
             ("tier", "relaxed") => policy.detection = Detection::of(Tier::Relaxed, None, false),
             ("stalled", "detectonly") => policy.failover.stalled = Mode::DetectOnly,
             ("replicationaccount", "none") => policy.replication_account = false,
+            ("ignore", name) => policy.discovery.ignore.push(format!("^{name}:").parse().unwrap()),
+            ("maxlag", seconds) => policy.promotion.max_lag_s = seconds.parse().ok(),
+            ("canary", value) => policy.detection.write_canary = yes(value),
             ("repair", "replicas") => policy.repair_replicas = true,
             ("maintenance", names) => policy.maintenance = names.split(',').map(addr).collect(),
             _ => panic!("{}: unknown policy {word:?}", scenario.title),
@@ -69,6 +76,10 @@ fn happen(cluster: &mut Cluster, event: &str) {
                 cluster.advance(number(interval));
                 cluster.look();
             }
+        }
+        [name, "is", "outside"] => {
+            cluster.server(name).looked_at = false;
+            cluster.snapshot.servers.remove(&addr(name));
         }
         ["gap"] => cluster.snapshot.watching_since = cluster.snapshot.at,
         [name, "fails", kind] => cluster.fail(name, failure(kind)),
@@ -129,7 +140,7 @@ fn set(cluster: &mut Cluster, name: &str, word: &str) {
     }
     let (name, source) = name.split_once('@').map_or((name, None), |(name, source)| (name, Some(addr(source))));
     let server = cluster.server(name);
-    let mut known = setting(server, key, value) || semi_sync(server, key, value);
+    let mut known = setting(server, key, value) || semi_sync(server, key, value) || setup(server, key, value);
     for one in &mut server.observation.channels {
         if source.is_none() || one.source == source {
             known |= channel(one, key, value);
@@ -172,6 +183,35 @@ fn setting(server: &mut Server, key: &str, value: &str) -> bool {
         }
         "lacks" => server.observation.lacks = vec![value.to_owned()],
         "version" => server.observation.identity.version = value.parse::<Version>().unwrap(),
+        _ => return false,
+    }
+    true
+}
+
+fn setup(server: &mut Server, key: &str, value: &str) -> bool {
+    let seen = &mut server.observation;
+    match key {
+        "serverid" => seen.identity.server_id = value.parse().unwrap(),
+        "ignoretable" => {
+            let channels = seen.channels.iter_mut().map(|channel| &mut channel.setup.filters);
+            channels
+                .chain([&mut seen.setup.filters])
+                .for_each(|filters| filters.add(FilterKind::WildIgnoreTable, value));
+        }
+        "binlogignore" => seen.setup.filters.add(FilterKind::BinlogIgnoreDb, value),
+        "readlock" => seen.setup.lock = Some(Lock::GlobalRead(Some(number(value)))),
+        "owner" => seen.setup.other_owner = Some(number(value)),
+        "restricted" => seen.setup.restricted_applier = yes(value),
+        "portable" => seen.setup.portable_channels = seen.channels.iter().map(|channel| channel.name.clone()).collect(),
+        "lagerror" => drop(seen.facts.errors.insert(Facts::LAG.to_owned(), value.to_owned())),
+        "login" => {
+            let refusal = (value != "accepted").then(|| value.to_owned());
+            seen.setup.logins = vec![Login { user: "repl".to_owned(), from_secret: true, refusal, ..Login::default() }];
+        }
+        "replicatedevent" => {
+            seen.setup.events.replica_side_disabled =
+                [EventName { schema: "app".to_owned(), name: value.to_owned() }].into();
+        }
         _ => return false,
     }
     true

@@ -552,6 +552,68 @@ groups:
       description: Grant what the message names.
       runbook_url: docs/analyses.md#missingrights
       summary: "{{ $labels.cluster }}: Baton's account lacks rights that a failover needs: its step would be refused."
+  - alert: BatonQueryFailed
+    expr: max by (cluster) (baton_analysis{code="QueryFailed"}) > 0
+    for: 5m
+    labels:
+      code: QueryFailed
+      severity: warning
+    annotations:
+      description: Correct the query, or grant Baton's account SELECT on the tables that it reads.
+      runbook_url: docs/analyses.md#queryfailed
+      summary: "{{ $labels.cluster }}: A query in spec.queries or promotion.lagQuery fails on the server."
+  - alert: BatonOutsideFeedAtRisk
+    expr: max by (cluster) (baton_analysis{code="OutsideFeedAtRisk"}) > 0
+    for: 5m
+    labels:
+      code: OutsideFeedAtRisk
+      severity: warning
+    annotations:
+      description: >-
+        Create the channel on the primary, and prepare a stopped copy of it on each
+        replica.
+      runbook_url: docs/analyses.md#outsidefeedatrisk
+      summary: "{{ $labels.cluster }}: A channel that feeds the primary from outside the cluster did not move with it, or could not."
+  - alert: BatonScheduledEventsNotRunning
+    expr: max by (cluster) (baton_analysis{code="ScheduledEventsNotRunning"}) > 0
+    for: 5m
+    labels:
+      code: ScheduledEventsNotRunning
+      severity: warning
+    annotations:
+      description: Enable or disable each event on the primary, and keep its definer.
+      runbook_url: docs/analyses.md#scheduledeventsnotrunning
+      summary: "{{ $labels.cluster }}: Scheduled events that ran on an earlier primary may not run on this one."
+  - alert: BatonReplicationAccountRefused
+    expr: max by (cluster) (baton_analysis{code="ReplicationAccountRefused"}) > 0
+    for: 30m
+    labels:
+      code: ReplicationAccountRefused
+      severity: info
+    annotations:
+      description: Correct replication-password in the Secret, or create the account on the server.
+      runbook_url: docs/analyses.md#replicationaccountrefused
+      summary: "{{ $labels.cluster }}: Baton could not log in to the server with a replication account."
+  - alert: BatonLeftoverChannel
+    expr: max by (cluster) (baton_analysis{code="LeftoverChannel"}) > 0
+    for: 30m
+    labels:
+      code: LeftoverChannel
+      severity: info
+    annotations:
+      description: Remove the channel if it is left over from an earlier topology.
+      runbook_url: docs/analyses.md#leftoverchannel
+      summary: "{{ $labels.cluster }}: The server has a replication channel that is not part of this cluster and receives nothing."
+  - alert: BatonActionWithheld
+    expr: max by (cluster) (baton_analysis{code="ActionWithheld"}) > 0
+    for: 30m
+    labels:
+      code: ActionWithheld
+      severity: info
+    annotations:
+      description: Remove the cause that the message names, or turn the setting off.
+      runbook_url: docs/analyses.md#actionwithheld
+      summary: "{{ $labels.cluster }}: Baton does not apply a setting of the spec, because doing so could stop replication."
   - alert: BatonPrimaryWithTooManySemiSyncReplicas
     expr: max by (cluster) (baton_analysis{code="PrimaryWithTooManySemiSyncReplicas"}) > 0
     for: 30m

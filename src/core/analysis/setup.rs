@@ -24,7 +24,7 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -
         (Code::ReplicationAccountRefused, refused_account(seen)),
         (Code::OutsideFeedAtRisk, on_primary(feeds_at_risk)),
         (Code::ScheduledEventsNotRunning, on_primary(events_not_running)),
-        (Code::LeftoverChannel, leftover_channels(cx, seen)),
+        (Code::LeftoverChannel, leftover_channels(cx, seen, is_primary)),
         (Code::ActionWithheld, withheld(cx, seen)),
     ];
     let analysis = |(code, findings): (Code, Vec<String>)| {
@@ -47,13 +47,21 @@ fn feeds_at_risk(cx: &Context<'_>, primary: &Observation) -> Vec<String> {
     let workload = &cx.snapshot.workload;
     let missing =
         workload.missing_feeds(primary).map(|source| format!("does not replicate the outside feed from {source}"));
-    let prepared = |source: &ServerAddr| {
+    let prepared = |source: &ServerAddr, model: &Channel| {
+        let alike = |copy: &Channel| copy.auto_position && copy.setup.filters == model.setup.filters;
         let replicas = cx.topology.primary.iter().flat_map(|addr| cx.topology.replicas(addr));
-        replicas.filter_map(|addr| cx.snapshot.last(addr)).all(|replica| feed(replica, source).is_some())
+        replicas.filter_map(|addr| cx.snapshot.last(addr)).all(|replica| feed(replica, source).is_some_and(alike))
     };
-    let movable = |channel: &Channel| primary.setup.pending || primary.setup.portable_channels.contains(&channel.name);
+    let by_secret = |channel: &Channel| {
+        let mut logins = primary.setup.logins.iter();
+        channel.auto_position
+            && logins.any(|login| login.from_secret && channel.setup.user.as_ref() == Some(&login.user))
+    };
+    let movable = |channel: &Channel| {
+        primary.setup.pending || primary.setup.portable_channels.contains(&channel.name) || by_secret(channel)
+    };
     let unmovable = workload.feeds.iter().filter_map(|source| {
-        let channel = feed(primary, source).filter(|channel| !movable(channel) && !prepared(source))?;
+        let channel = feed(primary, source).filter(|channel| !movable(channel) && !prepared(source, channel))?;
         let why = if channel.auto_position {
             "Baton cannot read its password"
         } else {
@@ -78,10 +86,13 @@ fn events_not_running(cx: &Context<'_>, primary: &Observation) -> Vec<String> {
 }
 
 /// Outside channels that receive nothing. A stopped copy of the primary's feed is a standby, and is there on purpose.
-fn leftover_channels(cx: &Context<'_>, seen: &Observation) -> Vec<String> {
+fn leftover_channels(cx: &Context<'_>, seen: &Observation, is_primary: bool) -> Vec<String> {
     let is_feed = |channel: &Channel| channel.source.as_ref().is_some_and(|it| cx.snapshot.workload.feeds.contains(it));
-    let idle =
-        seen.outside.channels.iter().filter(|channel| channel.receiver != Receiver::Running && !is_feed(channel));
+    // A replica's channel that is connecting may only be waiting for the failover of another cluster.
+    let is_idle = |channel: &Channel| {
+        channel.receiver == Receiver::Stopped || is_primary && channel.receiver != Receiver::Running
+    };
+    let idle = seen.outside.channels.iter().filter(|channel| is_idle(channel) && !is_feed(channel));
     idle.map(|channel| format!("has {}, which receives nothing", channel.label())).collect()
 }
 

@@ -174,9 +174,9 @@ pub(super) fn is_broken(seen: &Observation) -> bool {
     seen.channels.iter().any(|channel| !channel.applier_running || failed(channel))
 }
 
-/// Whether a promotion of this server would wait or might fail, or the server was not replicating.
+/// Whether a promotion of this server would wait or might fail, or the server was not replicating faithfully.
 pub(super) fn handicap(seen: &Observation) -> bool {
-    seen.setup.lock.is_some() || !seen.lacks.is_empty() || is_broken(seen)
+    seen.setup.skips_errors || seen.setup.lock.is_some() || !seen.lacks.is_empty() || is_broken(seen)
 }
 
 /// Why the configuration of `replica` and `source` keeps the one from following the other, and how to fix it. Versions are compared

@@ -3,9 +3,6 @@
 //! A channel is the cluster's own unless there is evidence that it is not: the source of an ordinary replica is often unknown for
 //! a while, for example when its pod is being recreated.
 
-#[cfg(test)]
-mod tests;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
@@ -16,12 +13,18 @@ use crate::core::{
     gtid::GtidSet,
     id::ServerAddr,
     observation::{Channel, FilterKind, Filters, Observation, Receiver},
-    policy::{Mode, Policy},
+    policy::{Mode, Policy, PromotionRule},
 };
 
 /// All channels of a server, whichever scope was applied to it.
 fn all_channels(seen: &Observation) -> impl Iterator<Item = &Channel> {
     seen.channels.iter().chain(&seen.outside.channels)
+}
+
+fn may_be_promoted(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> bool {
+    let rule = policy.servers.get(addr).and_then(|facts| facts.promotion);
+    let replicates = seen.channels.iter().any(|channel| channel.delay_s == 0 && channel.applier_running);
+    replicates && seen.settings.log_replica_updates && !seen.is_multi_source() && rule != Some(PromotionRule::MustNot)
 }
 
 impl Snapshot {
@@ -88,7 +91,7 @@ impl Snapshot {
             outside,
             server_ids: self.sources_by_server_id(),
             certificate_names: self.certificate_names(),
-            shared_filters: self.shared_filters(primary),
+            shared_filters: self.shared_filters(policy, primary),
             presumed_filters: self.presumed_filters(primary),
             accepted_logins: accepted.map(|login| (login.user.clone(), login.from_secret)).collect(),
         }
@@ -192,10 +195,20 @@ impl Snapshot {
         self.observations().chain(answering).filter_map(named).collect()
     }
 
-    fn shared_filters(&self, primary: Option<&Observation>) -> Filters {
+    /// The primary's filters. Those for applying drop nothing on the primary itself, so they are shared only while no candidate
+    /// has the rows that they drop.
+    fn shared_filters(&self, policy: &Policy, primary: Option<&Observation>) -> Filters {
         let shown = |kind: FilterKind| primary.is_some_and(|seen| shows_filter(seen, kind));
         let current = primary.map(|seen| seen.setup.filters.only(shown)).unwrap_or_default();
-        current.or(&self.scope.shared_filters.only(|kind| !shown(kind)))
+        let filters = current.or(&self.scope.shared_filters.only(|kind| !shown(kind)));
+        let answering = self.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
+        let candidates: Vec<_> = answering
+            .filter(|(addr, seen)| self.primary.as_ref() != Some(addr) && may_be_promoted(policy, addr, seen))
+            .map(|(_, seen)| seen.filters())
+            .collect();
+        filters.only(|kind| {
+            !FilterKind::REPLICATE.contains(&kind) || candidates.iter().all(|own| own.rules(kind).next().is_some())
+        })
     }
 
     /// Filters that the primary cannot show count as shared once at least two replicas, and all of them, have the same. They stay

@@ -37,7 +37,7 @@ pub const GROUPS: &[Group] = &[
     ),
     group(Nothing("Baton asks every replica whether it still hears the primary"), &[("secondary_check_script", Text)]),
     group(Nothing("a replica that is broken or gone never holds a failover up"), &[("ignore_fail", Text)]),
-    group(Nothing("replicas with filters are never promoted"), &[("check_repl_filter", Text)]),
+    group(Nothing("replicas that filter more than the primary are never promoted"), &[("check_repl_filter", Text)]),
     group(Nothing("replicas of replicas are part of the cluster"), &[("multi_tier_slave", Text)]),
     group(Nothing("a new primary forgets its source, always"), &[("skip_reset_slave", Text)]),
     group(

@@ -5,7 +5,8 @@ use crate::core::version::Version;
 
 /// Global variables. A server leaves out those that it does not have.
 pub(crate) const VARIABLES: &str = "SHOW GLOBAL VARIABLES \
-    WHERE Variable_name IN ('have_ssl', 'require_secure_transport', 'event_scheduler') OR Variable_name LIKE 'replicate_%'";
+    WHERE Variable_name IN ('have_ssl', 'require_secure_transport', 'event_scheduler', 'replica_skip_errors', \
+    'slave_skip_errors', 'replica_exec_mode', 'slave_exec_mode') OR Variable_name LIKE 'replicate_%'";
 
 /// Expiry of the server's certificate, which is empty without one. MySQL 8.4 removed `have_ssl`.
 pub(crate) const CERTIFICATE: &str = "SHOW GLOBAL STATUS LIKE 'Ssl_server_not_after'";

@@ -88,6 +88,12 @@ impl Inventory {
         feeds.max_by_key(|(at, _)| *at).map(|(_, channel)| channel.clone())
     }
 
+    /// The server on which the feed from `source` worked last.
+    pub(super) fn feed_server(&self, source: &ServerAddr) -> Option<ServerAddr> {
+        let feeds = self.definitions.iter().filter(|(_, (_, channel))| channel.source.as_ref() == Some(source));
+        feeds.max_by_key(|(_, (at, _))| *at).map(|((addr, _), _)| addr.clone())
+    }
+
     /// A server with a channel that checks privileges, and would stop at a write of Baton's. An old primary inherits the option.
     pub(super) fn restricted_applier(&self) -> Option<&ServerAddr> {
         let current = self.beside.keys().filter_map(|addr| Some((addr, self.survey(addr)?)));

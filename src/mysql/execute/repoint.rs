@@ -1,5 +1,7 @@
 //! Points this cluster's channel of a server at a source, and creates the channel if there is none.
 
+use std::collections::BTreeMap;
+
 use super::{
     super::{
         definition::{self, Definition},
@@ -8,7 +10,7 @@ use super::{
             change::{self, ChannelTls, Repoint, Threads},
         },
         login,
-        options::{Account, TlsMode},
+        options::{Account, Tls, TlsMode},
         rows::Named,
     },
     left_ms,
@@ -70,7 +72,7 @@ impl Work<'_> {
             |channel: &Channel| channel.receiver_error.as_ref().is_some_and(|error| error.code == ACCESS_DENIED);
         let works = had.is_some_and(|channel| channel.setup.user.as_deref() != Some("") && !denied(channel));
         match secret {
-            Some(secret) if !works && shown.is_none() || self.accepts(source, &secret).await => Ok(Some(secret)),
+            Some(secret) if !works && shown.is_none() || self.accepts(source, &secret, had).await => Ok(Some(secret)),
             _ if works || shown.is_none() && had.is_some() => Ok(None),
             _ if shown.is_some() => Ok(shown),
             _ => Err(Failed::Precondition(
@@ -79,14 +81,22 @@ impl Work<'_> {
         }
     }
 
-    async fn accepts(&self, source: &ServerAddr, account: &Account) -> bool {
+    async fn accepts(&self, source: &ServerAddr, account: &Account, channel: Option<&Channel>) -> bool {
+        // The watch tries accounts with Baton's own TLS. Another user may require TLS where the channel has none.
+        let in_clear = channel.is_some_and(|it| {
+            !it.tls && it.setup.user.as_ref().is_some_and(|user| !user.is_empty() && *user != account.user)
+        });
         let tried = self.inventory().trial(source, account).map(|trial| trial.refusal.is_none());
-        if let Some(accepted) = tried {
+        if let Some(accepted) = tried.filter(|accepted| !accepted || !in_clear) {
             return accepted;
+        }
+        let mut options = self.options.clone();
+        if in_clear {
+            options.tls = Tls::new(TlsMode::Disabled, None, None, BTreeMap::new());
         }
         let budget_ms = TRIAL_MS.min(left_ms(self.until) / 3);
         let known = super::super::session::Known::default();
-        matches!(login::refusal((source, self.version()), account, self.options, &known, budget_ms).await, Ok(None))
+        matches!(login::refusal((source, self.version()), account, &options, &known, budget_ms).await, Ok(None))
     }
 
     async fn channel_for(

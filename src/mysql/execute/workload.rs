@@ -34,11 +34,26 @@ impl Work<'_> {
     pub(super) async fn start_feed(&mut self, source: &ServerAddr) -> Result<(), Failed> {
         let seen = self.writable().await?;
         let name = match feed(&seen, source) {
-            Some(prepared) => prepared.name.clone(),
+            Some(prepared) => self.checked_feed(source, prepared)?,
             None => self.create_feed(source, &seen).await?,
         };
         let start = change::start(self.version(), Threads::Both, Some(slice::from_ref(&name)), None);
         self.say("start the feed", &start).await
+    }
+
+    /// The name of a prepared channel, unless it would import other data than the feed did.
+    fn checked_feed(&self, source: &ServerAddr, prepared: &Channel) -> Result<String, Failed> {
+        let model = self.inventory().feed(source);
+
+        // A rolled-back switchover has stopped the original channel.
+        let is_original = self.inventory().feed_server(source).as_ref() == Some(self.addr);
+        let reason = match model {
+            _ if is_original => return Ok(prepared.name.clone()),
+            _ if !prepared.auto_position => "does not use GTID auto-positioning",
+            Some(model) if model.filters != prepared.setup.filters => "has other filters than the feed had",
+            _ => return Ok(prepared.name.clone()),
+        };
+        Err(Failed::Precondition(format!("its {} {reason}; correct it and start it by hand", prepared.label())))
     }
 
     /// Probes the server, and fails if it has stopped being the primary since the action was planned.

@@ -44,6 +44,7 @@ pub(super) fn read(kept: &Kept, version: Version, executed: &GtidSet) -> Setup {
     Setup {
         filters: survey.filters.clone(),
         hides_filters: survey.hides_filters,
+        skips_errors: survey.skips_errors,
         no_tls: survey.no_tls,
         requires_tls: survey.requires_tls,
         host_len: beside.host_len,

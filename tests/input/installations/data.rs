@@ -31,7 +31,8 @@ async fn a_restarted_mariadb_replica_does_not_prove_that_nothing_was_lost() {
     site.kill(0);
     site.topology.servers[1].restart().await.unwrap();
 
-    site.failover(0, "Blocked").await;
+    site.analysis("DeadPrimary").await;
+    assert_eq!(site.condition("FailoverReady").await["status"], "False");
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     for replica in [1, 2] {
         assert_eq!(site.value(replica, "SELECT @@read_only").await, "1", "{}", site.scene.log_tail());

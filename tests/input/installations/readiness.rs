@@ -97,7 +97,10 @@ async fn equal_server_ids_and_failing_queries_are_reported() {
         json!({ "promotion": { "within": "Region" }, "queries": { "region": "SELECT region FROM app.places" } }),
     )
     .await;
-    let names_it = async || site.condition("FailoverReady").await.to_string().contains("region is unknown");
+    let names_it = async || {
+        let text = site.condition("FailoverReady").await.to_string();
+        text.contains("region is unknown") && text.contains("NoCandidate")
+    };
     site.scene.until("naming the region", names_it).await;
     assert_mentions(&site.condition("FailoverReady").await, &["False", "app.places"]);
 }

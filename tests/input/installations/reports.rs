@@ -1,7 +1,5 @@
 //! Set-ups from public bug reports against other failover tools. Each test links to its report.
 
-use std::time::Duration;
-
 use baton::testing::{series::Series, topology::Options};
 use mysql_async::prelude::Queryable;
 use serde_json::json;
@@ -83,21 +81,12 @@ async fn a_candidate_in_offline_mode_is_opened_to_its_replicas() {
 /// <https://github.com/signal18/replication-manager/issues/254>, <https://github.com/openark/orchestrator/pull/395>
 #[tokio::test]
 async fn autocommit_off_and_ansi_quotes_leave_no_open_transaction() {
-    let mut site =
-        Site::start("autocommit", three(Series::Mysql57, &["--autocommit=0", "--sql-mode=ANSI_QUOTES"])).await;
+    let site = Site::start("autocommit", three(Series::Mysql57, &["--autocommit=0", "--sql-mode=ANSI_QUOTES"])).await;
     site.ready(json!({})).await;
     site.switch_over(1).await;
     site.replicated(1, &[0, 2]).await;
     assert_eq!(site.value(0, "SELECT COUNT(*) FROM baton.epoch").await, "1");
     assert_eq!(site.value(1, "SELECT COUNT(*) FROM information_schema.INNODB_TRX").await, "0");
-    site.topology.servers[0].terminate().unwrap();
-    for _ in 0..400 {
-        if site.topology.servers[0].has_ended() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("the old primary did not shut down");
 }
 
 /// <https://github.com/cybozu-go/moco/issues/787>

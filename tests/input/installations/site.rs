@@ -288,6 +288,9 @@ impl Site {
     pub async fn fail_over(&mut self, old: usize) -> usize {
         self.kill(old);
         let status = self.failover(old, "Succeeded").await;
+        self.scene
+            .until("showing the new primary", async || self.status().await["primary"] == status["newPrimary"])
+            .await;
         (0..self.members).find(|index| status["newPrimary"] == self.addr(*index)).unwrap()
     }
 }

@@ -108,7 +108,7 @@ async fn mariadb_replicas_follow_a_virtual_address() {
 async fn equal_filters_exclude_nobody(series: Series) {
     let options = three(series, &["--replicate-wild-ignore-table=scratch.%"]);
     let mut site = Site::start(&format!("equal-filters-{}", series.name().replace('.', "")), options).await;
-    site.ready(json!({})).await;
+    site.ready(json!({ "failover": { "blockPeriod": "0s" } })).await;
     let new = site.fail_over(0).await;
     site.replicated(new, &[3 - new]).await;
     site.failover_ready("True", "Ready").await;

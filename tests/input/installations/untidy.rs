@@ -25,9 +25,10 @@ async fn an_untidy_cluster_switches_over_and_fails_over_without_losing_a_row() {
     }
     site.sql(0, "ALTER USER repl REQUIRE SSL; SET GLOBAL event_scheduler=ON").await;
     site.sql(0, "CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT=1, SOURCE_AUTO_POSITION=1").await;
-    let crm = site.add(Series::Mysql57, &[]).await;
+    let crm = site.add(Series::Mysql84, &[]).await;
     site.sql(crm, "CREATE DATABASE crm").await;
     site.follow(REPORTING, crm, "FOR CHANNEL 'crm'").await;
+    site.scene.until("following crm", async || site.follows(REPORTING, crm).await).await;
     site.add_reader(0);
     create_events(&site).await;
     let config = Config { writers: 4, rate: 20, ..Config::new(site.topology.addresses()[..site.members].to_vec()) };

@@ -1384,6 +1384,13 @@ spec:
               answering:
                 description: Servers that answer, of all known ones, as 3/4.
                 type: string
+              binlogReaders:
+                description: |-
+                  Hosts of clients that read a binary log but are not replicas, such as Debezium, canal or mysqlbinlog. They have no effect on a
+                  failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
+                items:
+                  type: string
+                type: array
               clusterName:
                 description: Name by which people and the compatible API know the cluster.
                 type: string

@@ -111,7 +111,7 @@ pub(super) const GROUPS: &[Group] = &[
         &[("UnseenInstanceForgetHours", Number)],
     ),
     group(
-        Nothing("replicas with filters are never promoted, and nothing is moved below them"),
+        Nothing("replicas that filter more than the primary are never promoted, and nothing is moved below them"),
         &[("VerifyReplicationFilters", Flag)],
     ),
     group(
