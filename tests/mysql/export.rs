@@ -242,6 +242,6 @@ async fn what_reads_binary_logs_for_baton_is_no_replica() {
         stream.next().await.unwrap().unwrap();
         held.push(stream);
         let seen = look(server, &clock()).await;
-        assert_eq!(seen.downstream.len(), shown, "{program}: {:?}", seen.downstream);
+        assert_eq!((seen.downstream.len(), seen.setup.binlog_readers.len()), (0, shown), "{program}: {seen:?}");
     }
 }

@@ -4,7 +4,7 @@ use baton::testing::series::Series;
 use serde_json::json;
 
 use super::site::{Site, assert_mentions, semi_sync, three};
-use crate::scene::Scene;
+use crate::scene::{Scene, request};
 
 #[tokio::test]
 async fn two_installations_cannot_both_promote() {
@@ -32,14 +32,20 @@ async fn a_restarted_mariadb_replica_does_not_prove_that_nothing_was_lost() {
     site.topology.servers[1].restart().await.unwrap();
 
     site.analysis("DeadPrimary").await;
-    assert_eq!(site.condition("FailoverReady").await["status"], "False");
+
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     for replica in [1, 2] {
         assert_eq!(site.value(replica, "SELECT @@read_only").await, "1", "{}", site.scene.log_tail());
     }
-    site.watch(json!({ "failover": { "dataLoss": "Accept" } })).await;
+    assert_mentions(&site.failover_ready("False", "CannotFence").await, &[&site.addr(1), "lost data"]);
+
+    site.kill(1);
+    site.scene.until("seen as down", async || site.status().await["answering"] == "1/3").await;
+    let mut forced = request("forced", "shop", None);
+    forced["spec"]["goneServers"] = json!([site.addr(0), site.addr(1)]);
+    site.scene.kubernetes.apply("MysqlFailover", forced).await.unwrap();
     let record = site.failover(0, "Succeeded").await;
-    assert!(record["lost"]["known"] == false || record["lost"]["count"].as_u64() > Some(0), "{record:#}");
+    assert!(record["lost"]["known"] == "Unknown" || record["lost"]["known"] == "AtLeast", "{record:#}");
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::{
     sync::atomic::{AtomicU32, Ordering},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use baton::testing::{
@@ -16,7 +16,7 @@ use mysql_async::{Conn, Row, prelude::Queryable};
 use serde_json::{Value, json};
 use tokio::sync::RwLockReadGuard;
 
-use crate::scene::{API_SERVER, Scene, condition};
+use crate::scene::{API_SERVER, PATIENCE, Scene, condition};
 
 pub struct Site {
     pub scene: Scene,
@@ -168,6 +168,13 @@ impl Site {
         runs("Replica_IO_Running").await && runs("Replica_SQL_Running").await
     }
 
+    /// The source port and the errors of each channel.
+    pub async fn errors(&self, index: usize) -> Vec<[String; 3]> {
+        let names =
+            ["Source_Port", "Last_IO_Error", "Last_SQL_Error"].map(|name| self.server(index).series().words(name));
+        self.channels(index).await.iter().map(|row| names.each_ref().map(|name| column(row, name))).collect()
+    }
+
     pub async fn write(&self, index: usize, rows: u32) {
         let insert = |_| format!("INSERT INTO t VALUES ({})", self.next_row.fetch_add(1, Ordering::Relaxed));
         self.sql(
@@ -186,8 +193,14 @@ impl Site {
         self.write(source, 1).await;
         let rows = self.rows(source).await;
         for replica in replicas.iter().copied() {
-            let done = async || self.follows(replica, source).await && self.rows(replica).await == rows;
-            self.scene.until(&format!("server {replica} replicating from server {source}"), done).await;
+            let deadline = Instant::now() + PATIENCE;
+            while !self.follows(replica, source).await || self.rows(replica).await != rows {
+                if Instant::now() > deadline {
+                    let (channels, log) = (self.errors(replica).await, self.scene.log_tail());
+                    panic!("server {replica} does not replicate from server {source}: {channels:?}\n{log}");
+                }
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
         }
     }
 

@@ -20,6 +20,8 @@ const REPORTING: usize = 4;
 async fn an_untidy_cluster_switches_over_and_fails_over_without_losing_a_row() {
     let options = Options { replicas: 4, ..semi_sync(Series::Mysql84, &["--replicate-wild-ignore-table=scratch.%"]) };
     let mut site = Site::start("untidy", options).await;
+    // MySQL does not support semi-sync on a multi-source replica.
+    site.sql(REPORTING, "SET GLOBAL rpl_semi_sync_replica_enabled=OFF").await;
     for replica in 1..=4 {
         site.change(replica, "SOURCE_SSL=1").await;
     }
@@ -57,7 +59,7 @@ async fn an_untidy_cluster_switches_over_and_fails_over_without_losing_a_row() {
     let replicas = [2 - new, BACKUP, REPORTING];
     site.replicated(new, &replicas).await;
     assert_events_run_on(&site, new, &replicas).await;
-    assert!(site.follows(REPORTING, crm).await);
+    assert!(site.follows(REPORTING, crm).await, "{:?}\n{}", site.errors(REPORTING).await, site.scene.log_tail());
     for index in [new].into_iter().chain(replicas) {
         let verdict = writers::check(&config, site.server(index).addr(), &history).await.unwrap();
         assert!(verdict.lost.is_empty() && verdict.unexpected.is_empty(), "server {index}: {verdict:?}");
