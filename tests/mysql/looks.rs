@@ -143,7 +143,8 @@ async fn a_full_server_is_alive() {
     server.query("GRANT REPLICATION CLIENT, PROCESS ON *.* TO 'plain'@'%'").await.unwrap();
     let mut plain = Watched::start(server.addr(), Reach { operator: account("plain"), ..options() }, pace(100));
     assert_eq!(plain.next().await.unwrap().refuses_new, None);
-    server.query("SET GLOBAL max_connections = 1").await.unwrap();
+    // The watch has two connections: one for probes and one for surveys.
+    server.query("SET GLOBAL max_connections = 2").await.unwrap();
     let refuses = |look: &Look| look.as_ref().is_ok_and(|seen| seen.refuses_new.is_some());
     let (seen, ..) = plain.until(refuses).await;
     assert_eq!(seen.unwrap().refuses_new.unwrap().kind, FailureKind::Saturated, "the standing connection is served");

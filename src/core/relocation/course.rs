@@ -45,6 +45,8 @@ pub struct Course {
     tried: Tried,
     attempts: BTreeMap<(ServerAddr, ServerAddr), u32>,
     flying: BTreeMap<ServerAddr, (Action, Mono)>,
+    /// Replicas that were waiting for another one when its move began.
+    waiting: BTreeSet<ServerAddr>,
     acted_at: Mono,
     /// Since when nothing says any more that the server is lost.
     back_since: Option<Mono>,
@@ -105,6 +107,7 @@ impl Course {
             tried: Tried::default(),
             attempts: BTreeMap::new(),
             flying: BTreeMap::new(),
+            waiting: BTreeSet::new(),
             acted_at: now,
             back_since: None,
         }
@@ -153,7 +156,12 @@ impl Course {
             self.finish(snapshot, &plan, now);
             return Vec::new();
         }
-        let may = |addr: &ServerAddr| called_for || self.tried.astray.contains(addr);
+        // In the middle of its move a replica has both threads stopped, and does not look like the source that it is about to be.
+        if !self.flying.values().any(|(action, _)| matches!(action, Action::Repoint { .. })) {
+            let waits = plan.orphans.iter().filter(|(_, fate)| matches!(fate, Fate::Waits(_)));
+            self.waiting = waits.map(|(addr, _)| addr.clone()).collect();
+        }
+        let may = |addr: &ServerAddr| (called_for || self.tried.astray.contains(addr)) && !self.waiting.contains(addr);
         let due = plan.due.into_iter().filter(|(addr, ..)| may(addr) && !self.flying.contains_key(addr));
         due.map(|(server, action, reason)| Duty { server, action, reason }).collect()
     }

@@ -31,6 +31,9 @@ pub(crate) fn binlog_filters(version: Version) -> &'static str {
     if version.has_binary_log_words() { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
 }
 
+/// The number of connections, then its limit.
+pub(crate) const CONNECTIONS: &str = "SHOW GLOBAL STATUS LIKE 'Threads_connected'; SELECT @@max_connections AS Value";
+
 /// Ends the session that holds the owner lock soon after its operator has hung or lost its network.
 pub(crate) const SHORT_IDLE: &str = "SET SESSION wait_timeout = 30";
 

@@ -116,6 +116,13 @@ impl Surveyor {
         let side = &self.side;
         let mut session =
             Session::connect(&side.addr, options, &side.known, "baton/survey", options.connect_ms).await?;
+        if is_over_limit(&mut session).await? {
+            session.close().await;
+            return Err(SessionError::new(
+                FailureKind::Saturated,
+                "only the connection reserved for administrators is free",
+            ));
+        }
         session.query("shorten the idle timeout", texts::SHORT_IDLE, 1, LOCK_MS).await?;
         let binlog_filters = survey::binlog_filters(&mut session).await?;
         Ok(Connection { session, options: Arc::clone(options), binlog_filters, holds_lock: false })
@@ -205,6 +212,13 @@ impl Surveyor {
             if refusal.is_some() { refused_for.unwrap_or(REFUSED_FOR.0).min(REFUSED_FOR.1) } else { ACCEPTED_FOR };
         Some((Trial { account, from_secret, refusal }, Instant::now() + pause, pause))
     }
+}
+
+/// Whether the session took the one connection beyond `max_connections`, which a fence or a person may need.
+async fn is_over_limit(session: &mut Session) -> Result<bool, SessionError> {
+    let rows = session.query("count the connections", texts::CONNECTIONS, 2, LOCK_MS).await?;
+    let numbers: Vec<u64> = rows.iter().flatten().filter_map(|row| Named(row).number(&["Value"])).collect();
+    Ok(matches!(numbers[..], [connected, limit] if connected > limit))
 }
 
 /// The connections that hold the owner lock and the signature of `owner`.

@@ -39,6 +39,7 @@ async fn a_restarted_mariadb_replica_does_not_prove_that_nothing_was_lost() {
     }
     assert_mentions(&site.failover_ready("False", "CannotFence").await, &[&site.addr(1), "lost data"]);
 
+    site.watch(json!({ "failover": { "dataLoss": "Accept" } })).await;
     site.kill(1);
     site.scene.until("seen as down", async || site.status().await["answering"] == "1/3").await;
     let mut forced = request("forced", "shop", None);
