@@ -20,10 +20,11 @@ mod world;
 use baton::core::gtid::GtidSet;
 use world::{
     aimed::LATER_FROM,
+    coverage::PROMISE_KEPT,
     run::{self, run},
     scenario::{
-        AIMED_FROM, CHANGED_FROM, ERRORS_FROM, FOUND_FROM, JOBS_FROM, KEPT_FROM, MORE_FROM, RULED_FROM, STALLED_FROM,
-        SWITCHED_FROM, Scenario, ZONED_FROM,
+        AIMED_FROM, CHANGED_FROM, ERRORS_FROM, FOUND_FROM, INSTALLATIONS_FROM, JOBS_FROM, KEPT_FROM, MORE_FROM,
+        RULED_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, ZONED_FROM,
     },
     sim::State,
     statements::{Answer, Statement},
@@ -56,7 +57,7 @@ fn seeds_that_once_failed_pass() {
 
 #[test]
 fn some_seeds_pass() {
-    let (mut unanswered, mut stalled) = (0, 0);
+    let (mut unanswered, mut stalled, mut promises) = (0, 0, 0);
     let kinds = [
         1,
         MORE_FROM,
@@ -71,17 +72,24 @@ fn some_seeds_pass() {
         RULED_FROM,
         CHANGED_FROM,
         STALLED_FROM,
+        INSTALLATIONS_FROM,
     ];
     for first in kinds {
         let swept = sweep::sweep(first..=first + SEEDS / 2, 2);
         unanswered += swept.unanswered.0 + swept.unanswered.1;
         stalled += swept.stalled;
+        if first == INSTALLATIONS_FROM {
+            assert!(swept.situations.values().all(|seeds| *seeds > 0), "a situation was never reached: {swept}");
+        } else {
+            promises += swept.situations[PROMISE_KEPT];
+        }
         let failed = swept.failures.first().map(|(seed, _)| told(*seed));
         assert!(failed.is_none(), "{}", failed.unwrap_or_default());
         let made = swept.failovers + swept.handed_over;
         assert!(made * 5 > usize::try_from(SEEDS).unwrap(), "the runs are empty: {swept}");
     }
     assert!(unanswered > 0, "no client was left without an answer");
+    assert!(promises > 0, "I13 was checked only with the set-ups of real installations");
     assert!(stalled > 0, "no primary was replaced because its disk stalled");
 }
 
@@ -140,6 +148,29 @@ fn a_commit_that_waits_for_the_disk_is_shown_and_fenced() {
     assert!(fleet.servers[0].executed.count() == 1 && fleet.acknowledged.is_empty());
     assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 0), Answer::Done));
     assert!(fleet.servers[0].read_only);
+}
+
+/// A cluster whose replicas have applied one confirmed write. Replica 1 has a filter that dropped its rows.
+fn with_a_filtered_replica() -> State {
+    let mut state = Scenario::draw(3, false).state;
+    let fleet = &mut state.fleet;
+    (fleet.servers[0].source_side, fleet.servers[1].drops_rows) = (false, true);
+    assert!(fleet.write(0));
+    let written = fleet.acknowledged.clone();
+    for replica in [1, 2] {
+        fleet.filter_received(replica, 0, &written);
+        fleet.servers[replica].executed = written.clone();
+    }
+    state
+}
+
+#[test]
+fn promoting_a_replica_that_has_gtids_without_rows_is_detected() {
+    let mut fleet = with_a_filtered_replica().fleet;
+    fleet.check_rows(2);
+    assert_eq!(fleet.broken, None);
+    fleet.check_rows(1);
+    assert!(fleet.broken.is_some_and(|broken| broken.starts_with("I1")));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use baton::{
         id::{Epoch, ServerAddr},
         observation::{Channel, Failure, FailureKind, Observation, Receiver},
         rules::{Rule, holds},
+        snapshot::scope::Scope,
         step::Action,
         time::Mono,
     },
@@ -20,7 +21,9 @@ use tokio::{
 };
 
 use super::{
+    feed_actions::check_one_channel,
     ports::Ports,
+    readers::is_outside,
     server::{index_of, life_of},
     sim::Sim,
     statements::{Answer, Statement},
@@ -65,6 +68,10 @@ pub(super) enum Failed {
 }
 
 impl Servers for Ports {
+    fn set_scope(&self, scope: &Scope) {
+        *self.scope.lock().unwrap() = Arc::new(scope.clone());
+    }
+
     async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
         let begun = self.now_here();
         let until = begun.plus_ms(budget_ms);
@@ -157,7 +164,7 @@ impl Ports {
         until: Mono,
     ) -> Result<Connection, Failed> {
         let (operator, server) = (self.process.operator, index_of(addr));
-        let there = self.sim.with(|state| state.fleet.servers[server].is_at(addr));
+        let there = !is_outside(addr) && self.sim.with(|state| state.fleet.servers[server].is_at(addr));
         // Nobody answers at the address of a pod that is gone.
         let answer = if there { self.say(server, 0, Statement::Connect(epoch), until) } else { oneshot::channel().1 };
         match self.answer(answer, until).await? {
@@ -206,6 +213,7 @@ pub(super) struct Work<'a> {
 
 impl Work<'_> {
     async fn run(&mut self, action: &Action) -> Result<Box<Observation>, Failed> {
+        self.keep_relay_logs(action).await?;
         match action {
             Action::Look => {}
             Action::StopReceiver => self.say(Statement::StopReceiver).await?,
@@ -220,8 +228,14 @@ impl Work<'_> {
                 let (offline, off) = (Statement::Offline(true), Statement::SemiSyncSource(false, 0));
                 let (first, second) = if holds(Rule::FenceOrder) { (offline, off) } else { (off, offline) };
                 self.all([first, second, Statement::CloseOffline, Statement::EndClients]).await?;
+                self.stop_feed().await?;
             }
-            Action::BlockWrites => self.say(Statement::BlockWrites).await?,
+            Action::BlockWrites => {
+                self.say(Statement::BlockWrites).await?;
+                self.stop_feed().await?;
+            }
+            Action::StartFeed { source } => self.start_feed(source).await?,
+            Action::ReleaseFeed { source } => self.release_feed(source).await?,
             Action::SetReadOnly => self.all([Statement::ReadOnly, Statement::Offline(false)]).await?,
             Action::SemiSyncSource { on, wait_count }
             | Action::LosslessSemiSync { acks: wait_count, on: on @ true } => {
@@ -255,8 +269,6 @@ impl Work<'_> {
             Action::StartReplication
             | Action::StopReplication
             | Action::SkipTransaction
-            | Action::StartFeed { .. }
-            | Action::ReleaseFeed { .. }
             | Action::RestoreEvents { .. }
             | Action::DisableEvents { .. }
             | Action::InjectEmpty { .. }
@@ -282,6 +294,9 @@ impl Work<'_> {
     }
 
     pub(super) async fn say(&mut self, statement: Statement) -> Result<(), Failed> {
+        if let Some(change) = self.effect_on_feed(&statement) {
+            self.ask(Statement::Feed(change)).await?;
+        }
         self.ask(statement).await.map(|_| ())
     }
 
@@ -299,6 +314,7 @@ impl Work<'_> {
         };
         seen.at = self.ports.now_here();
         seen.took_ms = seen.at.since_ms(began);
+        self.ports.scope().apply(self.addr, &mut seen);
         Ok(seen)
     }
 
@@ -370,7 +386,8 @@ impl Work<'_> {
         if !more.is_empty() {
             return Err(Failed::Precondition(format!("it has {more}, which {source} has not")));
         }
-        let live = seen.channels.first().is_some_and(|channel| channel.applier_running);
+        check_one_channel(&seen)?;
+        let live = seen.repoints_live();
         if live { self.say(Statement::StopReceiver).await } else { self.stop_drained(&seen).await }?;
         self.say(Statement::ChangeSource(index_of(source), life_of(source))).await?;
         if let Some(on) = semi_sync {

@@ -26,9 +26,11 @@ pub fn always(state: &mut State) {
     }
     epochs_grow(state);
     routed_was_opened(state);
+    state.check_promise();
     if state.checked_writes != state.api.writes {
         state.checked_writes = state.api.writes;
         records_say_why(state, |record| record.phase.finished());
+        state.check_reported_loss();
     }
 }
 

@@ -225,6 +225,7 @@ impl State {
             Kind::ApiRefuses(_) | Kind::ApiFails(_) | Kind::WatchesLose(_) => (Vec::new(), Vec::new()),
         };
         self.say(|| format!("FAULT {kind:?} for {for_ms} ms: servers {servers:?}, operators {operators:?}"));
+        self.note_promise(kind, &servers);
         let chosen = self.target(Target::Chosen);
         let important = servers.iter().any(|it| *it == chosen || *it == self.primary());
         let cause = match kind {
@@ -298,6 +299,7 @@ impl State {
         }
         self.lead_lost_replicas();
         let primary = self.primary();
+        self.restart_crashed_feed(primary);
         let life = self.fleet.servers[primary].life;
         for server in 0..self.fleet.servers.len() {
             let found = &mut self.fleet.servers[server];

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use baton::core::{gtid::GtidSet, id::Epoch, observation::Receiver};
 
 use super::{
+    coverage::Coverage,
+    feed::{Change, Upstream},
     random::Random,
     server::{Channel, Commit, Power, Server, one},
     unanswered::Unanswered,
@@ -39,6 +41,8 @@ pub enum Event {
     Write(usize),
     /// The next client decides where to write.
     Client,
+    /// The source of the outside feed commits a transaction.
+    Feed,
     /// A fault of the scenario, by number: it begins, it ends.
     Fault(usize),
     Undo(usize),
@@ -87,6 +91,11 @@ pub struct Fleet {
     pub openings: u64,
     /// What broke a rule, as soon as it did.
     pub broken: Option<String>,
+    /// The source of the outside feed, if there is one.
+    pub upstream: Option<Upstream>,
+    /// Number of binlog readers.
+    pub readers: usize,
+    pub coverage: Coverage,
 }
 
 impl Fleet {
@@ -112,6 +121,9 @@ impl Fleet {
             count_told: 0,
             openings: 0,
             broken: None,
+            upstream: None,
+            readers: 0,
+            coverage: Coverage::default(),
         }
     }
 
@@ -251,6 +263,7 @@ impl Fleet {
             self.leave_unanswered(index);
             self.lose_hung(index);
             self.servers[index].crash();
+            self.discard_relay_logs(index);
             self.servers[index].died_at = Some(self.now);
             self.settle();
         }
@@ -263,6 +276,7 @@ impl Fleet {
         if replicates {
             self.start_receiver(index);
             self.start_applier(index);
+            self.change_feed(index, Change::Start);
         }
         self.settle();
     }

@@ -214,6 +214,7 @@ impl State {
 
     /// I11: what is shown explains itself.
     pub fn explains_itself(&mut self, view: &ClusterView) {
+        self.check_members(view);
         let answers = [&view.writable, &view.replicating, &view.durable, &view.ready, &view.paused];
         let silent = answers.iter().any(|answer| answer.reason.is_empty() || answer.message.is_empty())
             || view.analyses.iter().any(|analysis| analysis.message.is_empty())
@@ -237,6 +238,7 @@ impl State {
 impl Fleet {
     /// Clients were let in by a claim of this reign.
     pub fn judge_opening(&mut self, index: usize, reign: Epoch) {
+        self.check_rows(index);
         let newest = self.newest_epoch(index);
         if newest != reign {
             self.fail(|| format!("I8: {index} is opened for epoch {reign} and shows {newest}"));

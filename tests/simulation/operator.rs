@@ -133,6 +133,7 @@ pub async fn operate(sim: Arc<Sim>, operator: usize, policy: Policy) {
             let offset_ms = state.random.below(1_000_000);
             let seat = &mut state.seats[operator];
             (seat.gate, seat.starts, seat.leads) = (Arc::clone(&gate), seat.starts + 1, false);
+            seat.saw_feed = false;
             let identity = format!("operator-{operator}-{}", seat.starts);
             state.say(|| format!("{identity} starts"));
             let process =

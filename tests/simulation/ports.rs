@@ -11,6 +11,7 @@ use baton::{
         membership::Membership,
         recovery::{Hold, Part, Phase, Recovery},
         request::Request,
+        snapshot::scope::Scope,
         status::{ClusterView, Role},
         switchover::Checked,
         time::Mono,
@@ -47,6 +48,8 @@ pub struct Ports {
     routed: tokio::sync::Mutex<Option<Option<ServerAddr>>>,
     /// The primary that the status shows, and who has a part in the cluster, as far as this process knows.
     shown: Mutex<Option<Shown>>,
+    /// The boundary of the cluster, as the engine last set it.
+    pub scope: Mutex<Arc<Scope>>,
 }
 
 type Shown = (ServerAddr, BTreeSet<ServerAddr>);
@@ -54,7 +57,11 @@ type Shown = (ServerAddr, BTreeSet<ServerAddr>);
 impl Ports {
     pub fn new(sim: Arc<Sim>, process: Arc<Process>) -> Self {
         let (slots, routed) = (Mutex::default(), tokio::sync::Mutex::new(None));
-        Self { sim, process, slots, routed, shown: Mutex::default() }
+        Self { sim, process, slots, routed, shown: Mutex::default(), scope: Mutex::default() }
+    }
+
+    pub fn scope(&self) -> Arc<Scope> {
+        Arc::clone(&self.scope.lock().unwrap())
     }
 
     async fn call<R: Send + 'static>(

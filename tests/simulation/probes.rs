@@ -15,7 +15,9 @@ use baton::{
 use tokio::sync::{mpsc, watch};
 
 use super::{
+    feed,
     operator::Process,
+    readers::{failure_at, is_outside},
     server::{Power, Server, addr_of, index_of, life_of},
     sim::{Sim, State, pause},
 };
@@ -99,7 +101,7 @@ impl State {
             let index = server.index;
             (0..self.changes.lives()).map(move |life| addr_of(index, life))
         };
-        let found: BTreeSet<_> = found.flat_map(addresses).collect();
+        let found: BTreeSet<_> = found.flat_map(addresses).chain(self.fleet.reader_addresses()).collect();
         found.union(&policy.servers.keys().cloned().collect()).cloned().collect()
     }
 }
@@ -112,7 +114,7 @@ pub async fn watch(
     looks: mpsc::Sender<(ServerAddr, Look)>,
 ) {
     // Nobody looks at a pod that is not made yet.
-    while sim.with(|state| state.fleet.servers[index_of(&addr)].life < life_of(&addr)) {
+    while !is_outside(&addr) && sim.with(|state| state.fleet.servers[index_of(&addr)].life < life_of(&addr)) {
         pause(UNMADE_MS).await;
     }
     let slow = sim.with(|state| state.keeps_semi_sync());
@@ -121,6 +123,9 @@ pub async fn watch(
         let pace = paces.borrow_and_update().clone();
         let mut look = look(&sim, &process, &addr, pace.answer_ms).await;
         kept.fill(&mut look, pace.held, slow);
+        if let Some(seen) = look.as_ref().ok().filter(|seen| feed::runs_on(seen)) {
+            sim.with(|state| state.note_feed_seen(process.operator, index_of(&addr), seen));
+        }
         let again = std::mem::replace(&mut failing, look.is_err());
         if looks.send((addr.clone(), look)).await.is_err() {
             return;
@@ -146,7 +151,7 @@ async fn rest(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, paces: &mut 
                 let closed = |state: &mut State| {
                     state.fleet.servers[server].power == Power::Dead && !state.seats[process.operator].deaf.contains(&server)
                 };
-                if sim.with(closed) {
+                if !is_outside(addr) && sim.with(closed) {
                     return;
                 }
             }
@@ -192,6 +197,9 @@ async fn look(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u
 
 /// What a server answers; `None`: nothing arrives.
 fn ask(state: &State, operator: usize, addr: &ServerAddr) -> Option<Look> {
+    if is_outside(addr) {
+        return Some(failure_at(addr)).filter(|kind| *kind != FailureKind::Silent).map(|kind| Err(failure(kind)));
+    }
     let (seat, server) = (&state.seats[operator], index_of(addr));
     let found = &state.fleet.servers[server];
     if seat.unheard.contains(&server) || seat.deaf.contains(&server) || !found.is_at(addr) {

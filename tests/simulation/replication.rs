@@ -49,6 +49,7 @@ impl Fleet {
             channel.position += 1;
         }
         let have = channel.received.union(&executed);
+        self.filter_received(replica, source, &new);
         // What it had before it connected it never acknowledges: the next commit does for all before it.
         if acks && !new.is_empty() {
             let delay_ms = self.random.between(1, 3);
@@ -119,6 +120,7 @@ impl Fleet {
     }
 
     pub fn start_applier(&mut self, replica: usize) {
+        self.discard_relay_logs(replica);
         if let Some(channel) = self.channel(replica) {
             (channel.applier, channel.applier_error) = (true, false);
             self.apply_soon(replica);
@@ -128,6 +130,7 @@ impl Fleet {
     /// A receiver begins to connect, unless it runs.
     pub fn start_receiver(&mut self, replica: usize) {
         self.servers[replica].idle = false;
+        self.discard_relay_logs(replica);
         if let Some(channel) = self.channel(replica).filter(|channel| channel.receiver == Receiver::Stopped) {
             channel.receiver = Receiver::Connecting;
             channel.generation += 1;
@@ -166,6 +169,7 @@ impl Fleet {
             (channel.receiver, channel.met, channel.acks) = (Receiver::Running, true, acks);
             (channel.receiver_error, channel.beats) = (None, channel.beats + 1);
             channel.generation += 1;
+            self.servers[replica].last_source = Some(source);
             self.settle();
             self.hear(replica);
         } else {

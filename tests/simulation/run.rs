@@ -20,6 +20,8 @@ const LIVE_MS: u64 = 100_000;
 const EXPLAINED_MS: u64 = 70_000;
 /// Longest time until all servers are the same, in milliseconds.
 const CONVERGE_MS: u64 = 60_000;
+/// Longest time until the outside feed runs on the primary alone, in milliseconds. A failed move is retried after 5 s.
+const FEED_MS: u64 = 15_000;
 /// Time in which an idle cluster must not write, in milliseconds.
 const IDLE_MS: u64 = 1200;
 /// What is due at a server is tried again within this time, in milliseconds.
@@ -43,6 +45,8 @@ pub struct Outcome {
     pub unanswered: (u64, u64),
     /// Why nobody could write in the end, if nobody could.
     pub why_not: Option<String>,
+    /// The situations of `coverage`, and whether the run reached each.
+    pub situations: Vec<(&'static str, bool)>,
     pub simulated_ms: u64,
     pub log: Vec<String>,
 }
@@ -79,6 +83,7 @@ fn outcome(sim: &Sim, why_not: Option<String>) -> Outcome {
             acknowledged: state.fleet.count_told,
             unanswered: state.fleet.unanswered.count(),
             why_not,
+            situations: state.fleet.situations(),
             simulated_ms: state.fleet.now - START_MS,
             log: Vec::new(),
         }
@@ -139,6 +144,7 @@ async fn observe(sim: &Sim) -> Option<String> {
 /// Clients rest, servers become the same, nothing is written any more.
 async fn end(sim: &Sim, primary: usize) {
     sim.with(|state| state.writers_rest = true);
+    await_feed(sim).await;
     let since = sim.now();
     let deadline = since + CONVERGE_MS;
     let same = until(sim, deadline, |state| {
@@ -165,6 +171,24 @@ async fn end(sim: &Sim, primary: usize) {
         if written > 0 && state.api.unfinished().is_none() {
             state.fleet.fail(|| format!("I12: {written} writes of an idle cluster"));
         }
+    });
+}
+
+/// Waits until the outside feed, if there is one, runs on the primary alone.
+async fn await_feed(sim: &Sim) {
+    if sim.with(|state| state.fleet.upstream.is_none()) {
+        return;
+    }
+    let placed = |state: &mut super::sim::State| {
+        state.restart_crashed_feed(state.primary());
+        state.misplaced_feed(state.primary()).is_none().then_some(())
+    };
+    until(sim, sim.now() + FEED_MS, placed).await;
+    let by_hand = sim.with(|state| state.move_unknown_feed(state.primary()));
+    until(sim, sim.now() + FEED_MS, placed).await;
+    sim.with(|state| match state.misplaced_feed(state.primary()) {
+        Some(reason) => state.fleet.fail(|| reason),
+        None => state.fleet.coverage.feed_moved = state.primary() != 0 && !by_hand,
     });
 }
 

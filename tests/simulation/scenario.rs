@@ -8,6 +8,8 @@ use super::{
     changed::Changes,
     faults::{Fault, Faults, Kind, Target, Way, When},
     fleet::{Event, Fleet},
+    installation,
+    promise::OUTAGE_MS,
     random::Random,
     server::{Config, Server, addr},
     sim::{START_MS, Seat, State},
@@ -40,6 +42,8 @@ pub const RULED_FROM: u64 = 110_000_000;
 pub const CHANGED_FROM: u64 = 120_000_000;
 /// From this one on the primary's disk stalls instead.
 pub const STALLED_FROM: u64 = 130_000_000;
+/// First seed with outside feeds, binlog readers, filters and MariaDB, in place of the last two kinds.
+pub const INSTALLATIONS_FROM: u64 = 140_000_000;
 
 /// Time before the first fault, in milliseconds: servers are seen, somebody leads.
 pub const WARM_MS: u64 = 2500;
@@ -92,15 +96,11 @@ impl Scenario {
         if seed >= RULED_FROM {
             rule(&mut Random::new(!seed.rotate_left(8)), &fleet, &mut policy, &mut plan);
         }
-        let changes = if seed >= STALLED_FROM {
-            Changes::stall(&mut Random::new(!seed.rotate_left(4)), &mut fleet, &mut policy, &mut plan)
-        } else if seed >= CHANGED_FROM {
-            Changes::draw(&mut Random::new(seed.rotate_left(4)), &mut fleet, &mut policy, &mut plan)
-        } else {
-            Changes::default()
-        };
+        let changes = changes(seed, &mut fleet, &mut policy, &mut plan);
+        let long_outage = seed >= INSTALLATIONS_FROM
+            && installation::draw(&mut Random::new(seed.rotate_left(2)), &mut fleet, &mut policy, &mut plan);
         let mut state = State::new(fleet, Api::new(addr(0)), operators, Faults::planned(plan), random, log);
-        state.changes = changes;
+        (state.changes, state.long_outage) = (changes, long_outage);
         state.block_ms = policy.failover.block_ms;
         state.bare_wipes = seed >= BARE_FROM;
         if seed >= JOBS_FROM {
@@ -115,11 +115,19 @@ impl Scenario {
             }
         }
         state.fleet.after(100, Event::Client);
-        state.fleet.after(WARM_MS + FAULTY_MS + HEAL_MS, Event::Heal);
+        state.fleet.after(WARM_MS + if long_outage { OUTAGE_MS } else { FAULTY_MS + HEAL_MS }, Event::Heal);
         let faults = state.faults.plan.clone();
         state.say(|| format!("seed {seed}: {servers} servers, {operators} operators, W {wait_count}, {tier:?}"));
         faults.iter().for_each(|fault| state.say(|| format!("planned: {fault:?}")));
         Self { operators, policy, state }
+    }
+}
+
+fn changes(seed: u64, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) -> Changes {
+    match seed {
+        CHANGED_FROM..STALLED_FROM => Changes::draw(&mut Random::new(seed.rotate_left(4)), fleet, policy, plan),
+        STALLED_FROM..INSTALLATIONS_FROM => Changes::stall(&mut Random::new(!seed.rotate_left(4)), fleet, policy, plan),
+        _ => Changes::default(),
     }
 }
 

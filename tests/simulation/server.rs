@@ -7,12 +7,14 @@ use baton::core::{
     gtid::GtidSet,
     id::{Epoch, ServerAddr},
     observation::{
-        self, BinlogFormat, Facts, GtidMode, Identity, Observation, Receiver, SemiSync, SemiSyncSource, Settings,
-        ThreadError,
+        self, BinlogFormat, Facts, Filters, GtidMode, Identity, Observation, Receiver, SemiSync, SemiSyncSource,
+        Settings, ThreadError,
     },
     time::Mono,
     version::Version,
 };
+
+use super::feed::Feed;
 
 pub fn addr(index: usize) -> ServerAddr {
     addr_of(index, 0)
@@ -156,6 +158,15 @@ pub struct Server {
     pub disk_stalls: bool,
     /// Commits that wait for it, and when they began: the binary log does not have them yet.
     pub hung: Vec<(u64, Commit)>,
+    pub mariadb: bool,
+    /// The source that the receiver last connected to since the process started.
+    pub last_source: Option<usize>,
+    pub feed: Option<Feed>,
+    pub filters: Filters,
+    /// One of its filters drops the rows that clients write.
+    pub drops_rows: bool,
+    /// Transactions that it has, or will apply, without their rows.
+    pub without_rows: GtidSet,
 }
 
 impl Server {
@@ -195,6 +206,12 @@ impl Server {
             leaves: false,
             disk_stalls: false,
             hung: Vec::new(),
+            mariadb: false,
+            last_source: None,
+            feed: None,
+            filters: Filters::default(),
+            drops_rows: false,
+            without_rows: GtidSet::default(),
         }
     }
 
@@ -238,6 +255,10 @@ impl Server {
         self.sessions.clear();
         self.lock = None;
         (self.arrived, self.begun) = (0, 0);
+        self.last_source = None;
+        if let Some(feed) = &mut self.feed {
+            (feed.crashed, feed.running) = (feed.crashed || feed.running, false);
+        }
         if let Some(channel) = &mut self.channel {
             channel.receiver = Receiver::Stopped;
             channel.generation += 1;
@@ -333,7 +354,7 @@ impl Server {
     }
 }
 
-fn shown(channel: &Channel, now: u64, heartbeat_ms: u64) -> observation::Channel {
+pub fn shown(channel: &Channel, now: u64, heartbeat_ms: u64) -> observation::Channel {
     let live_ms = channel.live_since.map_or(0, |since| now - since);
     let position = ("bin.1".to_owned(), channel.position);
     observation::Channel {

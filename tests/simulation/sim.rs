@@ -26,6 +26,7 @@ use super::{
     faults::Faults,
     fleet::{Event, Fleet},
     operator::{Gate, Process},
+    promise::Promise,
     random::Random,
     server::Power,
     statements::{Answer, Statement},
@@ -58,6 +59,8 @@ pub struct Seat {
     pub led_since: u64,
     /// Process starts.
     pub starts: u64,
+    /// The current process has seen the outside feed running on the primary.
+    pub saw_feed: bool,
 }
 
 #[derive(Debug)]
@@ -96,6 +99,10 @@ pub struct State {
     pub bare_wipes: bool,
     pub writers_rest: bool,
     pub healed: bool,
+    /// The failure for which I13 is being checked.
+    pub promise: Option<Promise>,
+    /// The only fault is an outage of the primary, which lasts until the cluster is writable again.
+    pub long_outage: bool,
     /// What was checked last: where clients were sent, its opening, how many acknowledgements there were.
     pub checked: Option<(usize, u64, u64)>,
     log: Option<Vec<String>>,
@@ -128,6 +135,8 @@ impl State {
             bare_wipes: false,
             writers_rest: false,
             healed: false,
+            promise: None,
+            long_outage: false,
             checked: None,
             log: log.then(Vec::new),
         }
@@ -380,6 +389,8 @@ impl State {
             Event::Fault(number) => self.inject(number),
             Event::Undo(number) => self.undo(number),
             Event::Boot(server) => self.boot(server),
+            Event::Feed => self.advance_feed(),
+            Event::Heal if self.healed => {}
             Event::Heal => self.heal(),
         }
     }

@@ -10,7 +10,9 @@ use baton::core::{
 };
 
 use super::{
+    feed::Change,
     fleet::Fleet,
+    mariadb,
     server::{Channel, Server, Session, uuid},
 };
 
@@ -57,6 +59,7 @@ pub enum Statement {
     ForgetSource,
     /// The server, and which of its addresses.
     ChangeSource(usize, usize),
+    Feed(Change),
 }
 
 #[derive(Debug)]
@@ -94,10 +97,11 @@ impl Fleet {
             Statement::StartReceiver => self.done(|fleet| fleet.start_receiver(index)),
             Statement::StartApplier => self.done(|fleet| fleet.start_applier(index)),
             Statement::StopReplication => self.stop_replication(index),
-            Statement::WaitApplied(set, wait_ms) => match self.servers[index].executed.contains(set) {
+            Statement::WaitApplied(set, wait_ms) => match self.has_applied(index, set) {
                 false if since < *wait_ms => Answer::Wait,
                 _ => Answer::Done,
             },
+            Statement::Feed(change) => self.change_feed(index, *change),
             Statement::Offline(on) => self.offline(index, *on),
             Statement::ReadOnly => self.read_only(index, since),
             Statement::BlockWrites => self.read_only(index, since + LOCK_WAIT_MS - BLOCK_WAIT_MS),
@@ -125,13 +129,27 @@ impl Fleet {
         Answer::Done
     }
 
+    fn has_applied(&self, index: usize, set: &GtidSet) -> bool {
+        let server = &self.servers[index];
+        if server.mariadb {
+            server.executed.contains(&mariadb::transactions(set))
+        } else {
+            server.executed.contains(set)
+        }
+    }
+
     pub fn look(&self, index: usize) -> Observation {
         let mut seen = self.servers[index].observe(self.now, &self.ackers(index), self.heartbeat_ms);
         if self.lists_replicas {
             let listed = self.replicas_of(index).into_iter().filter(|it| self.live(*it) && !self.servers[*it].hidden);
             let host = |it: usize| self.servers[it].addr().host().to_owned();
             let below = |it| Downstream { host: host(it), port: None, server_id: None, uuid: Some(uuid(it)) };
-            seen.downstream = listed.map(below).collect();
+            seen.downstream = listed.map(below).chain(self.readers_of(index)).collect();
+        }
+        self.show_feed(index, &mut seen);
+        self.servers[index].show_filters(&mut seen);
+        if self.servers[index].mariadb {
+            self.servers[index].show_as_mariadb(&mut seen);
         }
         seen
     }

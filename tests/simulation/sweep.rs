@@ -32,6 +32,8 @@ pub struct Swept {
     acknowledged: u64,
     pub unanswered: (u64, u64),
     without_failover: u64,
+    /// Number of seeds that reached each situation of `coverage`.
+    pub situations: BTreeMap<&'static str, u64>,
     /// Reasons with how many seeds ended with them, and one of those.
     why_not: BTreeMap<String, (u64, u64)>,
     simulated_ms: u64,
@@ -58,6 +60,9 @@ impl Swept {
         let (found, missed) = outcome.unanswered;
         self.unanswered = (self.unanswered.0 + found, self.unanswered.1 + missed);
         self.simulated_ms += outcome.simulated_ms;
+        for (situation, reached) in outcome.situations {
+            *self.situations.entry(situation).or_default() += u64::from(reached);
+        }
         if let Some(why_not) = outcome.why_not {
             self.why_not.entry(why_not).or_insert((0, seed)).0 += 1;
         }
@@ -109,6 +114,9 @@ impl fmt::Display for Swept {
         writeln!(f, "{} of the failovers because commits hung", self.stalled)?;
         let (found, missed) = self.unanswered;
         writeln!(f, "{} writes without an answer, {found} found later", found + missed)?;
+        for (situation, count) in self.situations.iter().filter(|(_, count)| **count > 0) {
+            writeln!(f, "{count} seeds in which {situation}")?;
+        }
         for (why, (count, seed)) in &self.why_not {
             writeln!(f, "{count} seeds end without a writable primary, as seed {seed} does: {why}")?;
         }

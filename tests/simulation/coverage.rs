@@ -1,0 +1,36 @@
+//! Which situations a run really reached. Tests assert these, so that a generator cannot silently stop producing them.
+
+use super::fleet::Fleet;
+
+/// Situations that are recorded when they happen.
+#[derive(Debug, Default)]
+pub struct Coverage {
+    pub promise_kept: bool,
+    pub feed_moved: bool,
+    pub readers_shown: bool,
+    pub relay_logs_lost: bool,
+}
+
+pub const PROMISE_KEPT: &str = "FailoverReady was True and the failover worked";
+
+impl Fleet {
+    /// Every situation, and whether this run reached it.
+    pub fn situations(&self) -> Vec<(&'static str, bool)> {
+        let Coverage { promise_kept, feed_moved, readers_shown, relay_logs_lost } = self.coverage;
+        let first = &self.servers[0];
+        let replaced = self.servers[1..].iter().any(|server| server.opened > 0);
+        let dropped = self.servers.iter().any(|server| !server.without_rows.is_empty());
+        vec![
+            (PROMISE_KEPT, promise_kept),
+            ("the feed moved to a new primary", feed_moved),
+            ("the primary changed while it had binlog readers", replaced && readers_shown),
+            (
+                "the primary changed with equal filters on all servers",
+                replaced && !first.filters.is_empty() && !dropped,
+            ),
+            ("the primary changed while a filtered replica lacked rows", replaced && dropped),
+            ("the primary changed on MariaDB", replaced && first.mariadb),
+            ("MariaDB discarded a relay log with confirmed writes", relay_logs_lost),
+        ]
+    }
+}
