@@ -285,6 +285,7 @@ impl Snapshot {
         if let Some(server) = self.servers.get_mut(addr) {
             server.apply(look);
         }
+        self.workload.unreachable |= !answered && self.primary.as_ref() == Some(addr);
         if answered && first {
             self.doubt_stranger(addr);
         }

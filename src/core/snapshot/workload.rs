@@ -32,6 +32,8 @@ pub struct Workload {
     pub moving_since: Option<Mono>,
     /// A recovery caused the move. If a person changed the primary by hand, Baton only reports what is missing.
     pub by_recovery: bool,
+    /// The last probe of the primary failed, so the primary may have restarted since it last answered.
+    pub(super) unreachable: bool,
 }
 
 impl Workload {
@@ -46,6 +48,10 @@ impl Workload {
             && self.owner.replace(primary.identity.uuid.clone()).is_some()
         {
             self.moving_since = Some(primary.at);
+        }
+        // A restart stops the feeds too. Unlike a user's STOP REPLICA, it does not mean that they are no longer wanted.
+        if std::mem::take(&mut self.unreachable) && self.missing_feeds(primary).next().is_some() {
+            self.moving_since.get_or_insert(primary.at);
         }
         let writable = primary.settings.writable();
         if let Some(since) = self.moving_since {
