@@ -2,7 +2,13 @@
 
 use baton::core::recovery::{Loss, Part, Recovery};
 
-use super::{check::shown, faults::Kind, fleet::Event, server::index_of, sim::State};
+use super::{
+    check::shown,
+    faults::Kind,
+    fleet::Event,
+    server::{index_of, uuid},
+    sim::State,
+};
 
 /// Duration of an outage that only a failover can end, in milliseconds. It exceeds every budget below.
 pub const OUTAGE_MS: u64 = 40_000;
@@ -76,7 +82,9 @@ impl State {
         };
         let Some(record) = self.api.newest().filter(lossless) else { return };
         let Some(server) = record.new_primary.as_ref().map(|addr| &self.fleet.servers[index_of(addr)]) else { return };
-        let missing = server.missing_rows(&self.fleet.acknowledged);
+        // Without semi-sync an earlier failover may have lost writes. A record only covers those of the primary that it replaced.
+        let own = self.fleet.acknowledged.of_source(&uuid(index_of(&record.old_primary)));
+        let missing = server.missing_rows(if self.fleet.semi_sync { &self.fleet.acknowledged } else { &own });
         if server.opened == self.fleet.openings && !missing.is_empty() {
             let reason = format!("I1: {} reports no loss, but {} lacks {missing}", record.record, server.index);
             self.fleet.fail(|| reason);
