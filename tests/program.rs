@@ -14,6 +14,8 @@ mod name;
 mod plugin;
 #[path = "program/proxy.rs"]
 mod proxy;
+#[path = "program/released.rs"]
+mod released;
 
 use std::{
     fs,

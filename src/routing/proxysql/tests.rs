@@ -82,7 +82,7 @@ fn run(tables: &Mutex<Connection>, statement: &str) -> rusqlite::Result<Vec<Vec<
 }
 
 fn column_names(tables: &Mutex<Connection>, query: &str) -> Vec<String> {
-    tables.lock().unwrap().prepare(query).unwrap().column_names().into_iter().map(str::to_owned).collect()
+    tables.lock().unwrap().prepare(query).unwrap().column_names().map(str::to_owned).collect()
 }
 
 fn text(out: &mut Vec<u8>, text: &str) {
