@@ -1,8 +1,8 @@
 //! Topologies with more than one primary's worth of channels.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 
-use baton::testing::{series::Series, topology::Options};
+use baton::testing::{series::Series, servers::Server, topology::Options};
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -118,14 +118,18 @@ baton::on_series! {
     equal_filters_exclude_nobody: Mysql57 MariaDb1011;
 }
 
-#[tokio::test]
-async fn replicas_of_a_dead_intermediate_primary_are_moved_without_a_backoff() {
-    let mut site = Site::start("intermediate", Options { replicas: 3, ..three(Series::Mysql57, &[]) }).await;
+/// With the server's default heartbeat and retry interval, Baton restarts the receivers to learn whether their source is dead.
+async fn replicas_of_an_intermediate_primary_are_moved_without_a_backoff(
+    name: &str,
+    fault: fn(&mut Server) -> io::Result<()>,
+) {
+    let options = Options { replicas: 3, heartbeat_ms: None, connect_retry_s: None, ..three(Series::Mysql57, &[]) };
+    let mut site = Site::start(name, options).await;
     for leaf in [2, 3] {
         site.change(leaf, &format!("SOURCE_PORT={}", site.server(1).addr().port())).await;
     }
     site.ready(json!({ "failover": { "intermediate": "Automatic" } })).await;
-    site.kill(1);
+    fault(&mut site.topology.servers[1]).unwrap();
     site.write(0, 1).await;
     let rows = site.rows(0).await;
     // The backoff that delayed the move lasts 30 s, so this deadline tells the two apart on any machine.
@@ -133,4 +137,14 @@ async fn replicas_of_a_dead_intermediate_primary_are_moved_without_a_backoff() {
     let started = std::time::Instant::now();
     tokio::time::timeout(Duration::from_secs(20), moved).await.unwrap();
     println!("moved after {} ms", started.elapsed().as_millis());
+}
+
+#[tokio::test]
+async fn an_intermediate_primary_dies() {
+    replicas_of_an_intermediate_primary_are_moved_without_a_backoff("intermediate-dies", Server::crash).await;
+}
+
+#[tokio::test]
+async fn an_intermediate_primary_hangs() {
+    replicas_of_an_intermediate_primary_are_moved_without_a_backoff("intermediate-hangs", Server::freeze).await;
 }
