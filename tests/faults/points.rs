@@ -55,7 +55,7 @@ pub enum At {
 }
 
 /// All effects, by their names at [`passing`](../../src/app/strike.rs).
-pub const EFFECTS: [(&str, At); 50] = [
+pub const EFFECTS: [(&str, At); 54] = [
     ("Begin", At::In(Play::Dead)),
     ("TakeOver", At::In(Play::TakeOver)),
     ("Refuse", At::Never("it answers a request of a person, of which nobody has begun anything")),
@@ -106,6 +106,10 @@ pub const EFFECTS: [(&str, At); 50] = [
     ("Repoint", At::In(Play::Dead)),
     ("Join", At::In(Play::Switchover)),
     ("EnforceReplicationSettings", At::NotAsked),
+    ("StartFeed", At::NotAsked),
+    ("ReleaseFeed", At::NotAsked),
+    ("RestoreEvents", At::NotAsked),
+    ("DisableEvents", At::NotAsked),
 ];
 
 /// Where a failover differs whose old primary answers: it is fenced, again and again while its commits hang.
