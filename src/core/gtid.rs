@@ -143,7 +143,8 @@ impl GtidSet {
     }
 
     /// Whether the set has tagged GTIDs (MySQL 8.3 and newer).
-    pub(crate) fn has_tags(&self) -> bool {
+    #[must_use]
+    pub fn has_tags(&self) -> bool {
         self.sources.keys().any(|name| name.contains(':'))
     }
 

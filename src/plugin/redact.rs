@@ -40,8 +40,12 @@ impl Redactor {
     pub(super) fn text(&self, text: &str) -> String {
         let named = |found: &Captures<'_>| {
             let part = |index| found.get(index).map_or("", |part| part.as_str());
-            // "Access denied for user ... (using password: YES)".
-            if matches!(part(2), "YES" | "NO" | "REDACTED") { part(0).to_owned() } else { format!("{}{GONE}", part(1)) }
+            // "Access denied for user ... (using password: YES)", and flags in JSON, which must stay valid.
+            if matches!(part(2), "YES" | "NO" | "true" | "false" | "null" | "REDACTED") {
+                part(0).to_owned()
+            } else {
+                format!("{}{GONE}", part(1))
+            }
         };
         let text =
             self.rules.iter().fold(text.to_owned(), |text, (rule, put)| rule.replace_all(&text, *put).into_owned());

@@ -234,7 +234,9 @@ impl<W: World> Cluster<W> {
 
     /// One recovery at a time: what else is asked for meanwhile is refused.
     pub(super) fn refuse_others(&mut self, now: Mono) {
-        let ours = self.runner.as_ref().map(|runner| runner.record().record.clone());
+        // A finished record is visible before its finalizers are removed. A request that follows it waits for that moment.
+        let running = self.runner.as_ref().filter(|runner| !runner.record().phase.finished());
+        let ours = running.map(|runner| runner.record().record.clone());
         let under_way = ours.or_else(|| self.with_a_job());
         let first = self.requests.first(now).map(|(request, _)| request.uid.clone());
         if let Some((record, uid)) = under_way.zip(first) {
