@@ -14,6 +14,12 @@ use super::setup::options;
 /// The time that it has.
 pub(crate) const BUDGET: Duration = Duration::from_millis(1500);
 
+/// Whether every thread has stopped. On a busy machine a thread can still answer after `SIGSTOP` was sent.
+fn has_stopped(pid: u32) -> bool {
+    let mut threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
+    threads.all(|thread| std::fs::read_to_string(thread.path().join("status")).is_ok_and(|it| it.contains("State:\tT")))
+}
+
 /// Says something to a server that hangs for `asleep`: whether the server did it, and why who said it gave up.
 pub(crate) async fn did(topology: &mut Topology, asleep: Duration) -> (bool, Option<FailureKind>) {
     let server = &mut topology.servers[0];
@@ -21,6 +27,8 @@ pub(crate) async fn did(topology: &mut Topology, asleep: Duration) -> (bool, Opt
     let mut session = Session::connect(server.addr(), &options(), &Known::default(), "baton/act", 5000).await.unwrap();
     let id = session.id();
     server.freeze().unwrap();
+    let pid = server.pid().unwrap();
+    eventually("the server has stopped", Duration::from_secs(10), async || Ok(has_stopped(pid))).await.unwrap();
     let until = Instant::now() + BUDGET;
     let said = tokio::spawn(async move { session.change("set read only", "SET GLOBAL read_only = 1", until).await });
     sleep(asleep).await;
