@@ -47,13 +47,13 @@ impl Records {
     }
 }
 
-/// Whether two records are about one failover. A reign has one; of intermediate primaries several may be lost.
+/// Whether two records describe the same failover. An epoch has one failover of its primary, and one for each intermediate primary.
 fn about_the_same(found: &MysqlFailoverSpec, wanted: &MysqlFailoverSpec) -> bool {
     let server = wanted.role == LostRole::Primary || found.cause.server == wanted.cause.server;
     found.cluster_name == wanted.cluster_name && found.role == wanted.role && server
 }
 
-/// What a fresh record looks like.
+/// Builds the `MysqlFailover` object for a new recovery.
 fn new_record(key: &ClusterKey, cluster: &StoredCluster, name: &str, recovery: &Recovery) -> MysqlFailover {
     let spec = MysqlFailoverSpec {
         cluster_name: key.name.clone(),
