@@ -26,8 +26,8 @@ pub use repair::{Repair, RepairMode};
 pub use routing::{Consul, HaProxy, Proxy, ProxySql, Routing};
 pub use servers::{Addresses, Credentials, DiscoverFrom, Discovery, Queries, Server, Tls, TlsMode};
 pub use status::{
-    AcknowledgedStatus, AnalysisStatus, ExportState, ExportStatus, ExtraStatus, FailoverSummary, MysqlClusterStatus,
-    QuarantineStatus, RebuildState, RebuildStatus, SemiSyncStatus, ServerStatus,
+    AcknowledgedStatus, AnalysisStatus, EventReference, ExportState, ExportStatus, ExtraStatus, FailoverSummary,
+    MysqlClusterStatus, QuarantineStatus, RebuildState, RebuildStatus, SemiSyncStatus, ServerStatus, WorkloadStatus,
 };
 
 /// Port of MySQL servers that name none.

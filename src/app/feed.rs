@@ -27,6 +27,7 @@ pub(super) fn desired(wanted: &validate::Desired) -> Desired {
         // What nobody keeps grows old.
         semi_sync: wanted.semi_sync.clone().filter(|_| wanted.policy.semi_sync.is_some()),
         known: wanted.known.clone(),
+        workload: wanted.workload.clone(),
         ..Desired::new(wanted.policy.clone(), wanted.primary.clone(), wanted.epoch)
     }
 }

@@ -11,6 +11,7 @@ use super::{
     id::{Epoch, ServerAddr},
     policy::PromotionRule,
     readiness::Readiness,
+    snapshot::workload::Recorded,
     version::Version,
 };
 
@@ -161,6 +162,8 @@ pub struct ClusterView {
     pub servers: Vec<ServerView>,
     /// Hosts of clients that read a binary log and are not replicas. They count for nothing.
     pub binlog_readers: BTreeSet<String>,
+    /// The primary's feeds and events, if it has any.
+    pub workload: Option<Recorded>,
     /// Servers with transactions that the primary lacks.
     pub quarantined: Vec<Quarantined>,
     /// Servers of which that is not known yet: what was shown of them before stays.

@@ -179,6 +179,7 @@ impl<W: World> Cluster<W> {
             given: None,
         };
         cluster.note_hold(now);
+        cluster.restore_workload();
         cluster.adopt_ackers();
         cluster.remember_servers();
         cluster.adopt_servers();
@@ -280,6 +281,7 @@ impl<W: World> Cluster<W> {
             self.snapshot.follow(decide::primary(&self.snapshot, &self.history));
             self.snapshot.excuse_new_servers();
         }
+        self.snapshot.workload.enter(self.epoch(), now);
         if self.runner.is_some() || self.history.unfinished.is_some() {
             self.snapshot.workload.interrupt(now);
         }

@@ -13,6 +13,7 @@ use crate::core::{
     recovery::{Hold, Recovery},
     relocation::hold::Earlier,
     request::Request,
+    snapshot::workload::Recorded,
     throttle::Past,
     time::Mono,
 };
@@ -31,13 +32,15 @@ pub struct Desired {
     /// Those of `status.servers` that discovery found, and that have a part in the cluster: a process that begins while no
     /// other server can name them knows them from there.
     pub known: BTreeSet<ServerAddr>,
+    /// `status.primaryWorkload`.
+    pub workload: Option<Recorded>,
 }
 
 impl Desired {
     /// What a new resource says: no more than whose wishes there are, which server is the primary and the reign.
     #[must_use]
     pub fn new(policy: Policy, primary: Option<ServerAddr>, epoch: Epoch) -> Self {
-        Self { policy, primary, epoch, semi_sync: None, known: BTreeSet::new() }
+        Self { policy, primary, epoch, semi_sync: None, known: BTreeSet::new(), workload: None }
     }
 }
 

@@ -69,6 +69,7 @@ pub(super) fn view(
         primary,
         servers,
         binlog_readers: binlog_readers(snapshot),
+        workload: snapshot.workload.recorded(),
         quarantined,
         unjudged: quarantine::unjudged(snapshot),
         readiness,

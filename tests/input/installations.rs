@@ -10,6 +10,8 @@ mod harmless;
 mod readiness;
 #[path = "installations/reports.rs"]
 mod reports;
+#[path = "installations/restarts.rs"]
+mod restarts;
 #[path = "installations/site.rs"]
 mod site;
 #[path = "installations/topology.rs"]

@@ -16,6 +16,7 @@ use baton::{
         relocation::hold::Earlier,
         request::Request,
         rules::{Rule, holds},
+        snapshot::workload::Recorded,
         switchover::{Checked, Wish},
         throttle::Past,
     },
@@ -58,6 +59,8 @@ pub struct Api {
     pub known: BTreeSet<ServerAddr>,
     /// `status.semiSync`.
     pub members: Option<Membership>,
+    /// `status.primaryWorkload`.
+    pub workload: Option<Recorded>,
     lease: Option<Lease>,
     version: u64,
     /// Writes apart from the Lease.
@@ -103,6 +106,7 @@ impl Api {
             route: Some(primary),
             known: BTreeSet::new(),
             members: None,
+            workload: None,
             lease: Some(released()),
             version: 0,
             writes: 0,

@@ -23,11 +23,6 @@ pub fn source() -> ServerAddr {
     ServerAddr::new(&format!("{OUTSIDE}10"), 3306).unwrap()
 }
 
-/// Whether an unscoped probe result shows the feed running.
-pub fn runs_on(seen: &Observation) -> bool {
-    seen.channels.iter().any(|channel| channel.name == NAME && !channel.stopped())
-}
-
 /// The source of the feed. No fault affects it.
 #[derive(Debug, Default)]
 pub struct Upstream {
@@ -134,25 +129,6 @@ impl State {
         if server.runs() && server.open() && server.feed.as_ref().is_some_and(|feed| feed.crashed) {
             self.fleet.change_feed(primary, Change::Start);
         }
-    }
-
-    pub fn note_feed_seen(&mut self, operator: usize, server: usize, seen: &Observation) {
-        self.seats[operator].saw_feed |= server == self.primary() && seen.settings.writable();
-    }
-
-    /// The user moves a feed that the leader has never seen running on a primary. Operators remember feeds in memory only, and to
-    /// one that starts during a recovery a stopped feed looks like a leftover channel. Returns whether the user had to.
-    pub fn move_unknown_feed(&mut self, primary: usize) -> bool {
-        let unknown = self.seats.iter().any(|seat| seat.leads && !seat.saw_feed);
-        if !unknown || self.misplaced_feed(primary).is_none() {
-            return false;
-        }
-        for other in (0..self.fleet.servers.len()).filter(|other| *other != primary) {
-            self.fleet.change_feed(other, Change::Stop);
-        }
-        self.fleet.change_feed(primary, Change::Create);
-        self.fleet.change_feed(primary, Change::Start);
-        true
     }
 
     /// The reason why the feed is not where it belongs in the end: running on the primary, and on no other server.

@@ -133,7 +133,7 @@ pub async fn operate(sim: Arc<Sim>, operator: usize, policy: Policy) {
             let offset_ms = state.random.below(1_000_000);
             let seat = &mut state.seats[operator];
             (seat.gate, seat.starts, seat.leads) = (Arc::clone(&gate), seat.starts + 1, false);
-            seat.saw_feed = false;
+
             let identity = format!("operator-{operator}-{}", seat.starts);
             state.say(|| format!("{identity} starts"));
             let process =
@@ -176,7 +176,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
         let (semi_sync, known) = (api.members.clone(), api.remembered());
         let probed = state.probed(&policy);
         let new = Desired::new(policy, api.primary.clone(), api.epoch);
-        (Desired { semi_sync, known, ..new }, api.history(state.fleet.now), probed)
+        (Desired { semi_sync, known, workload: api.workload.clone(), ..new }, api.history(state.fleet.now), probed)
     });
     let (desired, desired_receiver) = watch::channel(desired);
     let (history, history_receiver) = watch::channel(history);
@@ -270,14 +270,14 @@ async fn feed(sim: Arc<Sim>, operator: usize, desired: watch::Sender<Desired>, h
                     api.primary.clone(),
                     api.epoch,
                     api.members.clone(),
-                    api.remembered(),
+                    (api.remembered(), api.workload.clone()),
                     api.history(state.fleet.now),
                     delay_ms,
                     wishes,
                 )
             })
         });
-        let Some((writes, primary, epoch, members, known, records, delay_ms, wishes)) = read else {
+        let Some((writes, primary, epoch, members, (known, workload), records, delay_ms, wishes)) = read else {
             pause(FEED_MS).await;
             continue;
         };
@@ -296,6 +296,7 @@ async fn feed(sim: Arc<Sim>, operator: usize, desired: watch::Sender<Desired>, h
         if !cluster_lost {
             desired.send_modify(|desired| {
                 (desired.primary, desired.epoch, desired.semi_sync, desired.known) = (primary, epoch, members, known);
+                desired.workload = workload;
                 wanted.write(&mut desired.policy);
             });
         }

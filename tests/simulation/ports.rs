@@ -11,7 +11,7 @@ use baton::{
         membership::Membership,
         recovery::{Hold, Part, Phase, Recovery},
         request::Request,
-        snapshot::scope::Scope,
+        snapshot::{scope::Scope, workload::Recorded},
         status::{ClusterView, Role},
         switchover::Checked,
         time::Mono,
@@ -52,7 +52,7 @@ pub struct Ports {
     pub scope: Mutex<Arc<Scope>>,
 }
 
-type Shown = (ServerAddr, BTreeSet<ServerAddr>);
+type Shown = (ServerAddr, BTreeSet<ServerAddr>, Option<Recorded>);
 
 impl Ports {
     pub fn new(sim: Arc<Sim>, process: Arc<Process>) -> Self {
@@ -125,15 +125,15 @@ impl Ports {
         let held = |addr: &ServerAddr| view.quarantined.iter().any(|held| held.server == *addr);
         let known = view.servers.iter().filter(|server| server.discovered);
         let known = known.filter(|server| server.role != Role::Detached || held(&server.addr));
-        let shown: Shown = (primary, known.map(|server| server.addr.clone()).collect());
+        let shown: Shown = (primary, known.map(|server| server.addr.clone()).collect(), view.workload.clone());
         if self.shown.lock().unwrap().as_ref() == Some(&shown) {
             return;
         }
-        let (primary, known) = shown.clone();
+        let (primary, known, workload) = shown.clone();
         let write = move |api: &mut Api, _| {
-            if api.primary.as_ref() != Some(&primary) || api.known != known {
+            if api.primary.as_ref() != Some(&primary) || api.known != known || api.workload != workload {
                 api.writes += 1;
-                (api.primary, api.known) = (Some(primary), known);
+                (api.primary, api.known, api.workload) = (Some(primary), known, workload);
             }
         };
         if self.call("the status", write).await.is_ok() {

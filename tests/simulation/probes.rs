@@ -15,7 +15,6 @@ use baton::{
 use tokio::sync::{mpsc, watch};
 
 use super::{
-    feed,
     operator::Process,
     readers::{failure_at, is_outside},
     server::{Power, Server, addr_of, index_of, life_of},
@@ -123,9 +122,7 @@ pub async fn watch(
         let pace = paces.borrow_and_update().clone();
         let mut look = look(&sim, &process, &addr, pace.answer_ms).await;
         kept.fill(&mut look, pace.held, slow);
-        if let Some(seen) = look.as_ref().ok().filter(|seen| feed::runs_on(seen)) {
-            sim.with(|state| state.note_feed_seen(process.operator, index_of(&addr), seen));
-        }
+
         let again = std::mem::replace(&mut failing, look.is_err());
         if looks.send((addr.clone(), look)).await.is_err() {
             return;

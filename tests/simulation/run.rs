@@ -184,11 +184,10 @@ async fn await_feed(sim: &Sim) {
         state.misplaced_feed(state.primary()).is_none().then_some(())
     };
     until(sim, sim.now() + FEED_MS, placed).await;
-    let by_hand = sim.with(|state| state.move_unknown_feed(state.primary()));
-    until(sim, sim.now() + FEED_MS, placed).await;
+
     sim.with(|state| match state.misplaced_feed(state.primary()) {
         Some(reason) => state.fleet.fail(|| reason),
-        None => state.fleet.coverage.feed_moved = state.primary() != 0 && !by_hand,
+        None => state.fleet.coverage.feed_moved = state.primary() != 0,
     });
 }
 

@@ -59,8 +59,6 @@ pub struct Seat {
     pub led_since: u64,
     /// Process starts.
     pub starts: u64,
-    /// The current process has seen the outside feed running on the primary.
-    pub saw_feed: bool,
 }
 
 #[derive(Debug)]

@@ -45,6 +45,11 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub binlog_readers: Vec<String>,
 
+    /// Outside feeds and scheduled events that run on the primary. An operator that starts during a failover or switchover reads them
+    /// here, and moves them to the new primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_workload: Option<WorkloadStatus>,
+
     /// Servers with transactions that the primary lacks: an old primary that is back, or a replica that somebody wrote
     /// to. They are kept out until a person, or the policy, decides.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -75,6 +80,40 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The outside feeds and scheduled events of the primary.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct WorkloadStatus {
+    /// Epoch in which they were last seen on a writable primary. While it is below status.epoch, they are being moved.
+    pub epoch: i64,
+
+    /// Sources of the outside feeds, as host:port.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub feeds: Vec<String>,
+
+    /// Whether event_scheduler is ON.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub event_scheduler: bool,
+
+    /// Events with status ENABLED; at most 500.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub enabled_events: Vec<EventReference>,
+
+    /// Events with status DISABLED; at most 500.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disabled_events: Vec<EventReference>,
+}
+
+/// A scheduled event of MySQL.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct EventReference {
+    /// Schema that contains the event.
+    pub schema: String,
+
+    /// Name of the event.
+    pub name: String,
 }
 
 /// One known server.

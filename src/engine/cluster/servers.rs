@@ -20,7 +20,10 @@ impl<W: World> Cluster<W> {
     /// The owner wishes something else, or the resource says more.
     pub(super) fn take_desired(&mut self) {
         let known = self.epoch();
-        self.desired = self.inputs.desired.borrow_and_update().clone();
+        let before = std::mem::replace(&mut self.desired, self.inputs.desired.borrow_and_update().clone());
+        if before.workload != self.desired.workload {
+            self.restore_workload();
+        }
         self.snapshot.ledger.renew(self.desired.semi_sync.clone());
         self.adopt_ackers();
         if self.runner.is_none() && (self.snapshot.primary.is_none() || self.desired.epoch > known) {
@@ -28,6 +31,14 @@ impl<W: World> Cluster<W> {
             self.snapshot.follow(recorded.or(self.snapshot.primary.clone()));
         }
         self.adopt_servers();
+    }
+
+    /// Takes over the feeds and events that an earlier leader recorded in status.
+    pub(super) fn restore_workload(&mut self) {
+        if let Some(recorded) = &self.desired.workload {
+            self.snapshot.workload.restore(recorded);
+        }
+        self.snapshot.workload.enter(self.epoch(), self.world.now());
     }
 
     /// Whoever may acknowledge is looked at, whether somebody who answers names it or not. One that was not found was the owner's,

@@ -3,6 +3,7 @@
 //! Times are kept where nothing changed, so two equal results mean that nothing has to be written (I12).
 
 mod quarantine;
+pub(super) mod workload;
 
 use std::collections::BTreeMap;
 
@@ -159,6 +160,7 @@ fn render_view(status: &mut MysqlClusterStatus, view: &ClusterView, previous: &M
     status.answering = Some(format!("{answering}/{}", view.servers.len()));
     status.servers = view.servers.iter().map(server).collect();
     status.binlog_readers = view.binlog_readers.iter().cloned().collect();
+    status.primary_workload = view.workload.as_ref().map(workload::render);
     status.analyses = view
         .analyses
         .iter()

@@ -18,6 +18,7 @@ use secrecy::{ExposeSecret, SecretString};
 use super::{
     claims::Duplicate,
     dereference::{PodServer, Secrets, key_of},
+    status::workload,
 };
 use crate::{
     api::{
@@ -29,6 +30,7 @@ use crate::{
         membership::Membership,
         policy::{DiscoverFrom, Discovery, Policy, Promotion, PromotionRule, RelayLog, RuleMatch, Within},
         rebuild::Rebuild,
+        snapshot::workload::Recorded,
     },
     k8s::{
         exports, hooks,
@@ -198,6 +200,8 @@ pub struct Desired {
     pub semi_sync: Option<Membership>,
     /// `status.servers` that have a part in the cluster, whoever found them.
     pub known: BTreeSet<ServerAddr>,
+    /// `status.primaryWorkload`.
+    pub workload: Option<Recorded>,
     /// What is registered of the cluster; the policy honours it already.
     pub registered: Arc<MysqlRegistrationSpec>,
 }
@@ -264,6 +268,7 @@ pub fn validate(
         rebuilds: rebuild::rebuilds(&status),
         rebuilt: status.rebuilt.clone(),
         known: servers::known(&status),
+        workload: status.primary_workload.as_ref().map(workload::parse),
         registered: Arc::default(),
         primary: status.primary.and_then(|text| text.parse().ok()),
         epoch: Epoch(status.epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default()),

@@ -88,6 +88,15 @@ impl Inventory {
         feeds.max_by_key(|(at, _)| *at).map(|(_, channel)| channel.clone())
     }
 
+    /// A stopped channel from `source`, for an operator that started after the feed was stopped. Channels that differ in their
+    /// filters leave open which of them was the feed.
+    pub(super) fn stopped_feed(&self, source: &ServerAddr) -> Option<Definition> {
+        let channels = self.beside.keys().filter_map(|addr| self.survey(addr)).flat_map(|survey| &survey.channels);
+        let mut copies = channels.filter(|channel| channel.source.as_ref() == Some(source));
+        let first = copies.next()?;
+        copies.all(|other| other.filters == first.filters).then(|| first.clone())
+    }
+
     /// The server on which the feed from `source` worked last.
     pub(super) fn feed_server(&self, source: &ServerAddr) -> Option<ServerAddr> {
         let feeds = self.definitions.iter().filter(|(_, (_, channel))| channel.source.as_ref() == Some(source));

@@ -68,7 +68,9 @@ impl Work<'_> {
         let cannot = |why: &str| {
             Failed::Precondition(format!("cannot create the feed from {source}: {why}; create its channel by hand"))
         };
-        let model = self.inventory().feed(source).ok_or_else(|| cannot("its definition was never read"))?;
+        let working = self.inventory().feed(source);
+        let model = working.or_else(|| self.inventory().stopped_feed(source));
+        let model = model.ok_or_else(|| cannot("its definition was never read"))?;
         if !model.auto_position {
             return Err(cannot("it does not use GTID auto-positioning"));
         }

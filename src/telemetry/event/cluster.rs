@@ -116,6 +116,7 @@ mod tests {
             primary: Some("db-1:3306".parse().unwrap()),
             epoch: Epoch(3),
             binlog_readers: std::collections::BTreeSet::new(),
+            workload: None,
             servers: Vec::new(),
             quarantined: Vec::new(),
             unjudged: std::collections::BTreeSet::new(),
