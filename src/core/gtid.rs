@@ -8,6 +8,8 @@
 //! Grammar of MySQL's sets: MySQL reference manual, "GTID Sets".
 
 mod mariadb;
+#[cfg(test)]
+mod properties;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -197,17 +199,13 @@ fn covers(runs: &[Interval], (first, last): Interval) -> bool {
 
 /// Adds what is left of one interval when the sorted `gone` is taken away.
 fn cut((mut first, last): Interval, gone: &[Interval], rest: &mut Vec<Interval>) {
-    for &(gone_first, gone_last) in gone {
-        if gone_last < first {
-            continue;
-        }
-        if gone_first > last || first > last {
-            break;
-        }
+    let from = gone.partition_point(|run| run.1 < first);
+    for &(gone_first, gone_last) in gone.iter().skip(from).take_while(|run| run.0 <= last) {
         if gone_first > first {
             rest.push((first, gone_first - 1));
         }
-        first = gone_last.saturating_add(1);
+        let Some(next) = gone_last.checked_add(1) else { return };
+        first = next;
     }
     if first <= last {
         rest.push((first, last));
@@ -218,22 +216,27 @@ impl FromStr for GtidSet {
     type Err = GtidError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let error = || GtidError(text.chars().take(200).collect());
-        let mut sources = Sources::new();
-        for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            if !part.contains(':') {
-                let (domain, sequence) = mariadb_position(part).ok_or_else(error)?;
-                sources.entry(domain.into()).or_default().push((1, sequence));
-                continue;
-            }
-            mysql_part(part, &mut sources).ok_or_else(error)?;
-        }
-        sources.retain(|_, intervals| !intervals.is_empty());
-        for intervals in sources.values_mut() {
-            *intervals = normalize(std::mem::take(intervals));
-        }
-        Ok(Self::of(sources))
+        parse(text, |source| is_uuid(source) || is_pair(source))
     }
+}
+
+/// Parses a set. `is_source` accepts the names that intervals may follow.
+fn parse(text: &str, is_source: fn(&str) -> bool) -> Result<GtidSet, GtidError> {
+    let error = || GtidError(text.chars().take(200).collect());
+    let mut sources = Sources::new();
+    for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+        if !part.contains(':') {
+            let (domain, sequence) = mariadb_position(part).ok_or_else(error)?;
+            sources.entry(domain.into()).or_default().push((1, sequence));
+            continue;
+        }
+        mysql_part(part, is_source, &mut sources).ok_or_else(error)?;
+    }
+    sources.retain(|_, intervals| !intervals.is_empty());
+    for intervals in sources.values_mut() {
+        *intervals = normalize(std::mem::take(intervals));
+    }
+    Ok(GtidSet::of(sources))
 }
 
 /// `domain-server-sequence`; the server is not part of the position's meaning.
@@ -244,9 +247,9 @@ fn mariadb_position(part: &str) -> Option<(String, u64)> {
 }
 
 /// `uuid[:tag]:interval[:interval|:tag:interval...]`.
-fn mysql_part(part: &str, sources: &mut Sources) -> Option<()> {
+fn mysql_part(part: &str, is_source: fn(&str) -> bool, sources: &mut Sources) -> Option<()> {
     let mut pieces = part.split(':').map(str::trim);
-    let uuid = pieces.next().filter(|source| is_uuid(source) || is_pair(source))?.to_ascii_lowercase();
+    let uuid = pieces.next().filter(|source| is_source(source))?.to_ascii_lowercase();
     let mut source = uuid.clone();
     for piece in pieces {
         if piece.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
@@ -299,15 +302,9 @@ impl fmt::Display for GtidSet {
 impl TryFrom<String> for GtidSet {
     type Error = GtidError;
 
-    /// Reads what [`fmt::Display`] writes: MySQL's form, and `domain:1-sequence` for MariaDB.
+    /// Reads what [`fmt::Display`] writes: MySQL's form, in which a MariaDB domain may stand for the UUID.
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let domain_part = |part: &str| {
-            let (domain, last) = part.split_once(":")?;
-            let last = last.strip_prefix("1-").unwrap_or(last);
-            domain.parse::<u64>().ok().map(|domain| format!("{domain}-0-{last}"))
-        };
-        let parts = text.split(',').map(|part| domain_part(part).unwrap_or_else(|| part.to_owned()));
-        parts.collect::<Vec<_>>().join(",").parse()
+        parse(&text, |source| is_uuid(source) || is_pair(source) || source.parse::<u64>().is_ok())
     }
 }
 

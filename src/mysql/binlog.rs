@@ -4,9 +4,12 @@
 //! Reading is by file and position, so that it is the same for every series; the choice is made here, by GTID.
 //! Layout of events: MySQL reference manual, "The Binary Log"; MariaDB: "2-Binlog Event Header", "GTID_EVENT".
 
-use std::{collections::BTreeMap, fmt::Write as _, io, time::Duration};
+#[cfg(any(test, feature = "testing"))]
+pub mod file;
 
-use futures::StreamExt;
+use std::{collections::BTreeMap, fmt::Write as _, io, panic::AssertUnwindSafe, time::Duration};
+
+use futures::{FutureExt, StreamExt};
 use mysql_async::{
     BinlogStream,
     binlog::{
@@ -97,7 +100,7 @@ pub async fn export(
     let version = session.version;
     let first_file = first_file(&mut session, extra).await?.ok_or_else(|| ExportError::Purged(addr.clone()))?;
     let mut stream = session.into_binlog(&first_file, STEP_MS).await?;
-    let mut chooser = Chooser { extra, format: None, inside: false, found: BTreeMap::new() };
+    let mut chooser = Chooser::new(extra);
     while let Some(event) = next(&mut stream).await? {
         let broken = |error: io::Error| ExportError::Broken(addr.clone(), error.to_string());
         for bytes in chooser.take(&event).map_err(broken)? {
@@ -167,8 +170,10 @@ async fn before(session: &mut Session, name: &str) -> Result<GtidSet, SessionErr
 }
 
 async fn next(stream: &mut BinlogStream) -> Result<Option<Event>, SessionError> {
-    let event = timeout(Duration::from_millis(STEP_MS), stream.next()).await;
+    // The driver panics on an event that is shorter than its header says. The stream is not used after an error.
+    let event = timeout(Duration::from_millis(STEP_MS), AssertUnwindSafe(stream.next()).catch_unwind()).await;
     let event = event.map_err(|_| SessionError::silent("the request for binary logs", STEP_MS))?;
+    let event = event.map_err(|_| SessionError::new(FailureKind::Statement, "malformed binary log event"))?;
     event.transpose().map_err(SessionError::from)
 }
 
@@ -189,7 +194,11 @@ struct Chooser<'a> {
     found: BTreeMap<String, Vec<u64>>,
 }
 
-impl Chooser<'_> {
+impl<'a> Chooser<'a> {
+    fn new(extra: &'a GtidSet) -> Self {
+        Self { extra, format: None, inside: false, found: BTreeMap::new() }
+    }
+
     /// What of an event is handed on.
     fn take(&mut self, event: &Event) -> io::Result<Vec<Vec<u8>>> {
         let number = event.header().event_type_raw();

@@ -1,7 +1,7 @@
 //! What MariaDB's binary logs hold, by domain and server: two histories of one domain use the same numbers,
 //! and only the server tells them apart.
 
-use super::{GtidError, GtidSet, Sources, mariadb_position, normalize};
+use super::{GtidError, GtidSet, Sources, covers, is_pair, mariadb_position, normalize};
 
 impl GtidSet {
     /// MariaDB's positions (`0-1-100,0-2-120`), each as the interval from 1 of its domain and server: what
@@ -12,7 +12,7 @@ impl GtidSet {
     pub fn of_binlog_state(text: &str) -> Result<Self, GtidError> {
         let mut sources = Sources::new();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            let pair = part.rsplit_once('-').filter(|_| mariadb_position(part).is_some());
+            let pair = part.rsplit_once('-').filter(|(name, _)| is_pair(name) && mariadb_position(part).is_some());
             let number = pair.and_then(|(name, number)| Some((name, number.parse().ok()?)));
             let (name, number) = number.ok_or_else(|| GtidError(part.chars().take(200).collect()))?;
             sources.entry(name.into()).or_default().push((1, number));
@@ -57,7 +57,7 @@ impl GtidSet {
     /// Whether transaction `number` of `source` is here.
     #[must_use]
     pub fn has(&self, source: &str, number: u64) -> bool {
-        self.sources.get(source).is_some_and(|runs| runs.iter().any(|run| (run.0..=run.1).contains(&number)))
+        self.sources.get(source).is_some_and(|runs| covers(runs, (number, number)))
     }
 }
 
