@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     api::crds,
     app::{self, AppError, Settings, reload::Files},
-    core::election::Timing,
+    core::{election::Timing, printable},
     http::description,
     import::orchestrator::reload,
     telemetry::{
@@ -267,13 +267,13 @@ impl Signals {
     }
 }
 
-/// Says what was done.
+/// Prints one line.
 fn say(text: &str) {
-    let _unheard = writeln!(std::io::stdout(), "{text}");
+    let _unheard = writeln!(std::io::stdout(), "{}", printable::line(text));
 }
 
-/// Says what went wrong.
+/// Prints an error on one line.
 fn fail(error: &str, code: u8) -> ExitCode {
-    let _unheard = writeln!(std::io::stderr(), "error: {error}");
+    let _unheard = writeln!(std::io::stderr(), "error: {}", printable::line(error));
     ExitCode::from(code)
 }

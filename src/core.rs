@@ -30,6 +30,7 @@ pub mod observation;
 pub mod operation;
 pub mod pods;
 pub mod policy;
+pub(crate) mod printable;
 pub mod prognosis;
 pub mod quarantine;
 pub mod readers;

@@ -17,6 +17,7 @@ pub mod maintenance;
 mod named;
 pub mod output;
 pub mod pause;
+mod reader;
 mod redact;
 pub mod report;
 pub mod session;

@@ -90,7 +90,7 @@ pub(super) fn run(import: Import) -> ExitCode {
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(&error, 1),
+        Err(errors) => errors.split("\nerror: ").fold(ExitCode::FAILURE, |_, error| fail(error, 1)),
     }
 }
 

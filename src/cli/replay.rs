@@ -21,10 +21,10 @@ pub(super) fn run(asked: &Replay) -> ExitCode {
     let (before, now) = (&recording.decided, recording.play());
     let lines = compared(before, &now);
     if lines.iter().all(|line| line.starts_with(SAME)) {
-        say(&now.join("\n"));
+        now.iter().for_each(|line| say(line));
         return ExitCode::SUCCESS;
     }
-    say(&lines.join("\n"));
+    lines.iter().for_each(|line| say(line));
     let (then, version) = (&recording.version, env!("CARGO_PKG_VERSION"));
     fail(&format!("this program decides otherwise: - is what {then} decided, + what {version} does"), 1)
 }

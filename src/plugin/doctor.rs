@@ -24,8 +24,8 @@ const PROMISES: [&str; 2] = ["FailoverReady", "Durable"];
 /// [`Fault`].
 pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> Result<Ended, Fault> {
     let clusters = match name {
-        Some(name) => vec![session.access.get(name).await?],
-        None => session.access.all().await?,
+        Some(name) => vec![session.access.reader(output).get(name).await?],
+        None => session.access.reader(output).all().await?,
     };
     let now = session.now();
     let found: Vec<_> = clusters.iter().map(|cluster| examine(cluster, now)).collect();

@@ -22,8 +22,8 @@ const RECENT: SignedDuration = SignedDuration::from_hours(24);
 /// # Errors
 /// [`Fault`].
 pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<Ended, Fault> {
-    let cluster = session.access.cluster(name).await?;
-    let records = session.access.records(name).await?;
+    let cluster = session.access.reader(output).cluster(name).await?;
+    let records = session.access.reader(output).records(name).await?;
     let text = match output {
         Output::Json | Output::Yaml => output::text(&told(&cluster, &records, session.now())?, output)?,
         // There is no resource that could be named.

@@ -5,7 +5,6 @@ use std::{collections::BTreeSet, future::Future, io, time::Duration};
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use serde::Serialize;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Ended, Fault, Output, Session, Wait, output, session::Kind};
@@ -104,7 +103,7 @@ pub(super) async fn accompany<K, F>(
     look: impl Fn() -> F,
 ) -> Result<Ended, Fault>
 where
-    K: Kind + Serialize,
+    K: Kind,
     F: Future<Output = Result<Sight, Fault>>,
 {
     let aside = !output.is_text();
@@ -114,7 +113,7 @@ where
         false => Ended::Done,
     };
     if aside {
-        let newest: K = session.access.get(&made.name_any()).await?;
+        let newest: K = session.access.reader(output).get(&made.name_any()).await?;
         let text = output::object(&newest, output)?;
         session.say(&text.unwrap_or_default())?;
     }
@@ -123,7 +122,7 @@ where
 
 /// Says something on the way, beside what programs read.
 pub(super) fn tell(session: &mut Session, aside: bool, text: &str) -> io::Result<()> {
-    if aside { session.note(text) } else { session.say(text) }
+    if aside { session.notes(text) } else { session.say(text) }
 }
 
 /// Said when nobody takes up what was made then.

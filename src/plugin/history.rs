@@ -1,6 +1,7 @@
 //! `history`: the failovers and switchovers of a cluster, or the time line of one.
 
 use jiff::Timestamp;
+use kube::ResourceExt;
 
 use super::{
     Ended, Fault, Output, Session,
@@ -23,12 +24,13 @@ use crate::{
 pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<Ended, Fault> {
     let now = session.now();
     let text = match named::find(&session.access, target).await? {
-        Named::Record(found) => match output::object(&*found, output)? {
-            Some(text) => text,
-            None => time_line(&found, now),
-        },
+        Named::Record(found) if !output.is_text() => {
+            let found: MysqlFailover = session.access.reader(output).get(&found.name_any()).await?;
+            output::object(&found, output)?.unwrap_or_default()
+        }
+        Named::Record(found) => time_line(&found, now),
         Named::Cluster(name) => {
-            let mut records = session.access.records(&name).await?;
+            let mut records = session.access.reader(output).records(&name).await?;
             records.sort_by_key(|one| std::cmp::Reverse(one.began()));
             match output::objects(&records, output)? {
                 Some(text) => text,

@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     api::{LABEL_CLUSTER, LABEL_RECORD},
+    core::printable,
     k8s::{deadline::CallError, jobs::label},
 };
 
@@ -84,7 +85,7 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
         let new = |line: &&Line| last.get(&line.pod).is_none_or(|last| line.at > *last);
         let new: Vec<_> = found.lines.iter().filter(new).collect();
         for line in &new {
-            session.say(&format!("{} {}", line.pod, readable(&line.text)))?;
+            session.say(&printable::line(&format!("{} {}", line.pod, readable(&line.text))))?;
         }
         last.extend(new.iter().map(|line| (line.pod.clone(), line.at)));
         if !asked.follow {

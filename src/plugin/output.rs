@@ -1,10 +1,10 @@
 //! Resources as programs read them (`-o`).
 
 use kube::ResourceExt;
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{Fault, session::Kind};
+use crate::core::printable;
 
 /// How something is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -35,7 +35,7 @@ pub(super) fn name<K: Kind>(object: &K) -> String {
 }
 
 /// One object as it is stored, without what only the API server needs.
-pub(super) fn value<K: Kind + Serialize>(object: &K) -> Result<Value, Fault> {
+pub(super) fn value<K: Kind>(object: &K) -> Result<Value, Fault> {
     let mut object = object.clone();
     object.meta_mut().managed_fields = None;
     let mut value = serde_json::to_value(object).map_err(|error| Fault::Format(error.to_string()))?;
@@ -52,16 +52,17 @@ pub(super) fn yaml(value: &Value) -> Result<String, Fault> {
     serde_saphyr::to_string(value).map_err(|error| Fault::Format(error.to_string()))
 }
 
-/// A value as JSON or YAML.
+/// A value as JSON or YAML, without characters that a terminal interprets.
 pub(super) fn text(value: &Value, output: Output) -> Result<String, Fault> {
-    match output {
-        Output::Yaml => yaml(value),
-        _ => serde_json::to_string_pretty(value).map_err(|error| Fault::Format(error.to_string())),
+    // The YAML writer leaves tabs and bidirectional controls as they are. JSON can escape them, and is valid YAML.
+    match (output == Output::Yaml).then(|| yaml(value)).transpose()? {
+        Some(yaml) if printable::is_plain(&yaml) => Ok(yaml),
+        _ => Ok(printable::json(&format!("{value:#}"))),
     }
 }
 
 /// One object; `None`: people read it.
-pub(super) fn object<K: Kind + Serialize>(object: &K, output: Output) -> Result<Option<String>, Fault> {
+pub(super) fn object<K: Kind>(object: &K, output: Output) -> Result<Option<String>, Fault> {
     match output {
         Output::Text | Output::Wide => Ok(None),
         Output::Name => Ok(Some(name(object))),
@@ -70,7 +71,7 @@ pub(super) fn object<K: Kind + Serialize>(object: &K, output: Output) -> Result<
 }
 
 /// Several; `None`: people read them.
-pub(super) fn objects<K: Kind + Serialize>(objects: &[K], output: Output) -> Result<Option<String>, Fault> {
+pub(super) fn objects<K: Kind>(objects: &[K], output: Output) -> Result<Option<String>, Fault> {
     match output {
         Output::Text | Output::Wide => Ok(None),
         Output::Name => Ok(Some(objects.iter().map(name).collect::<Vec<_>>().join("\n"))),

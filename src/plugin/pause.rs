@@ -42,7 +42,7 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
 
 /// What the end of the pause comes to: something else may hold Baton back.
 async fn resumed(session: &Session, name: &str) -> Result<String, Fault> {
-    let mut cluster = session.access.cluster(name).await?;
+    let mut cluster = session.access.reader(Output::Text).cluster(name).await?;
     cluster.spec.paused = false;
     // Who may not read them is told the rest.
     let records = session.access.records(name).await.unwrap_or_default();

@@ -10,7 +10,6 @@ use flate2::{Compression, write::GzEncoder};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::events::v1::Event;
 use kube::ResourceExt;
-use serde::Serialize;
 use serde_json::Value;
 
 use super::{
@@ -24,7 +23,10 @@ use super::{
     session::{Kind, ask},
     table::table,
 };
-use crate::api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover};
+use crate::{
+    api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover},
+    core::printable,
+};
 
 /// What is asked for.
 #[derive(Debug, Clone)]
@@ -73,7 +75,7 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
 /// A resource, and where it goes.
 type Found = (String, Value);
 
-fn add<K: Kind + Serialize>(found: &mut Vec<Found>, folder: &str, objects: &[K]) -> Result<(), Fault> {
+fn add<K: Kind>(found: &mut Vec<Found>, folder: &str, objects: &[K]) -> Result<(), Fault> {
     for object in objects {
         found.push((format!("{folder}/{}.yaml", object.name_any()), output::value(object)?));
     }
@@ -81,14 +83,14 @@ fn add<K: Kind + Serialize>(found: &mut Vec<Found>, folder: &str, objects: &[K])
 }
 
 async fn gather(session: &Session, asked: &Ask) -> Result<(Vec<Found>, Vec<File>), Fault> {
-    let (access, name) = (&session.access, &asked.cluster);
-    let cluster: MysqlCluster = access.get(name).await?;
-    let records = access.records(name).await?;
-    let mut switchovers: Vec<MysqlSwitchover> = access.all().await?;
+    let (access, reader, name) = (&session.access, session.access.exact(), &asked.cluster);
+    let cluster: MysqlCluster = reader.get(name).await?;
+    let records = reader.records(name).await?;
+    let mut switchovers: Vec<MysqlSwitchover> = reader.all().await?;
     switchovers.retain(|one| one.spec.cluster_name == *name);
-    let mut operations: Vec<MysqlOperation> = access.all().await?;
+    let mut operations: Vec<MysqlOperation> = reader.all().await?;
     operations.retain(|one| one.spec.cluster_name == *name);
-    let mut registrations: Vec<MysqlRegistration> = access.all().await.unwrap_or_default();
+    let mut registrations: Vec<MysqlRegistration> = reader.all().await.unwrap_or_default();
     registrations.retain(|one| one.name_any() == *name);
     let mut names: Vec<_> = records.iter().map(MysqlFailover::name_any).collect();
     names.extend(switchovers.iter().map(ResourceExt::name_any).chain([name.clone()]));
@@ -99,20 +101,21 @@ async fn gather(session: &Session, asked: &Ask) -> Result<(Vec<Found>, Vec<File>
     add(&mut resources, "operations", &operations)?;
     add(&mut resources, "registrations", &registrations)?;
     let file = |path: &str, about: &str, text| File { path: path.to_owned(), about: about.to_owned(), text };
-    let missing = |error: Fault| format!("not here: {error}\n");
+    let missing = |error: Fault| format!("not here: {}\n", flattened(&error.to_string()));
     let since = session.now() - asked.since;
     let about = About { cluster: format!("{}/{name}", access.namespace), record: None };
     let texts = vec![
         file("versions.txt", "versions of this program, Kubernetes and the operator", versions(session, asked).await),
         file("events.txt", "Events of the cluster and its records", {
-            let found = access.all().await;
+            let found = reader.all().await;
             found.map_or_else(missing, |found| events(found, &names))
         }),
         file("log.txt", "the operator's log about this cluster, and the logs of its Jobs", {
             let found = logs::read(access, &asked.operator, name, &about, since).await;
             found.map_or_else(missing, |found| {
-                let lines = found.lines.iter().map(|line| format!("{} {}\n", line.pod, readable(&line.text)));
-                let problems = found.problems.iter().map(|problem| format!("not here: {problem}\n"));
+                let lines =
+                    found.lines.iter().map(|line| format!("{} {}\n", line.pod, flattened(&readable(&line.text))));
+                let problems = found.problems.iter().map(|problem| format!("not here: {}\n", flattened(problem)));
                 problems.chain(lines).collect()
             })
         }),
@@ -123,6 +126,11 @@ async fn gather(session: &Session, asked: &Ask) -> Result<(Vec<Found>, Vec<File>
         }),
     ];
     Ok((resources, texts))
+}
+
+/// `text` on one line. Control characters become spaces: an escape would hide the next word from the redaction.
+fn flattened(text: &str) -> String {
+    text.replace(printable::is_special, " ")
 }
 
 /// What cannot be found out is said: it tells something, too.
@@ -157,7 +165,7 @@ fn events(mut events: Vec<Event>, names: &[String]) -> String {
     events.sort_by_key(last);
     let row = |event: &Event| {
         let time = last(event).map(|time| format!("{time:.0}")).unwrap_or_default();
-        let text = |text: &Option<String>| text.clone().unwrap_or_default();
+        let text = |text: &Option<String>| flattened(text.as_deref().unwrap_or_default());
         vec![time, text(&event.type_), text(&event.reason), about(event), text(&event.note)]
     };
     table(&["LAST-SEEN", "TYPE", "REASON", "OBJECT", "NOTE"], &events.iter().map(row).collect::<Vec<_>>())

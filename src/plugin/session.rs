@@ -11,15 +11,12 @@ use std::{
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use k8s_openapi::{NamespaceResourceScope, api::authentication::v1::SelfSubjectReview};
-use kube::{
-    Api, Client, Resource, ResourceExt,
-    api::{ListParams, PostParams},
-};
-use serde::de::DeserializeOwned;
+use kube::{Api, Client, Resource, api::PostParams};
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::Fault;
 use crate::{
-    api::{MysqlCluster, MysqlFailover, MysqlRegistration},
+    core::printable,
     k8s::{
         client::load,
         deadline::{CallError, within},
@@ -39,11 +36,14 @@ pub(super) async fn ask<T>(what: &'static str, call: impl Future<Output = kube::
 
 /// A resource that lives in a namespace.
 pub(super) trait Kind:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
 {
 }
 
-impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned> Kind for K {}
+impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned> Kind
+    for K
+{
+}
 
 /// Which cluster of Kubernetes and which namespace, as kubectl's options say it.
 #[derive(Debug, Clone, Default)]
@@ -90,41 +90,6 @@ impl Access {
     pub(super) fn api<K: Kind>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
-
-    pub(super) async fn find<K: Kind>(&self, name: &str) -> Result<Option<K>, Fault> {
-        Ok(ask("read the resource", self.api::<K>().get_opt(name)).await?)
-    }
-
-    pub(super) async fn get<K: Kind>(&self, name: &str) -> Result<K, Fault> {
-        let missing = || Fault::Missing {
-            kind: K::kind(&()).into_owned(),
-            name: name.to_owned(),
-            namespace: self.namespace.clone(),
-        };
-        self.find(name).await?.ok_or_else(missing)
-    }
-
-    pub(super) async fn all<K: Kind>(&self) -> Result<Vec<K>, Fault> {
-        let params = ListParams::default();
-        Ok(ask("list the resources", self.api::<K>().list(&params)).await?.items)
-    }
-
-    /// A cluster with what is registered of it: that a server is left alone counts wherever it is said.
-    pub(super) async fn cluster(&self, name: &str) -> Result<MysqlCluster, Fault> {
-        let mut cluster: MysqlCluster = self.get(name).await?;
-        // Who may not read registrations is told the rest.
-        let registrations: Vec<MysqlRegistration> = self.all().await.unwrap_or_default();
-        let registered = registrations.into_iter().filter(|one| one.name_any() == name);
-        cluster.spec.maintenance.extend(registered.flat_map(|one| one.spec.rests()));
-        Ok(cluster)
-    }
-
-    /// The records of a cluster.
-    pub(super) async fn records(&self, cluster: &str) -> Result<Vec<MysqlFailover>, Fault> {
-        let mut all: Vec<MysqlFailover> = self.all().await?;
-        all.retain(|record| record.spec.cluster_name == cluster);
-        Ok(all)
-    }
 }
 
 /// The way to people.
@@ -163,14 +128,19 @@ impl Session {
         (self.terminal.now)()
     }
 
-    /// Says what was asked for.
+    /// Prints the result, which may have several lines.
     pub(super) fn say(&mut self, text: &str) -> io::Result<()> {
-        writeln!(self.terminal.out, "{}", text.trim_end())
+        print(&mut self.terminal.out, text)
     }
 
-    /// Says what else is worth it.
+    /// Prints one line on standard error.
     pub(super) fn note(&mut self, text: &str) -> io::Result<()> {
-        writeln!(self.terminal.notes, "{}", text.trim_end())
+        self.notes(&printable::line(text.trim_end()))
+    }
+
+    /// Prints several lines on standard error.
+    pub(super) fn notes(&mut self, text: &str) -> io::Result<()> {
+        print(&mut self.terminal.notes, text)
     }
 
     /// Who the API server says the user is, else the name on this machine.
@@ -181,4 +151,9 @@ impl Session {
         let name = answer.and_then(|review| review.status?.user_info?.username);
         name.filter(|name| !name.is_empty()).unwrap_or_else(|| self.terminal.user.clone())
     }
+}
+
+/// All output goes through here. Line feeds in values were escaped when the values were read.
+fn print(to: &mut dyn Write, text: &str) -> io::Result<()> {
+    writeln!(to, "{}", printable::lines(text.trim_end()))
 }

@@ -36,6 +36,7 @@ pub async fn kill(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let uid = cluster.metadata.uid.clone().unwrap_or_default();
     let told: Told<Prognosis> =
         live::ask(&session.access, &asked.operator, &cluster, &format!("kill/{uid}/{server}")).await?;
+    let told = session.access.reader(asked.output).prepare(told)?;
     let text = match asked.output {
         Output::Json | Output::Yaml => output::text(&json!(told), asked.output)?,
         // There is no resource that could be named.

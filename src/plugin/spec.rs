@@ -43,7 +43,7 @@ pub(super) async fn change(
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     let mut attempt = 1;
     let (before, after) = loop {
-        let before: MysqlCluster = session.access.get(change.cluster).await?;
+        let before: MysqlCluster = session.access.exact().get(change.cluster).await?;
         let patch = changes::spec(&before, change.field, &value(&before)?, change.pause.as_deref());
         let patch = Patch::Merge(patch);
         match ask("change the MysqlCluster", api.patch(change.cluster, &params, &patch)).await {

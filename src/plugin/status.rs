@@ -2,11 +2,10 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{Api, ResourceExt, api::ListParams};
+use kube::ResourceExt;
 
 use super::{
     Ended, Fault, Output, Session, output,
-    session::ask,
     table::{indented, table},
 };
 use crate::{
@@ -37,22 +36,17 @@ pub struct Ask {
 /// # Errors
 /// [`Fault`].
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
+    let reader = session.access.reader(asked.output);
     let text = match &asked.cluster {
         Some(name) => {
-            let cluster: MysqlCluster = session.access.get(name).await?;
+            let cluster: MysqlCluster = reader.get(name).await?;
             match output::object(&cluster, asked.output)? {
                 Some(text) => text,
-                None => detail(&cluster, &session.access.records(name).await?, session.now()),
+                None => detail(&cluster, &reader.records(name).await?, session.now()),
             }
         }
         None => {
-            let clusters = match asked.everywhere {
-                false => session.access.all().await?,
-                true => {
-                    let (api, params) = (Api::all(session.access.client.clone()), ListParams::default());
-                    ask("list the MysqlClusters", api.list(&params)).await?.items
-                }
-            };
+            let clusters = if asked.everywhere { reader.clusters_everywhere().await? } else { reader.all().await? };
             match output::objects(&clusters, asked.output)? {
                 Some(text) => text,
                 None if clusters.is_empty() => {

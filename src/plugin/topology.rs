@@ -23,13 +23,14 @@ pub struct Ask {
 /// # Errors
 /// [`Fault`].
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
-    let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
+    let cluster: MysqlCluster = session.access.reader(asked.output).get(&asked.cluster).await?;
     if let Some(text) = output::object(&cluster, asked.output)? {
         session.say(&text)?;
         return Ok(Ended::Done);
     }
     let about = format!("live/{}", cluster.metadata.uid.as_deref().unwrap_or_default());
     let told = live::ask::<Servers>(&session.access, &asked.operator, &cluster, &about).await;
+    let told = told.and_then(|told| session.access.reader(asked.output).prepare(told));
     let live = told.as_ref().ok().map(|told| &told.what);
     session.say(&draw(&cluster, live, asked.output == Output::Wide))?;
     if let Err(error) = told {

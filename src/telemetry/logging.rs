@@ -7,12 +7,19 @@ use std::io::{IsTerminal, stderr};
 use tracing::Subscriber;
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
+    field::RecordFields,
     filter::LevelFilter,
-    fmt::{MakeWriter, format::FmtSpan, layer},
+    fmt::{
+        FormatFields, MakeWriter,
+        format::{DefaultFields, FmtSpan, Writer},
+        layer,
+    },
     layer::SubscriberExt,
     reload,
     util::SubscriberInitExt,
 };
+
+use crate::core::printable;
 
 /// Longest level text that is read, in bytes.
 pub const LEVEL_LEN_MAX: usize = 1024;
@@ -115,6 +122,17 @@ impl LevelControl {
     }
 }
 
+/// Formats the message and fields of the text format, escaped so that each event is one line.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&printable::line(&text))
+    }
+}
+
 /// A logger that writes to `writer`, and the control of its level.
 pub fn subscriber<W>(level: &Level, format: Format, writer: W) -> (impl Subscriber + Send + Sync, LevelControl)
 where
@@ -124,7 +142,7 @@ where
     let lines = layer().with_writer(writer).with_span_events(FmtSpan::NONE);
     let lines = match format {
         Format::Json => lines.json().flatten_event(true).with_span_list(false).boxed(),
-        Format::Text => lines.with_ansi(stderr().is_terminal()).boxed(),
+        Format::Text => lines.fmt_fields(EscapedFields).with_ansi(stderr().is_terminal()).boxed(),
     };
     (Registry::default().with(filter).with(lines), LevelControl { filter: handle })
 }
@@ -188,6 +206,19 @@ pub(crate) mod tests {
                 "message": "a/b: \"quoted\"\nnext", "cluster": "a/b", "epoch": 7,
             })]
         );
+    }
+
+    #[test]
+    fn text_format_escapes_messages_fields_and_spans() {
+        let (lines, value) = (Lines::default(), "a\nFORGED\r\x1b[2J\u{202e}");
+        let writer = lines.clone();
+        let (subscriber, _control) = subscriber(&"info".parse().unwrap(), Format::Text, move || writer.clone());
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::info_span!("probe", zone = %value).in_scope(|| tracing::info!(reason = %value, "{value}"));
+        });
+        let text = String::from_utf8(lines.0.lock().unwrap().clone()).unwrap();
+        assert_eq!((text.lines().count(), text.matches(r"a\nFORGED\r").count()), (1, 3), "{text}");
+        assert!(!text.contains("\x1b[2J") && !text.contains(['\r', '\u{202e}']), "{text:?}");
     }
 
     #[test]

@@ -1,0 +1,117 @@
+//! Reads resources from the API server. By default every string in them is escaped for the terminal as it is read, so that no
+//! command can print a value that starts a line of its own.
+
+use kube::{Api, ResourceExt, api::ListParams};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
+
+use super::{
+    Fault, Output,
+    session::{Access, Kind, ask},
+};
+use crate::{
+    api::{MysqlCluster, MysqlFailover, MysqlRegistration},
+    core::printable,
+};
+
+/// Reads the resources of one namespace.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Reader<'a> {
+    access: &'a Access,
+    /// Strings are left as they are stored.
+    exact: bool,
+}
+
+impl Access {
+    /// A reader for what is printed as `output`: exact for JSON and YAML, escaped for text.
+    pub(super) fn reader(&self, output: Output) -> Reader<'_> {
+        Reader { access: self, exact: matches!(output, Output::Json | Output::Yaml) }
+    }
+
+    /// A reader for what is written back or saved to a file.
+    pub(super) fn exact(&self) -> Reader<'_> {
+        Reader { access: self, exact: true }
+    }
+
+    pub(super) async fn find<K: Kind>(&self, name: &str) -> Result<Option<K>, Fault> {
+        self.reader(Output::Text).find(name).await
+    }
+
+    pub(super) async fn get<K: Kind>(&self, name: &str) -> Result<K, Fault> {
+        self.reader(Output::Text).get(name).await
+    }
+
+    pub(super) async fn all<K: Kind>(&self) -> Result<Vec<K>, Fault> {
+        self.reader(Output::Text).all().await
+    }
+
+    pub(super) async fn records(&self, cluster: &str) -> Result<Vec<MysqlFailover>, Fault> {
+        self.reader(Output::Text).records(cluster).await
+    }
+}
+
+impl Reader<'_> {
+    pub(super) async fn find<K: Kind>(self, name: &str) -> Result<Option<K>, Fault> {
+        self.prepare(ask("read the resource", self.access.api::<K>().get_opt(name)).await?)
+    }
+
+    pub(super) async fn get<K: Kind>(self, name: &str) -> Result<K, Fault> {
+        let missing = || Fault::Missing {
+            kind: K::kind(&()).into_owned(),
+            name: name.to_owned(),
+            namespace: self.access.namespace.clone(),
+        };
+        self.find(name).await?.ok_or_else(missing)
+    }
+
+    pub(super) async fn all<K: Kind>(self) -> Result<Vec<K>, Fault> {
+        let params = ListParams::default();
+        self.prepare(ask("list the resources", self.access.api::<K>().list(&params)).await?.items)
+    }
+
+    /// The clusters of all namespaces.
+    pub(super) async fn clusters_everywhere(self) -> Result<Vec<MysqlCluster>, Fault> {
+        let (api, params) = (Api::<MysqlCluster>::all(self.access.client.clone()), ListParams::default());
+        self.prepare(ask("list the MysqlClusters", api.list(&params)).await?.items)
+    }
+
+    /// A cluster, with the downtimes of its `MysqlRegistration` added to `spec.maintenance`.
+    pub(super) async fn cluster(self, name: &str) -> Result<MysqlCluster, Fault> {
+        let mut cluster: MysqlCluster = self.get(name).await?;
+        // A user who may not read registrations still gets the cluster.
+        let registrations: Vec<MysqlRegistration> = self.all().await.unwrap_or_default();
+        let registered = registrations.into_iter().filter(|one| one.name_any() == name);
+        cluster.spec.maintenance.extend(registered.flat_map(|one| one.spec.rests()));
+        Ok(cluster)
+    }
+
+    /// The failover records of a cluster.
+    pub(super) async fn records(self, cluster: &str) -> Result<Vec<MysqlFailover>, Fault> {
+        let mut all: Vec<MysqlFailover> = self.all().await?;
+        all.retain(|record| record.spec.cluster_name == cluster);
+        Ok(all)
+    }
+
+    /// Escapes the strings in `read`, unless this reader is exact.
+    pub(super) fn prepare<T: Serialize + DeserializeOwned>(self, read: T) -> Result<T, Fault> {
+        if self.exact {
+            return Ok(read);
+        }
+        let fault = |error: serde_json::Error| Fault::Format(error.to_string());
+        let value = serde_json::to_value(&read).map_err(fault)?;
+        let safe = escaped(&value);
+        if safe == value { Ok(read) } else { serde_json::from_value(safe).map_err(fault) }
+    }
+}
+
+fn escaped(value: &Value) -> Value {
+    match value {
+        Value::String(text) => Value::String(printable::line(text)),
+        Value::Array(items) => items.iter().map(escaped).collect(),
+        Value::Object(fields) => fields.iter().map(|(name, field)| (printable::line(name), escaped(field))).collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,195 @@
+//! Every command, run on resources whose free text has line breaks and escape sequences.
+
+use jiff::SignedDuration;
+use serde_json::json;
+
+use super::*;
+use crate::{
+    api::common::Duration,
+    core::{id::ServerAddr, prognosis::Told},
+    engine::{facts::History, foresee, picture::Picture},
+    plugin::{
+        Session, Wait, ack, doctor, explain, failover, history,
+        logs::{self, Operator, tests::spoken},
+        maintenance, pause, report, simulate, status, switchover,
+        tests::{degraded, paused, quarantined, session, succeeded},
+        topology,
+    },
+    testing::{api_server::ApiServer, folder::Folder, snapshot},
+};
+
+const HOSTILE: &str = "x\nFORGED\r\x1b[2J\x1b]0;title\x07\u{9b}31m\u{202e}\ty";
+const NO_WAIT: Wait = Wait { wait: false, timeout: None };
+const COMMANDS: [&str; 17] = [
+    "status",
+    "status shop",
+    "status -A",
+    "topology",
+    "explain",
+    "doctor",
+    "simulate",
+    "history",
+    "history shop-7",
+    "logs",
+    "report",
+    "ack",
+    "pause",
+    "resume",
+    "maintenance",
+    "switchover",
+    "failover",
+];
+
+/// Appends the hostile text to every free-text field.
+fn spoil(value: &mut Value) {
+    const FREE: &str = "reason message zone region alias environment owner saw domain version place executor detail \
+        mysql.baton.dev/pause problems instructions notes";
+    let append = |value: &mut Value| {
+        if let Value::String(text) = value {
+            text.push_str(HOSTILE);
+        }
+    };
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(spoil),
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                if FREE.split_whitespace().any(|free| free == name) {
+                    append(field);
+                    field.as_array_mut().into_iter().flatten().for_each(append);
+                }
+                spoil(field);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn api_server() -> ApiServer {
+    let server = spoken();
+    let (mut cluster, mut record) = (paused(), succeeded());
+    cluster["spec"]["maintenance"][0]["until"] = json!("2030-01-01T00:00:00Z");
+    cluster["status"]["analyses"] = degraded()["status"]["analyses"].take();
+    cluster["status"]["quarantined"] = quarantined()["status"]["quarantined"].take();
+    record["spec"]["cause"]["reason"] = json!("");
+    let picture = snapshot::Cluster::primary_and_replicas(2).look();
+    let picture = Picture::new(picture, snapshot::policy(), History::default(), None);
+    let what = foresee::kill(&picture, &"p:3306".parse::<ServerAddr>().unwrap()).unwrap();
+    let mut prognosis = json!(Told { operator: "baton-a".to_owned(), version: String::new(), leads: true, what });
+    [&mut cluster, &mut record, &mut prognosis].into_iter().for_each(spoil);
+    server.put("mysqlclusters", &cluster);
+    server.put("mysqlfailovers", &record);
+    server.set_proxied(move |_, path| match path.contains("/kill/") {
+        true => (200, prognosis.to_string()),
+        false => (403, HOSTILE.to_owned()),
+    });
+    let time = "2026-12-20T10:00:01Z";
+    let line =
+        json!({ "timestamp": time, "level": "INFO", "message": HOSTILE, "cluster": "prod/shop", "zone": "\x1b[2J" });
+    server.set_log("baton", "baton-a", &format!("{time} {line}\n"));
+    server.set_log("prod", "shop-7-hook-x", &format!("{time} a\rFORGED\x1b[2J\n"));
+    server
+}
+
+async fn run(command: &str, session: &mut Session, output: Output, folder: &Folder) {
+    let (cluster, reason, wait) = ("shop".to_owned(), HOSTILE.to_owned(), NO_WAIT);
+    let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
+    let (since, server) = (SignedDuration::from_hours(1), "db-1".to_owned());
+    let ended = match command {
+        "status" | "status shop" | "status -A" => {
+            let cluster = (command == "status shop").then_some(cluster);
+            status::run(session, &status::Ask { cluster, everywhere: command == "status -A", output }).await
+        }
+        "topology" => topology::run(session, &topology::Ask { cluster, operator, output }).await,
+        "explain" => explain::run(session, "shop", output).await,
+        "doctor" => doctor::run(session, None, output).await,
+        "simulate" => simulate::kill(session, &simulate::Ask { cluster, server, operator, output }).await,
+        "history" => history::run(session, "shop", output).await,
+        "history shop-7" => history::run(session, "shop-7", output).await,
+        "logs" => logs::run(session, &logs::Ask { target: cluster, operator, since, follow: false }).await,
+        "report" => {
+            let to = Some(folder.path().join("report"));
+            report::run(session, &report::Ask { cluster, operator, since, anonymise: false, to }).await
+        }
+        "ack" => ack::run(session, &ack::Ask { target: cluster, comment: Some(reason), wait, output }).await,
+        "pause" | "resume" => {
+            let asked = pause::Ask { cluster, paused: command == "pause", reason: Some(reason), wait, output };
+            pause::run(session, &asked).await
+        }
+        "maintenance" => {
+            let rest = Some((Duration::from_ms(60_000), reason));
+            maintenance::run(session, &maintenance::Ask { cluster, server, rest, wait, output }).await
+        }
+        "switchover" => {
+            let (to, max_write_block, not_before, reason) = (None, None, None, Some(reason));
+            let asked =
+                switchover::Ask { cluster, to, dry_run: false, reason, max_write_block, not_before, wait, output };
+            switchover::run(session, &asked).await
+        }
+        _ => {
+            let (candidate, gone) = (None, Vec::new());
+            let asked = failover::Ask { cluster, reason, candidate, gone, skip_hooks: false, yes: true, wait, output };
+            failover::run(session, &asked).await
+        }
+    };
+    ended.unwrap_or_else(|error| panic!("{command}: {error}"));
+}
+
+fn assert_plain(text: &str, what: &str) {
+    assert!(!text.is_empty() && printable::is_plain(text), "{what}: {text:?}");
+    assert!(!text.lines().any(|line| line.trim_start().starts_with("FORGED")), "{what}:\n{text}");
+}
+
+fn has_hostile_string(value: &Value) -> bool {
+    match value {
+        Value::String(text) => text.contains(HOSTILE),
+        Value::Array(items) => items.iter().any(has_hostile_string),
+        Value::Object(fields) => fields.values().any(has_hostile_string),
+        _ => false,
+    }
+}
+
+#[tokio::test]
+async fn text_output_has_no_control_characters_or_forged_lines() {
+    for output in [Output::Text, Output::Wide, Output::Name] {
+        let mut showing = Vec::new();
+        for command in COMMANDS {
+            let ((mut session, screen), folder) = (session(&api_server()), Folder::new().unwrap());
+            Box::pin(run(command, &mut session, output, &folder)).await;
+            assert_plain(&screen.text(), command);
+            showing.extend(screen.text().contains(r"x\nFORGED\r\u{1b}[2J").then_some(command));
+            if command == "report" {
+                assert_plain(&std::fs::read_to_string(folder.path().join("report/log.txt")).unwrap(), "log.txt");
+            }
+        }
+        for command in ["explain", "doctor", "simulate", "logs", "resume"] {
+            assert!(showing.contains(&command), "{command} shows the value escaped: {showing:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn json_and_yaml_output_is_plain_and_exact() {
+    for output in [Output::Json, Output::Yaml] {
+        for command in COMMANDS.into_iter().filter(|command| !["logs", "report"].contains(command)) {
+            let ((mut session, screen), folder) = (session(&api_server()), Folder::new().unwrap());
+            let notes = crate::plugin::tests::Screen::default();
+            session.terminal.notes = Box::new(notes.clone());
+            Box::pin(run(command, &mut session, output, &folder)).await;
+            assert_plain(&(screen.text() + &notes.text()), command);
+            let value: Value = match output {
+                Output::Json => serde_json::from_str(&screen.text()).unwrap(),
+                _ => serde_saphyr::from_str(&screen.text()).unwrap(),
+            };
+            assert!(has_hostile_string(&value), "{command}: {value}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn values_are_written_back_unescaped() {
+    let server = api_server();
+    Box::pin(run("maintenance", &mut session(&server).0, Output::Text, &Folder::new().unwrap())).await;
+    let stored = server.object("mysqlclusters", "prod", "shop").unwrap();
+    let entries = stored["spec"]["maintenance"].as_array().unwrap();
+    assert!(entries.len() > 1 && entries.iter().all(|entry| has_hostile_string(&entry["reason"])), "{entries:?}");
+}
