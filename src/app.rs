@@ -358,14 +358,15 @@ async fn serve(
         Listening { what, address: server.address().unwrap_or(address) }.emit(&endpoints.metrics);
         tasks.spawn(server.open(router, stop.clone()));
     }
-    let access::Settings { address, prefix, method, power, tls } = settings.api.clone();
+    let access::Settings { address, prefix, method, power, tls, timestamps } = settings.api.clone();
     let reviewer = Reviewer { client: endpoints.served.client.clone(), namespaces: settings.namespaces.clone() };
     let access = Access::new(method, power, Arc::new(reviewer)).map_err(AppError::Access)?;
     let server = Server::bind(address, tls).await.map_err(|error| AppError::Listen(address, error.to_string()))?;
     Listening { what: "the web page and the API", address: server.address().unwrap_or(address) }
         .emit(&endpoints.metrics);
     let (served, stop) = (Arc::new(endpoints.served.clone()), stop.clone());
-    let pages = page::router(served.clone(), stop.clone()).fallback_service(orchestrator::router(served));
+    let pages =
+        page::router(served.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(served)));
     tasks.spawn(async move { server.run(access, &prefix, pages, stop).await });
     Ok(tasks)
 }

@@ -39,7 +39,7 @@ use crate::{
     http::{
         access::caller,
         orchestrator::{
-            Asked, Change, Clusters, Deeds, Operations, Said, Switchovers, Unserved, Which, acts::Wish,
+            Asked, Change, Clusters, Deeds, OperationSpec, Operations, Said, Switchovers, Unserved, Which, acts::Wish,
             cluster::Cluster, meta::Node, names,
         },
     },
@@ -313,6 +313,10 @@ impl Clusters for Served {
                 Wish::Failover(spec) => asked::failover(&client, &namespace, *spec).await.map(Some),
             }
         })
+    }
+
+    fn operate<'a>(&'a self, cluster: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
+        Box::pin(async move { Ok(asked::operation_steps(&self.client, &cluster.namespace, spec).await? > 0) })
     }
 
     fn register(&self, cluster: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>> {

@@ -2,7 +2,10 @@
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use crate::http::access::{Method, Power, Settings, proxy::Proxies, tls::Files};
+use crate::http::{
+    access::{Method, Power, Settings, proxy::Proxies, tls::Files},
+    orchestrator::timestamps::Timestamps,
+};
 
 /// How users of the API are known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -20,6 +23,18 @@ enum Authentication {
     Certificate,
 }
 
+/// Format of the timestamps in the API's responses.
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+#[value(rename_all = "PascalCase")]
+enum TimestampFormat {
+    /// RFC 3339 for the times of a recovery and the end of a downtime, and MySQL's format elsewhere.
+    Mixed,
+    /// 2026-01-02 03:04:05, as from orchestrator with a MySQL backend.
+    Mysql,
+    /// 2026-01-02T03:04:05Z, as from orchestrator with SQLite.
+    Rfc3339,
+}
+
 /// Where the API is served, and to whom.
 #[derive(Debug, clap::Args)]
 pub(super) struct Access {
@@ -29,6 +44,9 @@ pub(super) struct Access {
     /// Path below which that API and the web page are, too, as orchestrator's URLPrefix.
     #[arg(long, env = "BATON_API_PREFIX", default_value = "")]
     api_prefix: String,
+    /// Format of the timestamps in that API's responses.
+    #[arg(long, env = "BATON_API_TIMESTAMPS", default_value = "Mixed", ignore_case = true)]
+    api_timestamps: TimestampFormat,
     /// How its users are known. None needs a loopback address.
     #[arg(long, env = "BATON_API_AUTHENTICATION", default_value = "None", ignore_case = true)]
     api_authentication: Authentication,
@@ -103,7 +121,12 @@ impl Access {
             (None, None) => None,
         };
         let power = Power { users: said(self.api_power_users), groups: said(self.api_power_groups) };
-        Ok(Settings { address, prefix: self.api_prefix, method, power, tls })
+        let timestamps = match self.api_timestamps {
+            TimestampFormat::Mixed => Timestamps::Mixed,
+            TimestampFormat::Mysql => Timestamps::Mysql,
+            TimestampFormat::Rfc3339 => Timestamps::Rfc3339,
+        };
+        Ok(Settings { address, prefix: self.api_prefix, method, power, tls, timestamps })
     }
 }
 

@@ -6,11 +6,13 @@
 mod admission;
 mod failover;
 mod reconnecting;
+mod rejoined;
 mod settings;
 mod succession;
 mod unacknowledged;
 mod workload;
 
+pub(crate) use self::rejoined::has_rejoined;
 pub use self::{failover::fences, succession::succession};
 use self::{
     failover::{after_failover, leftover, unfollowed},

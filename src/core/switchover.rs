@@ -187,7 +187,7 @@ fn nobody_holds(from: &ServerAddr, holders: &[Holder]) -> Result<String, String>
 }
 
 /// The server that is to become the primary: the one that a person named, or the one that a failover would promote.
-fn choose(
+pub(crate) fn choose(
     wanted: Option<&ServerAddr>,
     snapshot: &Snapshot,
     policy: &Policy,

@@ -83,6 +83,8 @@ pub struct Settings {
     pub power: Power,
     /// Certificates; `None`: without TLS.
     pub tls: Option<tls::Files>,
+    /// Format of timestamps in responses.
+    pub timestamps: super::orchestrator::timestamps::Timestamps,
 }
 
 /// Who may change something, besides whom Kubernetes lets.

@@ -9,6 +9,7 @@ pub mod acts;
 pub mod analysis;
 mod audits;
 pub mod cluster;
+mod downtime;
 mod fields;
 pub mod instance;
 mod known;
@@ -18,6 +19,7 @@ mod moves;
 pub mod names;
 pub(super) mod paths;
 mod pools;
+mod preconditions;
 mod reads;
 mod recover;
 pub mod recovery;
@@ -26,6 +28,8 @@ mod registrations;
 mod restart;
 pub mod table;
 mod tags;
+mod takeover;
+pub mod timestamps;
 pub mod tree;
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
@@ -50,7 +54,10 @@ use self::{
     table::{Call, Table},
 };
 use crate::{
-    api::{MysqlFailover, MysqlOperation, MysqlRegistrationSpec, MysqlSwitchover, mysql_registration::Deed},
+    api::{
+        MysqlFailover, MysqlOperation, MysqlOperationSpec, MysqlRegistrationSpec, MysqlSwitchover,
+        mysql_registration::Deed,
+    },
     core::{
         gtid::GtidSet,
         id::{ClusterKey, ServerAddr},
@@ -113,6 +120,11 @@ pub trait Clusters: Send + Sync + 'static {
     /// Has something done to a cluster and waits for its end.
     fn ask(&self, cluster: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked>;
 
+    /// Runs an operation to its end, and returns whether it had anything to do.
+    fn operate<'a>(&'a self, cluster: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
+        Box::pin(async move { self.ask(cluster, Wish::Operation(Box::new(spec))).await.map(|_| true) })
+    }
+
     /// Changes what is registered of a cluster; answered when it counts.
     fn register(&self, cluster: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>>;
 
@@ -146,6 +158,9 @@ pub type Deeds = Vec<Deed>;
 
 /// A cluster that cannot be served, with what is registered of it and its recoveries.
 pub type Unserved = (ClusterKey, Arc<MysqlRegistrationSpec>, Arc<Vec<MysqlFailover>>);
+
+/// An operation that is requested.
+pub type OperationSpec = MysqlOperationSpec;
 
 /// Operations as they were asked for, with what came of them.
 pub type Operations = Arc<Vec<MysqlOperation>>;
@@ -212,7 +227,7 @@ fn table() -> Table {
         reads::routes().merge(acts::routes()).merge(moves::routes()).merge(recover::routes()).merge(known::routes());
     let api = api.merge(registrations::routes()).merge(tags::routes()).merge(pools::routes());
     let api = api.merge(audits::routes()).merge(log::routes()).merge(acks::routes()).merge(restart::routes());
-    api.merge(meta::routes()).merge(refused::routes())
+    api.merge(takeover::routes()).merge(meta::routes()).merge(refused::routes())
 }
 
 /// Every call that is answered.

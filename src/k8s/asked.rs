@@ -27,12 +27,22 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// # Errors
 /// Why it was not done, as a sentence.
 pub async fn operation(client: &Client, namespace: &str, spec: MysqlOperationSpec) -> Result<(), String> {
+    operation_steps(client, namespace, spec).await.map(drop)
+}
+
+/// Runs an operation, and returns the number of steps that it took.
+pub(crate) async fn operation_steps(
+    client: &Client,
+    namespace: &str,
+    spec: MysqlOperationSpec,
+) -> Result<usize, String> {
     let prefix = spec.cluster_name.clone();
     let phase = |object: &MysqlOperation| object.status.as_ref()?.phase;
     let over = move |object: &MysqlOperation| phase(object).is_some_and(|phase| phase != OperationPhase::Running);
     let ended = follow(client, namespace, &prefix, MysqlOperation::new("", spec), over).await?;
     let done = phase(&ended) == Some(OperationPhase::Succeeded);
-    if done { Ok(()) } else { Err(why(ended.status.and_then(|status| status.message))) }
+    let status = ended.status.unwrap_or_default();
+    if done { Ok(status.steps.len()) } else { Err(why(status.message)) }
 }
 
 /// Another primary in place of a healthy one: its record.

@@ -79,6 +79,8 @@ pub struct Kept {
     /// How many were counted right after they were listed.
     clients_after: Option<u32>,
     commits: Option<Commits>,
+    /// `Uptime` when it was first read, and the time of that probe. It stays fixed so that equal probes compare equal.
+    uptime: Option<(u64, Mono)>,
     /// What is found out beside the looks.
     pub beside: Beside,
     sets: Sets,
@@ -174,6 +176,9 @@ pub async fn take(
         kept.filled |= glance.slow;
         let mut seen = answer.observation(kept, at, at.since_ms(started).saturating_sub(pause_ms))?;
         seen.setup.started = session.started;
+        let uptime = || kept.status.iter().find(|(name, _)| name == "uptime")?.1.parse().ok();
+        kept.uptime = kept.uptime.or_else(|| Some((uptime()?, at)));
+        seen.setup.uptime = kept.uptime;
         seen.holders = glance.holders.then(|| answer.holders());
         return Ok(seen);
     }

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use baton::testing::{folder::Folder, kubernetes::Operator};
+use baton::testing::{folder::Folder, kubernetes::Operator, series::Series};
 use serde_json::Value;
 
-use super::scene::{API_SERVER, Scene, curl, free_address, servers};
+use super::scene::{API_SERVER, Scene, curl, free_address, servers, servers_of};
 
 /// What the API answers.
 fn get(scene: &Scene, path: &str) -> Value {
@@ -22,6 +22,10 @@ fn get_from(api: &str, scene: &Scene, path: &str) -> Value {
 /// `host:port` of a server that is told.
 fn address(key: &Value) -> String {
     format!("{}:{}", key["Hostname"].as_str().unwrap_or_default(), key["Port"])
+}
+
+fn message(response: &Value) -> &str {
+    response["Message"].as_str().unwrap_or_default()
 }
 
 #[tokio::test]
@@ -46,9 +50,63 @@ async fn scripts_for_orchestrator_go_on() {
 
     let refused = get(&scene, &format!("relocate/{}/{}", path(one), path(other)));
     assert_eq!(refused["Code"], "ERROR", "a replica cannot follow its own replica: {refused:#}");
+    let indirect = get(&scene, &format!("graceful-master-takeover/shop/{}", path(other)));
+    assert!(message(&indirect).contains("must be directly replicating from the master"), "{indirect:#}");
     let handed = get(&scene, &format!("graceful-master-takeover/shop/{}", path(one)));
     assert_eq!(address(&handed["Details"]["SuccessorKey"]), *one, "{handed:#}");
     scene.until("named after the new primary", async || get(&scene, "clusters") == serde_json::json!([one])).await;
+}
+
+#[tokio::test]
+async fn clients_get_orchestrators_answers_through_a_switchover_and_a_failover() {
+    let _calm = API_SERVER.read().await;
+    let mut topology = servers_of(Series::Mysql57, 2, &[]).await;
+    let scene = Scene::new("clients").await;
+    scene.healthy("shop", &topology, &serde_json::json!({})).await;
+    let [first, second, third] = [0, 1, 2].map(|index| topology.servers[index].addr().to_string());
+    let call = |name: &str, servers: &[&String]| {
+        let servers: String = servers.iter().map(|server| format!("/{}", server.replace(':', "/"))).collect();
+        get(&scene, &format!("{name}{servers}"))
+    };
+    let succeeds = |name: &str, servers: &[&String]| {
+        let response = call(name, servers);
+        assert_eq!(response["Code"], "OK", "{name}: {response:#}");
+    };
+    let fails = |name: &str, servers: &[&String], text: &str| {
+        let response = call(name, servers);
+        assert!(response["Code"] == "ERROR" && message(&response).contains(text), "{name}: {response:#}");
+    };
+    let uptime = || get(&scene, "master/shop")["Uptime"].as_u64().unwrap_or_default();
+    let before = uptime();
+    scene.until("Uptime grows", async || uptime() > before).await;
+
+    fails("graceful-master-takeover/shop", &[], "target instance not indicated");
+    fails("gtid-errant-reset-master", &[&third], "no errant GTID is found");
+    // The call follows the transaction at once, before a regular probe has seen it.
+    let errant = "SET GLOBAL super_read_only = 0; CREATE DATABASE errant; SET GLOBAL super_read_only = 1";
+    topology.servers[2].value(errant).await.unwrap();
+    succeeds("gtid-errant-inject-empty", &[&third]);
+    fails("gtid-errant-inject-empty", &[&third], "no errant GTID is found");
+
+    succeeds("graceful-master-takeover/shop", &[&second]);
+    succeeds("relocate", &[&first, &third]);
+    succeeds("make-co-master", &[&third]);
+    fails("make-co-master", &[&third], "is already co master of");
+    succeeds("reset-replica", &[&second]);
+    assert_eq!(
+        address(&call("instance", &[&first])["MasterKey"]),
+        third,
+        "the former primary stays where it was moved"
+    );
+    assert_eq!(get(&scene, "downtimed"), serde_json::json!([]));
+
+    topology.servers[1].crash().unwrap();
+    let lost = async || {
+        let downtimed = get(&scene, "downtimed");
+        let is_lost = |one: &Value| address(&one["Key"]) == second && one["DowntimeReason"] == "lost-in-recovery";
+        downtimed.as_array().is_some_and(|all| all.len() == 1 && all.iter().all(is_lost))
+    };
+    scene.until("the dead primary is downtimed", lost).await;
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use super::{Duty, workload::holds_feed};
+use super::{Duty, rejoined::has_rejoined, workload::holds_feed};
 use crate::core::{
     candidate,
     durability::source_side_on,
@@ -53,6 +53,8 @@ pub(super) fn after_failover(
         return match () {
             () if wish == OldPrimary::Leave => None,
             () if wish == OldPrimary::Fence => None,
+            // A user may have moved it below another replica.
+            () if has_rejoined(snapshot, record, seen) => None,
             () if seen.channels.is_empty() && holds_feed(snapshot, seen) => None,
             // An incompatible server would only collect errors. It rejoins once that is fixed.
             () if seen.channels.is_empty() && candidate::incompatibility(seen, primary).is_some() => None,

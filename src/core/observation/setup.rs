@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use serde::{Deserialize, Serialize};
 
 use super::Filters;
+use crate::core::time::Mono;
 
 /// Configuration of one server. The default describes a server with nothing unusual.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -48,6 +49,16 @@ pub struct Setup {
     pub binlog_readers: BTreeSet<String>,
     /// Start time of the server process in Unix seconds. Read on MariaDB only.
     pub started: Option<u64>,
+    /// The server's `Uptime` in seconds at the first probe on this connection, and the time of that probe.
+    #[serde(skip)]
+    pub uptime: Option<(u64, Mono)>,
+}
+
+impl Setup {
+    /// The server's uptime at `now`, in seconds.
+    pub(crate) fn uptime_s(&self, now: Mono) -> Option<u64> {
+        self.uptime.map(|(seconds, at)| seconds.saturating_add(now.since_ms(at) / 1000))
+    }
 }
 
 /// Configuration of one channel.

@@ -3,7 +3,7 @@
 use super::{Course, Next, OPENING_MS, Task};
 use crate::core::{
     durability::Durability,
-    housekeeping::Duty,
+    housekeeping::{Duty, has_rejoined},
     id::ServerAddr,
     observation::{Channel, Observation, Receiver, SemiSyncSource},
     policy::{Mode, Policy},
@@ -140,7 +140,9 @@ impl<'a> Scene<'a> {
         let left = |addr: &ServerAddr| last.left().any(|left| left == addr);
         let expected = last.pending_replicas.contains(addr) || last.lost_replicas.contains(addr) || left(addr);
         let behind = source.is_none_or(|source| *source == last.old_primary || left(source));
-        !self.policy.maintenance.contains(addr) && (self.replaced(addr) || expected && behind)
+        let rejoined = self.snapshot.last(addr).is_some_and(|seen| has_rejoined(self.snapshot, last, seen));
+        let unsettled = self.replaced(addr) && !(rejoined && source.is_some());
+        !self.policy.maintenance.contains(addr) && (unsettled || expected && behind)
     }
 
     /// Whether the newest failover or switchover replaced a server.

@@ -327,7 +327,7 @@ fn a_skip_that_somebody_else_began_is_not_done_twice() {
 }
 
 #[test]
-fn who_was_replaced_stays_where_baton_would_bring_it_back() {
+fn former_primary_can_be_relocated_once_it_has_rejoined_but_not_detached() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let snapshot = cluster.look();
     let mut last = recovery(1, "a", &addr("r1"));
@@ -338,11 +338,13 @@ fn who_was_replaced_stays_where_baton_would_bring_it_back() {
         let due = course.pass(&snapshot, &Topology::of(&snapshot), wants, Some(&last));
         (due.len(), course.report().message)
     };
-    for task in [Task::Detach, Task::Relocate(Some(addr("r2")))] {
-        assert_eq!(told(&wants, task), (0, moves::BROUGHT_BACK.to_owned()));
-    }
+    let relocate = Task::Relocate(Some(addr("r2")));
+    assert_eq!(told(&wants, relocate.clone()), (1, String::new()));
+    assert_eq!(told(&wants, Task::Detach), (0, moves::BROUGHT_BACK.to_owned()));
     wants.maintenance.insert(addr("r1"));
     assert_eq!(told(&wants, Task::Detach).0, 1);
+    cluster.server("r1").observation.channels.clear();
+    assert_eq!(judged(&mut cluster, course("r1", relocate), &last), moves::BROUGHT_BACK);
 }
 
 #[test]

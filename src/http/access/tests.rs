@@ -114,7 +114,7 @@ fn password(name: &str, password: &str) -> String {
 }
 
 /// Changes something, and is answered at once here.
-const TAKEOVER: &str = "/api/graceful-master-takeover/shop";
+const TAKEOVER: &str = "/api/force-master-failover/shop";
 
 #[tokio::test]
 async fn every_route_asks_who_is_there_and_readers_change_nothing() {

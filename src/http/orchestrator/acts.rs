@@ -12,8 +12,6 @@ use super::{
     done,
     fields::Instance,
     instance::instance,
-    names,
-    recovery::{self, Recovery},
     table::Table,
 };
 use crate::{
@@ -22,9 +20,11 @@ use crate::{
         common::Duration,
         mysql_failover::{FORCED, FailoverCause, LostRole},
         mysql_operation::OperationAction as Action,
-        mysql_switchover::MAX_WRITE_BLOCK,
     },
-    core::id::{ClusterKey, ServerAddr},
+    core::{
+        id::{ClusterKey, ServerAddr},
+        observation::Receiver,
+    },
     http::access::caller,
 };
 
@@ -116,7 +116,7 @@ pub(super) fn about(action: Action) -> &'static str {
 pub(super) fn routes() -> Table {
     let mut table = Table::default();
     for (name, action) in OF_SERVER {
-        let call = get(move |world, server: Server| operate(world, *action, server.0, None));
+        let call = get(move |world, server: Server| operate(world, name, *action, server.0, None));
         let path = format!("/{name}/{{host}}/{{port}}");
         table = match action {
             Action::Regroup => table.wrapped::<Vec<Instance>>(&path, about(*action), call),
@@ -125,16 +125,10 @@ pub(super) fn routes() -> Table {
     }
     for name in BELOW {
         let path = format!("/{name}/{{host}}/{{port}}/{{below}}/{{below_port}}");
-        let call = get(|world, Path((host, port, below, below_port)): Pair| {
-            operate(world, Action::Relocate, (host, port), Some((below, below_port)))
+        let call = get(move |world, Path((host, port, below, below_port)): Pair| {
+            operate(world, name, Action::Relocate, (host, port), Some((below, below_port)))
         });
         table = table.wrapped::<Option<Instance>>(&path, about(Action::Relocate), call);
-    }
-    for name in ["graceful-master-takeover", "graceful-master-takeover-auto"] {
-        table = replacing(table, name, false);
-    }
-    for name in ["force-master-failover", "force-master-takeover"] {
-        table = replacing(table, name, true);
     }
     table
         .wrapped::<Option<Instance>>(
@@ -153,41 +147,6 @@ pub(super) fn routes() -> Table {
             }),
         )
         .wrapped::<u32>("/delay-replication/{host}/{port}/{seconds}", about(Action::DelayReplication), get(delay))
-}
-
-/// The forms of a call that replaces a primary: the cluster by a hint or by a server, the new one named or not.
-fn replacing(table: Table, name: &str, force: bool) -> Table {
-    let pair = |(host, port): (String, String)| format!("{host}:{port}");
-    let about = if force {
-        "Replaces the primary of a cluster, whatever it is like"
-    } else {
-        "Has the healthy primary of a cluster hand over to a replica"
-    };
-    table
-        .wrapped::<Option<Recovery>>(
-            &format!("/{name}/{{hint}}"),
-            about,
-            get(move |world, Path(hint): Path<String>| replace(world, hint, None, force)),
-        )
-        .wrapped::<Option<Recovery>>(
-            &format!("/{name}/{{host}}/{{port}}"),
-            about,
-            get(move |world, Path(server): Server| replace(world, pair(server), None, force)),
-        )
-        .wrapped::<Option<Recovery>>(
-            &format!("/{name}/{{hint}}/{{to}}/{{to_port}}"),
-            about,
-            get(move |world, Path((hint, to, port)): Path<(String, String, String)>| {
-                replace(world, hint, Some(pair((to, port))), force)
-            }),
-        )
-        .wrapped::<Option<Recovery>>(
-            &format!("/{name}/{{host}}/{{port}}/{{to}}/{{to_port}}"),
-            about,
-            get(move |world, Path((host, port, to, to_port)): Pair| {
-                replace(world, pair((host, port)), Some(pair((to, to_port))), force)
-            }),
-        )
 }
 
 /// Something that is to be done to a server.
@@ -226,6 +185,7 @@ pub(super) async fn now(world: &World, cluster: &ClusterKey, servers: &[ServerAd
 /// Does something with a server, and answers with how it is then; with its replicas where those are moved.
 async fn operate(
     State(world): State<World>,
+    call: &'static str,
     action: Action,
     server: (String, String),
     below: Option<(String, String)>,
@@ -234,13 +194,47 @@ async fn operate(
     let (cluster, server) = cluster::server(&clusters, &server)?;
     let below = below.map(|below| cluster::server(&clusters, &below).map(|(_, addr)| addr)).transpose()?;
     let replicas: Vec<_> = cluster.picture.topology().replicas(&server).cloned().collect();
-    let wish = operation(cluster, action, &server, below.as_ref());
-    world.ask(&cluster.key, Wish::Operation(Box::new(wish))).await?;
+    // The operation would move the replica of an intermediate primary up.
+    if call.starts_with("reattach-") && is_connected(cluster, &server) {
+        return Err(not_detached(&server).into());
+    }
+    // The operation decides whether there is anything to do, because it probes the servers again first.
+    let changed = world.operate(&cluster.key, operation(cluster, action, &server, below.as_ref())).await?;
+    if let Some(refusal) = nothing_to_do(cluster, call, &server).filter(|_| !changed) {
+        return Err(refusal.into());
+    }
     let message = format!("{action:?} of {server} is done");
     Ok(match action {
         Action::Regroup => done(message, now(&world, &cluster.key, &replicas).await),
         _ => done(message, now(&world, &cluster.key, &[server]).await.pop()),
     })
+}
+
+/// orchestrator's error for a call that finds nothing to do. `None`: it reports success.
+fn nothing_to_do(cluster: &Cluster, call: &str, server: &ServerAddr) -> Option<String> {
+    let not_a_replica = || format!("instance is not a replica: {server}");
+    let has_source = cluster.picture.snapshot.last(server).is_some_and(|seen| !seen.channels.is_empty());
+    match call {
+        "gtid-errant-inject-empty" | "gtid-errant-reset-master" => {
+            Some(format!("{call} will not operate on {server} because no errant GTID is found"))
+        }
+        "make-co-master" => Some(format!("instance {server} is already co master of {}", cluster.name())),
+        "detach-replica" | "detach-replica-master-host" => Some(not_a_replica()),
+        "stop-replica" | "stop-replica-nice" if !has_source => Some(not_a_replica()),
+        "reattach-replica" | "reattach-replica-master-host" => Some(not_detached(server)),
+        _ => None,
+    }
+}
+
+fn not_detached(server: &ServerAddr) -> String {
+    format!("instance does not seem to be detached: {server}")
+}
+
+/// Whether the server receives transactions from another server of the cluster.
+fn is_connected(cluster: &Cluster, server: &ServerAddr) -> bool {
+    let snapshot = &cluster.picture.snapshot;
+    let mut channels = snapshot.last(server).into_iter().flat_map(|seen| &seen.channels);
+    channels.any(|channel| channel.receiver == Receiver::Running && snapshot.source_of(channel).is_some())
 }
 
 /// Removes binary logs of a server, or has it go on in a new one; `log`: up to where.
@@ -265,25 +259,4 @@ async fn delay(State(world): State<World>, Path((host, port, seconds)): Path<(St
     let wish = MysqlOperationSpec { delay, ..operation(cluster, Action::DelayReplication, &server, None) };
     world.ask(&cluster.key, Wish::Operation(Box::new(wish))).await?;
     Ok(done(format!("{server} lags {seconds} s behind on purpose"), seconds))
-}
-
-/// Replaces the primary of a cluster, and answers with the recovery.
-async fn replace(State(world): State<World>, hint: String, to: Option<String>, force: bool) -> Answer {
-    let cluster = names::exactly(&world, &hint).await?;
-    let wish = if force {
-        Wish::Failover(Box::new(forced(&cluster, to)))
-    } else {
-        Wish::Switchover(Box::new(MysqlSwitchoverSpec {
-            cluster_name: cluster.key.name.clone(),
-            to,
-            dry_run: false,
-            max_write_block: MAX_WRITE_BLOCK,
-            not_before: None,
-            deadline: None,
-            reason: Some(asked()),
-            requested_by: Some(requested_by()),
-        }))
-    };
-    let record = world.ask(&cluster.key, wish).await?;
-    Ok(done("Another server is the master", record.map(|record| recovery::recovery(&cluster, &record))))
 }

@@ -8,8 +8,10 @@ use serde::Serialize;
 
 use super::{
     cluster::{Cluster, ClusterInfo, Key},
+    downtime::{downtime, is_downtimed},
     fields::{Coordinates, Identity},
-    instance::{between_s, format_name, gtid_mode, instance, stamp},
+    instance::{between_s, format_name, gtid_mode, instance},
+    timestamps::rfc3339_stamp,
 };
 use crate::core::{
     analysis::{self, Analysis},
@@ -156,8 +158,8 @@ fn entry(cluster: &Cluster, server: &ServerAddr, found: &[&Analysis]) -> Entry {
     let channel = seen.and_then(|seen| seen.channels.first());
     let source = seen.and_then(|seen| seen.semi_sync.source.as_ref());
     let head = cluster.head() == Some(server);
-    let rests = cluster.picture.policy.rests(server).is_some();
-    let until = cluster.rest(server).map(|rest| rest.until.0);
+    let rests = is_downtimed(cluster, server);
+    let until = downtime(cluster, server).map(|rest| rest.until.0);
     let member = cluster.picture.topology().members.get(server);
     let hint = failure.filter(|analysis| analysis.calls_for_failover()).map(|_| format!("recover -i {server}"));
     let shown = instance(cluster, server);
@@ -184,7 +186,7 @@ fn entry(cluster: &Cluster, server: &ServerAddr, found: &[&Analysis]) -> Entry {
         structure_analysis: found.iter().filter(|analysis| analysis.structure).map(|analysis| name(analysis)).collect(),
         is_downtimed: rests,
         is_replicas_downtimed: all_rest && failure.is_some_and(|analysis| analysis.skipped),
-        downtime_end_timestamp: until.map(stamp).unwrap_or_default(),
+        downtime_end_timestamp: until.map(rfc3339_stamp).unwrap_or_default(),
         downtime_remaining_seconds: until.map_or(0, |until| between_s(cluster.seen_at, until)),
         is_binlog_server: false,
         is_actionable_recovery: found.iter().any(|analysis| analysis.actionable()),
@@ -228,7 +230,7 @@ fn replicas(cluster: &Cluster, server: &ServerAddr) -> Replicas {
         !valid.is_empty() && valid.iter().all(uses)
     };
     let errant = addrs.iter().filter_map(|addr| snapshot.servers.get(*addr)).map(|state| state.errant.to_string());
-    let rests = addrs.iter().filter(|addr| cluster.picture.policy.rests(addr).is_some()).count();
+    let rests = addrs.iter().filter(|addr| is_downtimed(cluster, addr)).count();
     Replicas {
         count_replicas: addrs.len(),
         count_valid_replicas: valid.len(),

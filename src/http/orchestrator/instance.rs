@@ -1,11 +1,13 @@
 //! A server as orchestrator's API shows it. What Baton does not read
-//! from servers (uptime, coordinates of the own binary log) is there and empty.
+//! from servers (such as the coordinates of its own binary log) is there and empty.
 
-use jiff::{Timestamp, tz::TimeZone};
+use jiff::Timestamp;
 
 use super::{
     cluster::{Cluster, Key, lags},
+    downtime::{downtime, is_downtimed},
     fields::{Check, Coordinates, Group, Gtids, Identity, Instance, Logs, NullInt, Replication, SemiSync},
+    timestamps::{self, Timestamps, rfc3339_stamp},
 };
 use crate::{
     api::mysql_cluster::PromotionRule as Registered,
@@ -27,9 +29,9 @@ const RECENT_MS: u64 = 10_000;
 /// In a second: orchestrator tells lengths of time so.
 const NANOSECONDS: u64 = 1_000_000_000;
 
-/// A time as orchestrator's database writes it.
+/// Formats a timestamp, by default as MySQL does.
 pub(super) fn stamp(at: Timestamp) -> String {
-    at.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%S").to_string()
+    timestamps::format(at, Timestamps::Mysql)
 }
 
 /// Whole seconds from one moment to a later one.
@@ -61,7 +63,7 @@ fn identity(cluster: &Cluster, addr: &ServerAddr, seen: Option<&Observation>) ->
     Identity {
         key: addr.into(),
         instance_alias: facts.server_alias.unwrap_or_default(),
-        uptime: 0,
+        uptime: seen.and_then(|seen| seen.setup.uptime_s(seen.at)).unwrap_or_default(),
         server_id: seen.map_or(0, |seen| seen.identity.server_id),
         server_uuid: seen.map_or_else(String::new, |seen| seen.identity.uuid.clone()),
         version: seen.map_or_else(String::new, |seen| seen.identity.version.to_string()),
@@ -209,7 +211,7 @@ pub(super) fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -
     let (valid, recent) = (state.answering().is_some(), looked.is_some_and(|ago_ms| ago_ms <= RECENT_MS));
     let policy = &cluster.picture.policy;
     let rule = seen.map_or(PromotionRule::Neutral, |seen| candidate::rule_of(addr, seen, policy));
-    let (rests, rest) = (policy.rests(addr), cluster.rest(addr));
+    let (rests, rest) = (policy.rests(addr), downtime(cluster, addr));
     let rest = rest.as_ref();
     Check {
         last_seen_timestamp: seen.map_or_else(String::new, |seen| stamp(cluster.time(seen.at))),
@@ -222,10 +224,10 @@ pub(super) fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -
         problems: problems(state, valid, recent),
         is_candidate: matches!(rule, PromotionRule::Must | PromotionRule::Prefer),
         promotion_rule: rule_name(rule),
-        is_downtimed: rests.is_some(),
+        is_downtimed: is_downtimed(cluster, addr),
         downtime_reason: rest.map_or_else(|| rests.unwrap_or_default().to_owned(), |rest| rest.reason.clone()),
         downtime_owner: rest.map(|rest| rest.owner.clone()).unwrap_or_default(),
-        downtime_end_timestamp: rest.map(|rest| stamp(rest.until.0)).unwrap_or_default(),
+        downtime_end_timestamp: rest.map(|rest| rfc3339_stamp(rest.until.0)).unwrap_or_default(),
         elapsed_downtime: rest.map_or(0, |rest| between_s(rest.since.0, cluster.seen_at).saturating_mul(NANOSECONDS)),
         unresolved_hostname: String::new(),
         allow_tls: seen.is_some_and(|seen| seen.channels.iter().any(|channel| channel.tls)),

@@ -236,10 +236,8 @@ async fn errant(State(world): State<World>, Path(server): Path<(String, String)>
     let (cluster, addr) = names::server(&world, &clusters, &server).await?;
     let state = cluster.picture.snapshot.servers.get(&addr);
     let extra = state.map(|state| state.errant.clone()).filter(|extra| !extra.is_empty());
-    let found = match extra {
-        Some(extra) => world.locate(&cluster.key, addr, extra).await?,
-        None => Vec::new(),
-    };
+    let extra = extra.ok_or_else(|| format!("locate-errant-gtid: no errant-gtid on {addr}"))?;
+    let found = world.locate(&cluster.key, addr, extra).await?;
     Ok(done(format!("{} binary logs have errant transactions", found.len()), found))
 }
 

@@ -9,7 +9,7 @@ use super::{
     Answer, Parameters, World,
     acts::{self, Wish, forced},
     cluster::{self, Key},
-    done, recovery,
+    done, preconditions, recovery,
     table::Table,
 };
 use crate::{
@@ -55,17 +55,25 @@ async fn recover(
     let clusters = world.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
     let to = to.map(|to| cluster::server(&clusters, &to).map(|(_, addr)| addr)).transpose()?;
-    let serious = |one: &Analysis| one.server == addr && !one.structure && one.code.row().act != Act::Nothing;
+    let is_primary = cluster.head() == Some(&addr);
+    // orchestrator recovers only from failures that it knows, and never replaces a primary that is merely unreachable.
+    let serious = |one: &Analysis| {
+        let row = one.code.row();
+        let recoverable = row.act == Act::Failover || row.act == Act::Repair && !is_primary;
+        one.server == addr && row.orchestrator.is_some() && recoverable
+    };
     let found = analysis::analyse(&cluster.picture.snapshot, &cluster.picture.policy);
     let Some(failure) = found.iter().find(|one| serious(one)) else {
-        return Err(format!("{addr} has no failure that a recovery would mend").into());
+        return Err(format!("Recovery not attempted: {addr} has no failure that a recovery would fix").into());
     };
-    if cluster.head() != Some(&addr) {
+    if !is_primary {
         let wish = acts::operation(cluster, OperationAction::RelocateReplicas, &addr, to.as_ref());
         world.ask(&cluster.key, Wish::Operation(Box::new(wish))).await?;
         let heir = to.as_ref().or_else(|| cluster.head());
         return Ok(done(format!("{addr} has no replicas any more"), heir.map(Key::from)));
     }
+    let candidates = to.clone().map_or_else(|| preconditions::direct_replicas(cluster, &addr), |to| vec![to]);
+    preconditions::stays_in_place(cluster, &addr, &candidates)?;
     let mut wish = forced(cluster, to.as_ref().map(ServerAddr::to_string));
     wish.cause.server = Some(addr.to_string());
     // Who asks comes first, as the name of a server can be as long as the field.

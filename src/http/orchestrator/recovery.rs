@@ -9,6 +9,7 @@ use super::{
     cluster::{Cluster, Key},
     fields::Coordinates,
     instance::stamp,
+    timestamps::rfc3339_stamp,
 };
 use crate::{
     api::{
@@ -141,12 +142,12 @@ pub fn recovery(cluster: &Cluster, record: &MysqlFailover) -> Recovery {
         lost_replicas: status.lost_replicas.iter().filter_map(|server| key(server)).collect(),
         participating_instance_keys: judged,
         all_errors: status.message.clone().into_iter().chain(failed).filter(|text| !text.is_empty()).collect(),
-        recovery_start_timestamp: began.map(stamp).unwrap_or_default(),
-        recovery_end_timestamp: began.zip(ended).map(|(began, ms)| stamp(later(began, ms))).unwrap_or_default(),
+        recovery_start_timestamp: began.map(rfc3339_stamp).unwrap_or_default(),
+        recovery_end_timestamp: began.zip(ended).map(|(began, ms)| rfc3339_stamp(later(began, ms))).unwrap_or_default(),
         processing_node_hostname: status.executor.clone().unwrap_or_default(),
         processing_node_token: String::new(),
         acknowledged: record.acknowledged(),
-        acknowledged_at: acknowledged_at(record).map(stamp).unwrap_or_default(),
+        acknowledged_at: acknowledged_at(record).map(rfc3339_stamp).unwrap_or_default(),
         acknowledged_by: record.acknowledger().unwrap_or_default().to_owned(),
         acknowledged_comment: comment(record).unwrap_or_default().to_owned(),
         // A failure is detected and its recovery recorded at the same moment, with one number.

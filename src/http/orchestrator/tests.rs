@@ -31,9 +31,11 @@ mod drawn;
 mod endpoints;
 mod held;
 mod moving;
+mod operators;
 mod orders;
 mod registered;
 mod shapes;
+mod takeovers;
 
 /// Who asks for all of it.
 const ANN: &str = "ann at 10.0.0.1";
@@ -146,6 +148,12 @@ impl Clusters for Known {
         }
         let record = self.0.lock().unwrap()[0].records[0].clone();
         async move { Ok(Some(record).filter(|_| !operates)) }.boxed()
+    }
+
+    /// Only operations on `idle` have nothing to do.
+    fn operate<'a>(&'a self, key: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
+        let changed = spec.server != "idle:3306";
+        async move { self.ask(key, Wish::Operation(Box::new(spec))).await.map(|_| changed) }.boxed()
     }
 
     /// As the operator does, but for rules: they are honoured by the policy.
@@ -377,16 +385,6 @@ async fn what_is_wanted_becomes_a_resource_and_is_told_as_it_ended() {
         let (told, wish) = ask(path).await;
         assert!(wish.contains(action), "{path}: {wish}");
         assert_eq!(told["Details"]["Key"], json!({ "Hostname": "r1", "Port": 3306 }), "{path}");
-    }
-    for (path, wanted) in [
-        ("graceful-master-takeover/shop", "Switchover(MysqlSwitchoverSpec { cluster_name: \"shop\", to: None"),
-        ("graceful-master-takeover-auto/shop/r1/3306", "to: Some(\"r1:3306\")"),
-        ("force-master-failover/p/3306", "Failover(MysqlFailoverSpec"),
-        ("force-master-takeover/p/3306/r1/3306", "candidate: Some(\"r1:3306\")"),
-    ] {
-        let (told, wish) = ask(path).await;
-        assert!(wish.contains(wanted), "{path}: {wish}");
-        assert_eq!(told["Details"]["SuccessorKey"]["Hostname"], "p", "{path}");
     }
     let (none, wish) = ask("stop-replica/nobody/3306").await;
     assert_eq!((&none["Code"], wish.as_str()), (&json!("ERROR"), ""));

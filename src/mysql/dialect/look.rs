@@ -196,7 +196,7 @@ fn status(version: Version) -> String {
         "SHOW GLOBAL STATUS WHERE Variable_name IN ({heartbeats}'Rpl_semi_sync_source_status', \
          'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_replica_status', \
          'Rpl_semi_sync_master_status', 'Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
-         'Rpl_semi_sync_slave_status')"
+         'Rpl_semi_sync_slave_status', 'Uptime')"
     )
 }
 

@@ -48,6 +48,7 @@ end-downtime | end-downtime/r1/3306 | Details | r1:3306
 begin-maintenance | begin-maintenance/r1/3306/ada/disk | Details | r1:3306
 end-maintenance | end-maintenance/r1/3306 | Details | r1:3306
 register-candidate | register-candidate/r1/3306/prefer | Details | r1:3306
+begin-downtime | begin-downtime/r3/3306/ada/dead | Details | r3:3306
 graceful-master-takeover | graceful-master-takeover/shop/r1/3306 | Details.SuccessorKey | p:3306
 graceful-master-takeover-auto | graceful-master-takeover-auto/shop | Details.SuccessorKey | p:3306
 force-master-failover | force-master-failover/shop | Details.SuccessorKey | p:3306

@@ -1,4 +1,5 @@
 //! Every path of orchestrator 3.2.6, and what Percona added: it is answered here, or says why not. None is forgotten.
+//! Calls that need a particular topology are in `takeovers` and `operators`.
 
 use super::*;
 
@@ -14,11 +15,11 @@ regroup-replicas-gtid/p/3306 match/r1/3306/r3/3306 match-below/r1/3306/r3/3306 m
 match-up-replicas/r1/3306 regroup-replicas-pgtid/p/3306 !make-master/r1/3306 !make-local-master/r1/3306
 !enable-gtid/r1/3306 !disable-gtid/r1/3306 gtid-errant-reset-master/r1/3306 gtid-errant-inject-empty/r1/3306 skip-query/r1/3306
 start-replica/r1/3306 restart-replica/r1/3306 stop-replica/r1/3306 stop-replica-nice/r1/3306 reset-replica/r1/3306
-detach-replica/r1/3306 detach-replica-master-host/r1/3306 reattach-replica/r1/3306 reattach-replica-master-host/r1/3306
+detach-replica/r1/3306 detach-replica-master-host/r1/3306
 start-slave/r1/3306 flush-binary-logs/r1/3306 enable-semi-sync-master/p/3306 disable-semi-sync-master/p/3306
 enable-semi-sync-source/p/3306 disable-semi-sync-source/p/3306 !change-master-credentials/r1/3306
 enable-semi-sync-replica/r1/3306 disable-semi-sync-replica/r1/3306 set-read-only/r1/3306 set-writeable/p/3306
-locate-gtid-errant/r1/3306 purge-binary-logs/p/3306/binlog.000007?force=true restart-replica-statements/r1/3306?q=x
+purge-binary-logs/p/3306/binlog.000007?force=true restart-replica-statements/r1/3306?q=x
 delay-replication/r1/3306/60 !kill-query/p/3306/7 !last-pseudo-gtid/p/3306 can-replicate-from/r1/3306/r2/3306
 can-replicate-from-gtid/r1/3306/r2/3306
 submit-pool-instances/reports?instances=r1 cluster-pool-instances/shop cluster-pool-instances/shop/reports
@@ -35,9 +36,6 @@ instance/r1/3306 discover/r1/3306 async-discover/r1/3306 refresh/r1/3306 forget/
 begin-maintenance/r1/3306/ada/disk end-maintenance/r1/3306 in-maintenance/r1/3306 maintenance
 begin-downtime/r1/3306/ada/disk begin-downtime/r1/3306/ada/disk/1h end-downtime/r1/3306
 replication-analysis replication-analysis/shop replication-analysis/instance/r1/3306
-graceful-master-takeover/p/3306 graceful-master-takeover/p/3306/r1/3306 graceful-master-takeover/shop
-graceful-master-takeover/shop/r1/3306 graceful-master-takeover-auto/p/3306 graceful-master-takeover-auto/p/3306/r1/3306
-graceful-master-takeover-auto/shop graceful-master-takeover-auto/shop/r1/3306
 force-master-failover/p/3306 force-master-failover/shop force-master-takeover/shop/r1/3306 force-master-takeover/p/3306/r1/3306
 register-candidate/r1/3306/prefer automated-recovery-filters audit-failure-detection audit-failure-detection/1
 audit-failure-detection/id/7 audit-failure-detection/alias/shop audit-failure-detection/alias/shop/1
@@ -120,8 +118,8 @@ async fn binary_logs_and_delays_are_wanted_as_they_are_asked_for() {
 #[tokio::test]
 async fn what_cannot_be_done_now_says_why() {
     for (path, status, why) in [
-        ("recover/p/3306", 500, "has no failure that a recovery would mend"),
-        ("recover-lite/r1/3306/r2/3306", 500, "has no failure that a recovery would mend"),
+        ("recover/p/3306", 500, "has no failure that a recovery would fix"),
+        ("recover-lite/r1/3306/r2/3306", 500, "has no failure that a recovery would fix"),
         ("leader-check", 404, "Not leader"),
         ("leader-check/503", 503, "Not leader"),
         ("end-maintenance/7", 500, "no maintenance has the number 7"),
@@ -178,7 +176,7 @@ async fn load_balancers_find_the_leader() {
 #[tokio::test]
 async fn binary_logs_are_read_where_there_are_errant_transactions() {
     let (mut shop, path, errant) = (shop(), "/api/locate-gtid-errant/r1/3306", snapshot::transactions(2, 3));
-    assert_eq!(ask_of(shop.clone(), path).await.1["Details"], json!([]));
+    assert_eq!(ask_of(shop.clone(), path).await.1["Message"], "locate-errant-gtid: no errant-gtid on r1:3306");
     let snapshot = &mut Arc::make_mut(&mut shop.picture).snapshot;
     snapshot.servers.get_mut(&snapshot::addr("r1")).unwrap().errant = errant.clone();
     assert_eq!(ask_of(shop, path).await.1["Details"], json!([format!("r1:3306 {errant}")]));

@@ -190,7 +190,7 @@ async fn recoveries_are_told_from_the_records() {
     let failure = &one["AnalysisEntry"];
     assert_eq!(failure["Analysis"], "DeadMaster");
     assert_eq!(failure["StartActivePeriod"], "2026-01-01 00:00:00");
-    assert_eq!(one["RecoveryEndTimestamp"], "2026-01-01 00:00:01");
+    assert_eq!(one["RecoveryEndTimestamp"], "2026-01-01T00:00:01Z");
     for path in [
         "audit-recovery/cluster/shop",
         "audit-recovery/alias/shop/0",

@@ -30,7 +30,7 @@ async fn a_server_is_left_alone_until_its_time_is_over() {
             &replica["DowntimeReason"],
             &replica["DowntimeEndTimestamp"]
         ],
-        [&json!(true), &json!("ada"), &json!("new disk"), &json!("2026-01-02 05:04:05")]
+        [&json!(true), &json!("ada"), &json!("new disk"), &json!("2026-01-02T05:04:05Z")]
     );
     let again = details(&known, "begin-downtime/r1/3306/bob/still").await;
     assert_eq!(again, key("r1"), "the last word counts");
@@ -54,9 +54,9 @@ async fn who_leaves_a_server_alone_is_told_wherever_that_is_written() {
     shop.maintenance = serde_json::from_value(json!([over, holds])).unwrap();
     let known = Known::new(vec![shop]);
     for (server, owner, until, elapsed) in [
-        ("r1", "ann", "2026-01-02 04:00:00", 90_000_000_000_u64),
-        ("r2", "ada", "2026-01-03 00:00:00", 0),
-        ("p", "ada", "2026-01-03 00:00:00", 0),
+        ("r1", "ann", "2026-01-02T04:00:00Z", 90_000_000_000_u64),
+        ("r2", "ada", "2026-01-03T00:00:00Z", 0),
+        ("p", "ada", "2026-01-03T00:00:00Z", 0),
         ("r3", "", "", 0),
     ] {
         let told = details(&known, &format!("instance/{server}/3306")).await;

@@ -91,7 +91,7 @@ async fn a_past_failure_is_told_as_far_as_it_is_written_down() {
     record.metadata.managed_fields = serde_json::from_value(json!(managed)).unwrap();
     let (_, told) = ask_of(shop, "/api/audit-recovery").await;
     let (recovery, failure) = (&told[0], &told[0]["AnalysisEntry"]);
-    assert_eq!(recovery["AcknowledgedAt"], "2026-01-01 02:00:00");
+    assert_eq!(recovery["AcknowledgedAt"], "2026-01-01T02:00:00Z");
     assert_eq!(recovery["SuccessorAlias"], "reports");
     assert_eq!((&failure["CountReplicas"], &failure["Replicas"][1]["Hostname"]), (&json!(2), &json!("r1")));
     assert_eq!((&failure["IsMaster"], &failure["ClusterDetails"]["ClusterName"]), (&json!(true), &json!("old:3306")));

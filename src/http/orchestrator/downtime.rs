@@ -1,0 +1,87 @@
+//! Downtimes as clients see them: those that a user began, and orchestrator's `lost-in-recovery`.
+//!
+//! orchestrator puts a replaced primary, and each replica that could not follow the new one, under downtime until it replicates
+//! again. Scripts that configure proxies rely on that. Baton derives this downtime from the failover records and does not store
+//! it, because a stored downtime would keep Baton from fencing and rejoining the server.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::cluster::Cluster;
+use crate::{
+    api::{
+        MysqlFailover,
+        mysql_failover::{LostRole, MysqlFailoverStatus},
+        mysql_registration::Rest,
+    },
+    core::{
+        gtid::GtidSet,
+        id::ServerAddr,
+        observation::{Channel, Observation, Receiver},
+        version::Flavor,
+    },
+};
+
+const REASON: &str = "lost-in-recovery";
+const OWNER: &str = "baton";
+/// Remaining time of such a downtime. orchestrator keeps renewing it for a year.
+const REMAINING: SignedDuration = SignedDuration::from_hours(365 * 24);
+
+/// Whether clients see the server as downtimed.
+pub(super) fn is_downtimed(cluster: &Cluster, addr: &ServerAddr) -> bool {
+    cluster.picture.policy.rests(addr).is_some() || lost_in(cluster, addr).is_some()
+}
+
+/// Owner, reason and times of the server's downtime. One that a user began takes precedence.
+pub(super) fn downtime(cluster: &Cluster, addr: &ServerAddr) -> Option<Rest> {
+    cluster.rest(addr).or_else(|| {
+        let since = lost_in(cluster, addr)?.began().unwrap_or(cluster.seen_at);
+        let until = cluster.seen_at.checked_add(REMAINING).unwrap_or(Timestamp::MAX);
+        Some(Rest::new(addr.to_string(), since, until, OWNER.to_owned(), REASON.to_owned()))
+    })
+}
+
+/// The recovery that left the server behind, if the server has not rejoined since.
+fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailover> {
+    let snapshot = &cluster.picture.snapshot;
+    let primary = cluster.head().filter(|primary| *primary != addr)?;
+    let state = snapshot.servers.get(addr)?;
+    let attached =
+        |channel: &&Channel| snapshot.source_of(channel).is_some_and(|source| snapshot.leads_to(source, primary));
+    let replica = state.last.as_ref().filter(|seen| seen.settings.closed() && !seen.settings.offline_mode);
+    let channel = replica.and_then(|seen| seen.channels.iter().find(attached));
+    let running = channel.is_some_and(|channel| channel.receiver == Receiver::Running && channel.applier_running);
+    if running && state.answering().is_some() {
+        return None;
+    }
+    let name = addr.to_string();
+    let (record, status) = cluster.records.iter().find_map(|record| {
+        let status = record.status.as_ref().filter(|_| record.spec.role == LostRole::Primary)?;
+        leaves_behind(status, &name, state.last.as_ref()).then_some((record, status))
+    })?;
+    let rejoined = match &state.last {
+        // A server that rejoined, and failed or was stopped later, is an ordinary problem.
+        Some(seen) => channel.is_some() && has_newer_transactions(status, seen),
+        // Nothing is known of it since the operator started. After a switchover the old primary rejoins at once.
+        None => status.switchover.is_some(),
+    };
+    (!rejoined).then_some(record)
+}
+
+/// Whether a recovery replaced the server or could not repoint it.
+fn leaves_behind(status: &MysqlFailoverStatus, name: &str, seen: Option<&Observation>) -> bool {
+    let promoted = status.phase.is_some_and(|phase| phase.promoted()) && status.new_primary != status.old_primary;
+    // A recreated pod has another address.
+    let same_uuid = seen.is_some_and(|seen| status.old_primary_uuid.as_ref() == Some(&seen.identity.uuid));
+    let mut named = status.old_primary.iter().chain(&status.lost_replicas).chain(&status.pending_replicas);
+    promoted && (same_uuid || named.any(|server| server == name))
+}
+
+/// Whether the server has replicated anything that was written after the promotion.
+fn has_newer_transactions(status: &MysqlFailoverStatus, seen: &Observation) -> bool {
+    let promoted = status.promoted_set.clone().and_then(|text| GtidSet::try_from(text).ok());
+    let replicated = match seen.identity.version.flavor {
+        Flavor::MySql => seen.executed.subtract(&seen.executed.of_source(&seen.identity.uuid)),
+        Flavor::MariaDb => seen.executed.clone(),
+    };
+    promoted.is_some_and(|promoted| !promoted.contains(&replicated))
+}

@@ -1,0 +1,129 @@
+//! The calls that replace the primary of a cluster, gracefully or by force.
+
+use axum::{
+    extract::{Path, State},
+    routing::get,
+};
+
+use super::{
+    Answer, World,
+    acts::{Wish, asked, forced, requested_by},
+    cluster::Cluster,
+    done, names, preconditions,
+    recovery::{self, Recovery},
+    table::Table,
+};
+use crate::api::{MysqlSwitchoverSpec, mysql_switchover::MAX_WRITE_BLOCK};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Call {
+    Graceful,
+    GracefulAuto,
+    ForceFailover,
+    ForceTakeover,
+}
+
+impl Call {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Graceful => "graceful-master-takeover",
+            Self::GracefulAuto => "graceful-master-takeover-auto",
+            Self::ForceFailover => "force-master-failover",
+            Self::ForceTakeover => "force-master-takeover",
+        }
+    }
+
+    /// Summary of the call, with or without a target in its path.
+    fn about(self, target: bool) -> &'static str {
+        match (self, target) {
+            (Self::Graceful | Self::GracefulAuto, true) => "Switches over from a healthy primary to a direct replica",
+            (Self::Graceful, false) => "Switches over from a healthy primary to its only replica",
+            (Self::GracefulAuto, false) => "Switches over from a healthy primary to the best replica",
+            (Self::ForceFailover, false) => "Fails over to the best replica, whatever the state of the primary",
+            (Self::ForceTakeover, true) => "Fails over to a direct replica, whatever the state of the primary",
+            (Self::ForceFailover, true) => "Refused: force-master-takeover takes a target",
+            (Self::ForceTakeover, false) => "Refused: force-master-failover chooses a target",
+        }
+    }
+}
+
+/// Each call names the cluster by a hint or by a server, and may name a target.
+pub(super) fn routes() -> Table {
+    let pair = |host: &str, port: &str| format!("{host}:{port}");
+    let mut table = Table::default();
+    for call in [Call::Graceful, Call::GracefulAuto, Call::ForceFailover, Call::ForceTakeover] {
+        let name = call.name();
+        table = table
+            .wrapped::<Option<Recovery>>(
+                &format!("/{name}/{{hint}}"),
+                call.about(false),
+                get(move |world, Path(hint): Path<String>| replace(world, call, hint, None)),
+            )
+            .wrapped::<Option<Recovery>>(
+                &format!("/{name}/{{host}}/{{port}}"),
+                call.about(false),
+                get(move |world, Path((host, port)): Path<(String, String)>| {
+                    replace(world, call, pair(&host, &port), None)
+                }),
+            )
+            .wrapped::<Option<Recovery>>(
+                &format!("/{name}/{{hint}}/{{to}}/{{to_port}}"),
+                call.about(true),
+                get(move |world, Path((hint, to, port)): Path<(String, String, String)>| {
+                    replace(world, call, hint, Some(pair(&to, &port)))
+                }),
+            )
+            .wrapped::<Option<Recovery>>(
+                &format!("/{name}/{{host}}/{{port}}/{{to}}/{{to_port}}"),
+                call.about(true),
+                get(move |world, Path((host, port, to, to_port)): Path<(String, String, String, String)>| {
+                    replace(world, call, pair(&host, &port), Some(pair(&to, &to_port)))
+                }),
+            );
+    }
+    table
+}
+
+/// Replaces the primary, and responds with the recovery.
+async fn replace(State(world): State<World>, call: Call, hint: String, to: Option<String>) -> Answer {
+    let cluster = names::exactly(&world, &hint).await?;
+    // No resource records this refusal.
+    let request = request(&cluster, call, to.as_deref()).inspect_err(|reason| {
+        tracing::info!(cluster = %cluster.key, call = call.name(), by = requested_by(), reason, "API call refused");
+    })?;
+    let record = world.ask(&cluster.key, request).await?;
+    let message = match call {
+        Call::Graceful | Call::GracefulAuto => "graceful-master-takeover: successor promoted",
+        Call::ForceFailover | Call::ForceTakeover => "Master failed over",
+    };
+    Ok(done(message, record.map(|record| recovery::recovery(&cluster, &record))))
+}
+
+/// The resource to create for a call, or orchestrator's refusal.
+fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<Wish, String> {
+    let failover = |candidate| Wish::Failover(Box::new(forced(cluster, candidate)));
+    match (call, to) {
+        (Call::ForceFailover, None) => preconditions::force_failover(cluster).map(|()| failover(None)),
+        (Call::ForceTakeover, Some(to)) => Ok(failover(Some(preconditions::force_takeover(cluster, to)?.to_string()))),
+        // orchestrator has no such paths. A script gets here when a variable is empty or misplaced.
+        (Call::ForceFailover, Some(_)) => {
+            Err("force-master-failover takes no target: use force-master-takeover".to_owned())
+        }
+        (Call::ForceTakeover, None) => {
+            Err("force-master-takeover needs a target: add /HOST/PORT, or use force-master-failover".to_owned())
+        }
+        (Call::Graceful | Call::GracefulAuto, _) => {
+            let target = preconditions::graceful(cluster, to, call == Call::GracefulAuto)?;
+            Ok(Wish::Switchover(Box::new(MysqlSwitchoverSpec {
+                cluster_name: cluster.key.name.clone(),
+                to: target.map(|addr| addr.to_string()),
+                dry_run: false,
+                max_write_block: MAX_WRITE_BLOCK,
+                not_before: None,
+                deadline: None,
+                reason: Some(asked()),
+                requested_by: Some(requested_by()),
+            })))
+        }
+    }
+}
