@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 
 /// Pattern of a [`Duration`]; everything that matches can be read.
 pub const DURATION_PATTERN: &str = r"^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$";
+/// The pattern as a CEL rule. The API server reports a mismatch with `pattern` as a bare regular expression; a rule has a message.
+const DURATION_RULE: &str = "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')";
+/// Message of [`DURATION_RULE`].
+const DURATION_MESSAGE: &str = "must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is 24h";
 /// Longest text of a [`Duration`].
 const DURATION_LEN_MAX: u32 = 20;
 
@@ -18,7 +22,7 @@ pub struct Duration {
 
 /// A text that is no duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not a duration like 500ms, 10s or 1h30m: {0:?}")]
+#[error("not a duration like 500ms, 10s or 1h30m (the units are ms, s, m and h; a day is 24h): {0:?}")]
 pub struct DurationError(String);
 
 impl Duration {
@@ -105,7 +109,12 @@ impl JsonSchema for Duration {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "type": "string", "pattern": DURATION_PATTERN, "maxLength": DURATION_LEN_MAX })
+        json_schema!({
+            "type": "string",
+            "pattern": DURATION_PATTERN,
+            "maxLength": DURATION_LEN_MAX,
+            "x-kubernetes-validations": [{ "rule": DURATION_RULE, "message": DURATION_MESSAGE }],
+        })
     }
 }
 

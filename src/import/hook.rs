@@ -110,6 +110,7 @@ fn problem(text: &str, passwords: bool) -> Option<String> {
 fn hook(script: Script, text: String, image: &str) -> Hook {
     Hook {
         name: script.name,
+        events: Vec::new(),
         on: script.on,
         failure_policy: if script.aborts { FailurePolicy::Abort } else { FailurePolicy::Ignore },
         wait: script.waits,

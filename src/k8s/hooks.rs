@@ -60,7 +60,7 @@ pub fn event_of(on: Event) -> HookEvent {
 pub fn wanted(hooks: &[Hook]) -> Vec<Wanted> {
     let wanted = |hook: &Hook| Wanted {
         name: hook.name.clone(),
-        on: hook.on.iter().copied().map(read_event).collect(),
+        on: hook.runs_on().map(read_event).collect(),
         aborts: hook.failure_policy == FailurePolicy::Abort,
         waits: hook.wait,
         never: unsafe_line(hook),

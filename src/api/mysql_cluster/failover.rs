@@ -65,8 +65,9 @@ pub struct Detection {
     #[x_kube(validation = ("self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >= duration('2s') && duration(self) <= duration('10m')", "stallAfter must be from 2s to 10m"))]
     pub stall_after: Option<Duration>,
 
-    /// On: Baton commits a row of its own (table baton.canary) on the primary every second, so that a stall is noticed
-    /// while no client writes. One such commit is under way at most.
+    /// Enabled: Baton commits a row of its own (table baton.canary) on the primary every second, so that a stall is noticed
+    /// while no client writes. One such commit is under way at most. On and Off mean the same as Enabled and Disabled, but
+    /// need quotes in YAML.
     #[serde(default)]
     pub write_canary: WriteCanary,
 }
@@ -74,11 +75,23 @@ pub struct Detection {
 /// Whether Baton tries out whether the primary can commit.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum WriteCanary {
-    /// It does not.
+    /// Same as `Disabled`. YAML 1.1 reads it as false unless it is quoted.
     #[default]
     Off,
-    /// It does.
+    /// Same as `Enabled`. YAML 1.1 reads it as true unless it is quoted.
     On,
+    /// Baton writes no canary row.
+    Disabled,
+    /// Baton writes the canary row.
+    Enabled,
+}
+
+impl WriteCanary {
+    /// Whether the canary row is written.
+    #[must_use]
+    pub const fn is_enabled(self) -> bool {
+        matches!(self, Self::On | Self::Enabled)
+    }
 }
 
 /// How quickly silence counts.

@@ -14,13 +14,20 @@ use crate::api::common::Duration;
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.http), has(self.sql), has(self.dns), has(self.job), has(self.podTemplateName)].filter(given, given).size() == 1", "a hook must have exactly one of http, sql, dns, job and podTemplateName"))]
-#[x_kube(validation = ("!has(self.dns) || has(self.dns.rfc2136.name) && self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])", "a hook with dns must have a name and be on PostPrimaryFailover or PostSwitchover: otherwise there is no new primary"))]
+#[x_kube(validation = ("has(self.events) != has(self.on)", "a hook needs exactly one of events and on; prefer events, because YAML reads an unquoted on as true"))]
+#[x_kube(validation = ("!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))", "a hook with dns must have a name and be on PostPrimaryFailover or PostSwitchover: otherwise there is no new primary"))]
 pub struct Hook {
     /// Name, unique in the cluster.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
 
-    /// Events that run it.
+    /// Events that run the hook, for example PostFailover.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(min = 1, max = 8))]
+    pub events: Vec<HookEvent>,
+
+    /// Another name for events. It needs quotes in YAML ("on"), because kubectl and Helm read an unquoted on as true.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 8))]
     pub on: Vec<HookEvent>,
 
@@ -61,6 +68,13 @@ pub struct Hook {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub pod_template_name: Option<String>,
+}
+
+impl Hook {
+    /// Returns the events that run the hook, whether they are listed in `events` or in `on`.
+    pub fn runs_on(&self) -> impl Iterator<Item = HookEvent> {
+        self.events.iter().chain(&self.on).copied()
+    }
 }
 
 fn timeout() -> Duration {

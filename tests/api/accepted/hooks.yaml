@@ -27,3 +27,18 @@ spec:
   - name: name
     "on": [PostPrimaryFailover]
     dns: {rfc2136: {server: "ns.example:53", zone: db.example, name: shop.db.example, ttl: 5s, tsigSecretName: shop-dns}}
+---
+apiVersion: mysql.baton.dev/v1alpha1
+kind: MysqlCluster
+metadata:
+  name: shop
+spec:
+  credentials:
+    secretName: shop-baton
+  servers:
+  - host: db-1.example
+  detection: {writeCanary: Enabled}
+  hooks:
+  - name: name
+    events: [PostPrimaryFailover, PostSwitchover]
+    dns: {rfc2136: {server: "ns.example:53", zone: db.example, name: shop.db.example}}

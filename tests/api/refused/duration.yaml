@@ -1,5 +1,5 @@
-# Refused by: schema
-# Message: should match
+# Refused by: rule
+# Message: must be a duration in the units ms, s, m and h, such as 10s or 1h30m
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -16,3 +16,17 @@ spec:
   - name: name
     "on": [PostPrimaryFailover, PreSwitchover]
     dns: {rfc2136: {server: "ns.example:53", zone: db.example}}
+---
+apiVersion: mysql.baton.dev/v1alpha1
+kind: MysqlCluster
+metadata:
+  name: shop
+spec:
+  credentials:
+    secretName: shop-baton
+  servers:
+  - host: db-1.example
+  hooks:
+  - name: name
+    events: [PreSwitchover]
+    dns: {rfc2136: {server: "ns.example:53", zone: db.example, name: shop.db.example}}

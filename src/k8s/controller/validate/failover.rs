@@ -16,7 +16,7 @@ pub(super) fn detection(spec: &MysqlClusterSpec) -> Detection {
     let found = Detection::of(tier, heartbeat_ms, enforce);
     Detection {
         stall_ms: spec.detection.stall_after.map_or(found.stall_ms, crate::api::common::Duration::as_ms),
-        write_canary: spec.detection.write_canary == wire::WriteCanary::On,
+        write_canary: spec.detection.write_canary.is_enabled(),
         ..found
     }
 }
