@@ -63,6 +63,7 @@ use crate::{
         controller::{
             mysql_cluster::{Controller, Scope},
             ownership::{Owners, Ownership},
+            show::WritePermits,
         },
         deadline,
         events::Events,
@@ -153,6 +154,7 @@ struct Shared {
     client: Client,
     /// For what only shows something.
     showing: Client,
+    status_writes: WritePermits,
     clock: SystemClock,
     leader: Leader,
     identity: String,
@@ -252,14 +254,14 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     };
     let endpoints = http::Endpoints { metrics: Arc::clone(&metrics), ready: is_ready, level, served };
     let http = serve(&settings, &endpoints, &stop).await?;
-    let namespaces = if settings.namespaces.is_empty() { "all".to_owned() } else { settings.namespaces.join(", ") };
-    Started { version: env!("CARGO_PKG_VERSION"), identity: &identity, namespaces: &namespaces }.emit(&metrics);
+    log_start(&settings, &identity, &metrics);
 
     let (events, publishing) = Events::new(&client, &identity);
     let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
     let mut publishing = AbortOnDrop(tokio::spawn(join(publishing, sending).map(|((), ())| ())));
     let shared = Shared {
         showing: order::showing(&client),
+        status_writes: WritePermits::default(),
         client,
         clock,
         leader,
@@ -292,6 +294,11 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     let _served = timeout(STOP, http.join_all()).await;
     drop(telling);
     result
+}
+
+fn log_start(settings: &Settings, identity: &str, metrics: &Metrics) {
+    let namespaces = if settings.namespaces.is_empty() { "all".to_owned() } else { settings.namespaces.join(", ") };
+    Started { version: env!("CARGO_PKG_VERSION"), identity, namespaces: &namespaces }.emit(metrics);
 }
 
 /// Stands for election once it is known what there is to lead: who cannot read that keeps nobody else from it.

@@ -3,6 +3,7 @@
 
 pub mod apply;
 pub mod asked;
+mod cache;
 pub mod changes;
 pub mod client;
 pub mod conditions;

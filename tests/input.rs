@@ -34,6 +34,8 @@ mod hooks;
 mod installations;
 #[path = "input/jobs.rs"]
 mod jobs;
+#[path = "input/limits.rs"]
+mod limits;
 #[path = "input/operated.rs"]
 mod operated;
 #[path = "input/ownership.rs"]

@@ -135,6 +135,9 @@ impl Keeper {
     /// One comparison of the inventory with the objects. `missing`: as it was before; nobody is once it failed.
     async fn pass(&mut self, fleet: &Fleet, missing: BTreeMap<String, Mono>) -> Found {
         let failed = |reason, problem: String| Found { problems: vec![problem], reason, ..Found::default() };
+        if let Some(excess) = fleet.excess() {
+            return failed("InvalidTemplate", excess.to_owned());
+        }
         if let Some(field) = twice(fleet.template()) {
             return failed("InvalidTemplate", format!("template.{field}: the inventory tells it"));
         }

@@ -2,7 +2,8 @@
 //! only shows something. When a zone is lost, all clusters write at once, and none is to wait for another's Events.
 //!
 //! At most [`ALL`] writes are under way, of which at most [`CALM`] can wait; each kind in the order in which they
-//! came. After the server asked for patience, what can wait does. Leases and reads are never held up. Whoever waits
+//! came. After the server asked for patience, what can wait does. Leases and the reads of failovers are never held up.
+//! At most [`READS`] other reads are under way, because each needs a connection of its own. Whoever waits
 //! too long gives up by its own deadline; that failovers do not wait too long for each other is the work of
 //! [`crate::engine::turns`].
 
@@ -25,14 +26,18 @@ use tower::{Layer, Service, ServiceExt, service_fn};
 const ALL: usize = 32;
 /// Of those, writes that can wait.
 const CALM: usize = 8;
+/// Background reads under way.
+const READS: usize = 16;
 /// Patience, when the server does not say how much, and at most.
 const PATIENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
 /// What a write is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Class {
-    /// It is a read, or it keeps the Lease.
+    /// It is a read that a failover may wait for, or it keeps the Lease.
     Free,
+    /// It is a read that every cluster makes, for its status or to refresh a Secret.
+    Background,
     /// A failover waits for it.
     Urgent,
     /// It shows something.
@@ -59,10 +64,12 @@ pub(super) fn showing(client: &Client) -> Client {
 impl Class {
     fn of<B>(request: &Request<B>) -> Self {
         let plural = request.uri().path().split('/').skip_while(|word| *word != "namespaces").nth(2);
+        let shows = request.extensions().get::<Shows>().is_some();
         match plural {
+            _ if *request.method() == Method::GET && (shows || plural == Some("secrets")) => Self::Background,
             _ if *request.method() == Method::GET => Self::Free,
             Some("leases") => Self::Free,
-            _ if request.extensions().get::<Shows>().is_some() => Self::Calm,
+            _ if shows => Self::Calm,
             Some("mysqlclusters" | "mysqlfailovers" | "mysqlswitchovers" | "services" | "endpointslices" | "jobs") => {
                 Self::Urgent
             }
@@ -76,12 +83,14 @@ impl Class {
 pub(super) struct Order {
     all: Arc<Semaphore>,
     calm: Arc<Semaphore>,
+    reads: Arc<Semaphore>,
     rest_until: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Default for Order {
     fn default() -> Self {
-        Self { all: Arc::new(Semaphore::new(ALL)), calm: Arc::new(Semaphore::new(CALM)), rest_until: Arc::default() }
+        let [all, calm, reads] = [ALL, CALM, READS].map(|permits| Arc::new(Semaphore::new(permits)));
+        Self { all, calm, reads, rest_until: Arc::default() }
     }
 }
 
@@ -150,6 +159,10 @@ where
                     order.rest().await;
                     turn
                 }
+                Class::Background => {
+                    let _turn = order.reads.acquire().await.ok();
+                    return inner.oneshot(request).await;
+                }
                 Class::Free | Class::Urgent => None,
             };
             let _turn = order.all.acquire().await.ok();
@@ -186,6 +199,7 @@ mod tests {
     fn what_a_failover_waits_for_is_urgent() {
         for (method, path, class) in [
             (Method::GET, RECORD, Class::Free),
+            (Method::GET, "/api/v1/namespaces/prod/secrets/shop", Class::Background),
             (Method::PUT, LEASE, Class::Free),
             (Method::PUT, RECORD, Class::Urgent),
             (Method::POST, JOB, Class::Urgent),
@@ -195,7 +209,11 @@ mod tests {
             let mut asked = request(method.clone(), path);
             assert_eq!(Class::of(&asked), class, "{method} {path}");
             asked.extensions_mut().insert(Shows);
-            let shown = if class == Class::Urgent { Class::Calm } else { class };
+            let shown = match class {
+                _ if method == Method::GET => Class::Background,
+                Class::Urgent => Class::Calm,
+                other => other,
+            };
             assert_eq!(Class::of(&asked), shown, "{method} {path}");
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! Made from a `MysqlCluster` by the Kubernetes shell; nothing in here can be invalid.
 
-mod patterns;
+pub(crate) mod patterns;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -14,6 +14,8 @@ use crate::core::hook;
 
 /// Of an answer that is no success so many characters are told.
 const ANSWER_LEN_MAX: usize = 256;
+/// Bytes read of an error page. The rest is not downloaded.
+const ERROR_PAGE_MAX: usize = 16 * 1024;
 
 /// One request, with `$(NAME)` for hook variables in its URL, headers and body.
 #[derive(Debug, Clone)]
@@ -39,13 +41,18 @@ pub struct Request {
 /// # Errors
 /// Why it was not sent, or not answered with success.
 pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Result<u16, String> {
-    let answer = ask(request, variables).await?;
+    let mut answer = ask(request, variables).await?;
     let status = answer.status();
     if status.is_success() {
         return Ok(status.as_u16());
     }
-    let text = answer.text().await.unwrap_or_default();
-    let text: String = text.trim().chars().take(ANSWER_LEN_MAX).collect();
+    let mut page = Vec::new();
+    while page.len() < ERROR_PAGE_MAX
+        && let Ok(Some(part)) = answer.chunk().await
+    {
+        page.extend_from_slice(&part);
+    }
+    let text: String = String::from_utf8_lossy(&page).trim().chars().take(ANSWER_LEN_MAX).collect();
     Err(format!("answered with {status}: {text}"))
 }
 
@@ -71,12 +78,16 @@ pub async fn exchange(request: &Request, most: usize) -> Result<(StatusCode, Vec
 }
 
 async fn read(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
+    let too_long = || format!("the answer is longer than {most} bytes");
+    if answer.content_length().is_some_and(|length| usize::try_from(length).map_or(true, |length| length > most)) {
+        return Err(too_long());
+    }
     let mut body = Vec::new();
     while let Some(part) = answer.chunk().await.map_err(|error| words(&error))? {
-        body.extend_from_slice(&part);
-        if body.len() > most {
-            return Err(format!("the answer is longer than {most} bytes"));
+        if body.len().saturating_add(part.len()) > most {
+            return Err(too_long());
         }
+        body.extend_from_slice(&part);
     }
     Ok(body)
 }
@@ -151,9 +162,52 @@ fn words(error: &reqwest::Error) -> String {
 #[cfg(test)]
 mod tests {
     use axum::Router;
-    use tokio::net::TcpListener;
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+        task::JoinHandle,
+    };
 
     use super::*;
+
+    /// Serves one response with a body of 300 MB. The task returns how many megabytes the client took.
+    async fn huge_page(head: &'static str) -> (Request, JoinHandle<usize>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let server = tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut asked = Vec::new();
+            while !asked.ends_with(b"\r\n\r\n") {
+                asked.push(stream.read_u8().await.unwrap());
+            }
+            stream.write_all(format!("HTTP/1.1 {head}\r\n\r\n").as_bytes()).await.unwrap();
+            let (megabyte, mut sent) = (vec![b'x'; 1_000_000], 0);
+            while sent < 300 && stream.write_all(&megabyte).await.is_ok() {
+                sent += 1;
+            }
+            sent
+        });
+        let (headers, secret_headers) = Default::default();
+        let (method, timeout) = ("GET".to_owned(), Duration::from_secs(60));
+        (Request { url, method, headers, secret_headers, body: None, ca: None, timeout }, server)
+    }
+
+    #[tokio::test]
+    async fn only_the_start_of_a_huge_error_page_is_read() {
+        let (request, server) = huge_page("500 Internal Server Error").await;
+        let error = send(&request, &BTreeMap::new()).await.unwrap_err();
+        assert_eq!(error, format!("answered with 500 Internal Server Error: {}", "x".repeat(256)));
+        assert!(server.await.unwrap() < 50, "more than the socket buffers hold was read");
+    }
+
+    #[tokio::test]
+    async fn a_response_past_the_limit_is_refused_without_reading_it() {
+        for head in ["200 OK", "200 OK\r\nContent-Length: 300000000"] {
+            let (request, server) = huge_page(head).await;
+            assert_eq!(exchange(&request, 1000).await.unwrap_err(), "the answer is longer than 1000 bytes");
+            assert!(server.await.unwrap() < 50, "more than the socket buffers hold was read");
+        }
+    }
 
     #[tokio::test]
     async fn only_a_method_with_a_body_sends_all_variables_unasked() {

@@ -3,6 +3,7 @@
 
 mod browser;
 pub mod caller;
+mod connections;
 mod failures;
 mod given;
 pub mod proxy;

@@ -6,14 +6,12 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{
-    Api, Client, ResourceExt,
-    api::{ListParams, PostParams},
-};
+use kube::{Api, Client, ResourceExt, api::PostParams};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Map, Value};
 
 use super::{
+    cache,
     conditions::{self, Wanted},
     deadline::{CallError, call},
     secrets::{SecretError, fetch},
@@ -129,6 +127,11 @@ impl Fleet {
         &self.object.spec.template
     }
 
+    /// The limit that its template exceeds, as a message. [`Fleet::template`] is empty in that case.
+    pub(crate) fn excess(&self) -> Option<&str> {
+        cache::excess(&self.object.metadata)
+    }
+
     /// When objects go.
     #[must_use]
     pub fn prune(&self) -> Prune {
@@ -238,8 +241,8 @@ impl Fleets {
     pub async fn all(&self) -> Result<Vec<Fleet>, CallError> {
         let (mut all, mut closed) = (Vec::new(), Vec::new());
         for api in &self.apis {
-            match call("list the MysqlFleets", api.list(&ListParams::default())).await {
-                Ok(found) => all.extend(found.items.into_iter().map(|object| Fleet { object })),
+            match cache::list(api, "list the MysqlFleets").await {
+                Ok(found) => all.extend(found.into_iter().map(|object| Fleet { object })),
                 Err(error) if error.is_forbidden() || error.is_not_found() => closed.push(error),
                 Err(error) => return Err(error),
             }

@@ -55,6 +55,16 @@ pub enum SecretError {
         /// The key.
         key: &'static str,
     },
+    /// The keys that Baton uses are too large.
+    #[error("secret {name}: the keys that Baton uses have {size} bytes, and the limit is {limit} bytes")]
+    TooLarge {
+        /// Its name.
+        name: String,
+        /// Their size in bytes.
+        size: usize,
+        /// The limit in bytes.
+        limit: usize,
+    },
     /// The API server.
     #[error(transparent)]
     Call(#[from] CallError),
@@ -67,7 +77,7 @@ impl SecretError {
         match self {
             Self::Missing(_) => "SecretMissing",
             Self::Forbidden(_) => "SecretForbidden",
-            Self::NoKey { .. } | Self::NotText { .. } => "SecretIncomplete",
+            Self::NoKey { .. } | Self::NotText { .. } | Self::TooLarge { .. } => "SecretIncomplete",
             Self::Call(_) => "ApiUnavailable",
         }
     }
@@ -90,6 +100,17 @@ pub async fn fetch(api: &Api<Secret>, name: &str) -> Result<Loaded, SecretError>
 }
 
 impl Loaded {
+    /// Keeps only `keys`, for a Secret that stays in memory. `limit` is their total size in bytes.
+    pub(crate) fn only(self, keys: &[&str], limit: usize) -> Result<Self, SecretError> {
+        let mut data = std::sync::Arc::unwrap_or_clone(self.content).data.unwrap_or_default();
+        data.retain(|key, _| keys.contains(&key.as_str()));
+        let size = data.values().map(|value| value.0.len()).sum();
+        if size > limit {
+            return Err(SecretError::TooLarge { name: self.name, size, limit });
+        }
+        Ok(Self { content: Secret { data: Some(data), ..Secret::default() }.into(), ..self })
+    }
+
     /// Its name.
     #[must_use]
     pub fn name(&self) -> &str {
@@ -164,6 +185,17 @@ mod tests {
         assert_eq!(loaded, fetch(&api, "s").await.unwrap());
         put(&server, &json!({ "username": "YmF0b24K", "password": "bmV3" }));
         assert_ne!(loaded, fetch(&api, "s").await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn only_the_keys_in_use_are_kept_and_count_against_the_limit() {
+        let server = ApiServer::new();
+        put(&server, &json!({ "password": "aHVudGVyMg==", "keystore": "AAAA".repeat(100_000) }));
+        let loaded = fetch(&Api::default_namespaced(server.client()), "s").await.unwrap();
+        let kept = loaded.clone().only(&["password"], 7).unwrap();
+        assert_eq!(kept.texts().collect::<Vec<_>>(), [("password".to_owned(), "hunter2".to_owned())]);
+        let error = loaded.only(&["password"], 6).unwrap_err().to_string();
+        assert_eq!(error, "secret s: the keys that Baton uses have 7 bytes, and the limit is 6 bytes");
     }
 
     #[tokio::test]

@@ -53,6 +53,15 @@ fn value_text(value: &Value) -> Option<Cow<'_, str>> {
     }
 }
 
+/// The memory that a row takes, in bytes.
+pub(super) fn size(row: &Row) -> usize {
+    let heap = |index| match row.as_ref(index) {
+        Some(Value::Bytes(bytes)) => bytes.len(),
+        _ => 0,
+    };
+    size_of::<Row>() + (0..row.len()).map(|index| size_of::<Value>() + heap(index)).sum::<usize>()
+}
+
 /// The first column of a row, bounded.
 pub(super) fn first_text(row: &Row) -> Option<String> {
     value_text(row.as_ref(0)?).map(|text| text.chars().take(TEXT_MAX).collect())

@@ -28,6 +28,10 @@ use crate::core::{
 
 /// Longest answer accepted, in bytes.
 const PACKET_MAX: usize = 16 * 1024 * 1024;
+/// Longest row in the result of a user's query, in bytes. The driver refuses a longer one when it reads the packet header.
+const USER_ROW_MAX: usize = 64 * 1024;
+/// Memory for the rows of one text of Baton's own statements, in bytes.
+const RESULT_MAX: usize = 32 * 1024 * 1024;
 /// The server ends a session that is idle for longer, in seconds.
 const IDLE_S: usize = 3600;
 
@@ -108,10 +112,30 @@ impl Session {
         program: &str,
         budget_ms: u64,
     ) -> Result<Self, SessionError> {
+        Self::open(addr, options, known, program, PACKET_MAX, budget_ms).await
+    }
+
+    /// Connects for [`Session::user_query`], with the row limit of user queries.
+    pub(super) async fn connect_for_user_queries(
+        addr: &ServerAddr,
+        options: &Options,
+        known: &Known,
+    ) -> Result<Self, SessionError> {
+        Self::open(addr, options, known, "baton/queries", USER_ROW_MAX, options.connect_ms).await
+    }
+
+    async fn open(
+        addr: &ServerAddr,
+        options: &Options,
+        known: &Known,
+        program: &str,
+        packet_max: usize,
+        budget_ms: u64,
+    ) -> Result<Self, SessionError> {
         let limit = Duration::from_millis(budget_ms);
         let connect = async {
             let ips = resolve(addr, limit / RESOLVE_SHARE).await?;
-            let target = Target { addr, port: addr.port(), ips, options, known, program };
+            let target = Target { addr, port: addr.port(), ips, options, known, program, packet_max };
             let first = target.connect(&options.operator).await;
             match (first, &options.operator_before) {
                 (Err(error), Some(before)) if error.kind == FailureKind::Credentials => target.connect(before).await,
@@ -261,10 +285,19 @@ impl Session {
 
     async fn run_all(&mut self, text: &str, results: usize) -> Result<Vec<Vec<Row>>, SessionError> {
         let mut answer = self.conn.query_iter(text).await.map_err(SessionError::from)?;
-        let mut all = Vec::with_capacity(results);
+        let (mut all, mut size) = (Vec::with_capacity(results), 0_usize);
         for answered in 0..results {
-            let rows = answer.collect::<Row>().await;
-            all.push(rows.map_err(|error| SessionError { answered, ..SessionError::from(error) })?);
+            let failed = |error: SessionError| SessionError { answered, ..error };
+            let mut kept = Vec::new();
+            while let Some(row) = answer.next().await.map_err(|error| failed(error.into()))? {
+                size = size.saturating_add(rows::size(&row));
+                if size > RESULT_MAX {
+                    let message = format!("the result is larger than the limit of {RESULT_MAX} bytes");
+                    return Err(failed(SessionError::new(FailureKind::Statement, &message)));
+                }
+                kept.push(row);
+            }
+            all.push(kept);
         }
         answer.drop_result().await.map_err(|error| SessionError { answered: results, ..SessionError::from(error) })?;
         Ok(all)
@@ -279,7 +312,7 @@ impl Session {
     /// One value of a user's query: prepared, so that it is one statement, and read only.
     ///
     /// # Errors
-    /// [`SessionError`]; after `Silent` the session must be dropped.
+    /// [`SessionError`]. The session must be dropped after `Silent`, and after `NotMysql`, which reports an oversized row.
     pub async fn user_query(&mut self, text: &str, budget_ms: u64) -> Result<Option<String>, SessionError> {
         if !dialect::only_reads(text) {
             return Err(SessionError::new(FailureKind::Statement, "only a SELECT without INTO or a SHOW is asked"));
@@ -287,11 +320,17 @@ impl Session {
         let ask = async {
             self.conn.query_drop(dialect::READ_ONLY_BEGIN).await?;
             let row: Result<Option<Row>, _> = self.conn.exec_first(text, ()).await;
-            self.conn.query_drop(dialect::READ_ONLY_END).await?;
+            if !row.as_ref().is_err_and(is_oversized) {
+                self.conn.query_drop(dialect::READ_ONLY_END).await?;
+            }
             row
         };
         let limit = Duration::from_millis(budget_ms);
         let row = timeout(limit, ask).await.map_err(|_| SessionError::silent("a query of the cluster", budget_ms))?;
+        if row.as_ref().is_err_and(is_oversized) {
+            let message = format!("it returned a row larger than the limit of {USER_ROW_MAX} bytes");
+            return Err(SessionError::new(FailureKind::NotMysql, &message));
+        }
         Ok(row.map_err(SessionError::from)?.and_then(|row| rows::first_text(&row)))
     }
 
@@ -326,6 +365,7 @@ struct Target<'a> {
     options: &'a Options,
     known: &'a Known,
     program: &'a str,
+    packet_max: usize,
 }
 
 impl Target<'_> {
@@ -374,10 +414,16 @@ impl Target<'_> {
             .stmt_cache_size(0)
             .tcp_nodelay(true)
             .tcp_keepalive(Some(Duration::from_secs(10)))
-            .max_allowed_packet(Some(PACKET_MAX))
+            .max_allowed_packet(Some(self.packet_max))
             .wait_timeout(Some(IDLE_S))
             .connect_attribute("program_name", self.program)
     }
+}
+
+/// Whether the driver refused a packet for its size. The connection is unusable then. The driver does not export the type
+/// of this error, so its text is compared.
+fn is_oversized(error: &mysql_async::Error) -> bool {
+    matches!(error, mysql_async::Error::Io(_)) && error.to_string().contains("larger than max_allowed_packet")
 }
 
 fn ms(duration: Duration) -> u64 {

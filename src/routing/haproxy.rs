@@ -115,7 +115,11 @@ impl Place {
             let mut stream = TcpStream::connect(&self.address).await?;
             stream.write_all(format!("{command}\n").as_bytes()).await?;
             let mut answer = Vec::new();
-            stream.take(ANSWER_MAX).read_to_end(&mut answer).await?;
+            let mut limited = stream.take(ANSWER_MAX + 1);
+            limited.read_to_end(&mut answer).await?;
+            if limited.limit() == 0 {
+                return Err(std::io::Error::other(format!("the answer is longer than {ANSWER_MAX} bytes")));
+            }
             Ok(String::from_utf8_lossy(&answer).into_owned())
         };
         work.await.map_err(|error| HaProxyError::Unreachable(self.address.clone(), error))

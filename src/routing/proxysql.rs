@@ -119,18 +119,20 @@ impl Group {
     async fn is_led(&self, conn: &mut Conn) -> Result<bool, mysql_async::Error> {
         // One that was taken out is OFFLINE_HARD until its connections have ended. ProxySQL itself shuns one that does not
         // answer, and takes it back.
-        let rows: Vec<Row> = conn
-            .query(format!(
-                "SELECT hostname, port, status FROM runtime_mysql_servers \
-                 WHERE hostgroup_id = {} AND status <> 'OFFLINE_HARD'",
-                self.id
-            ))
-            .await?;
-        let count = rows.len();
-        let rows = rows.into_iter().filter_map(|row| from_row_opt::<(String, u16, String)>(row).ok());
-        let usable = rows.filter(|(_, _, status)| status != "OFFLINE_SOFT");
-        let found: BTreeSet<_> = usable.filter_map(|(host, port, _)| ServerAddr::new(&host, port).ok()).collect();
-        Ok(found.len() == count && found == self.members.all())
+        let query = format!(
+            "SELECT hostname, port, status FROM runtime_mysql_servers \
+             WHERE hostgroup_id = {} AND status <> 'OFFLINE_HARD'",
+            self.id
+        );
+        // Rows are compared as they arrive, so a result of any size costs no memory.
+        let mut missing = self.members.all();
+        let is_member = |only_members: bool, row: Row| {
+            let usable = from_row_opt::<(String, u16, String)>(row).ok().filter(|row| row.2 != "OFFLINE_SOFT");
+            let server = usable.and_then(|(host, port, _)| ServerAddr::new(&host, port).ok());
+            only_members && server.is_some_and(|server| missing.remove(&server))
+        };
+        let only_members = conn.query_fold(query, true, is_member).await?;
+        Ok(only_members && missing.is_empty())
     }
 
     /// Returns the statements that make the members, and no other server, `ONLINE` in this hostgroup. `settings` comes

@@ -77,7 +77,7 @@ const EXCEPTIONS: &[Exception] = &[
 
 /// All that the core may use besides itself. What is not here is a clock, IO or a thread; of `std::net` the
 /// addresses are meant and of `std::sync` Arc, clippy.toml bans the rest.
-const CORE_CRATES: &[&str] = &["serde", "jiff", "regex", "thiserror"];
+const CORE_CRATES: &[&str] = &["serde", "jiff", "regex", "regex_syntax", "thiserror"];
 const CORE_STD: &[&str] = &["std::collections", "std::fmt", "std::mem", "std::net", "std::str", "std::sync"];
 
 /// Crates that stay in some rooms: the outside has one door each.

@@ -74,7 +74,9 @@ impl Report {
     pub(super) fn new(shared: Shared, key: ClusterKey) -> Self {
         let (shown, receiver) = watch::channel(None);
         let asked = shared.clone();
-        let shower = Shower::new(&shared.showing, &key).run(receiver, move || asked.leads());
+        let shower = Shower::new(&shared.showing, &key)
+            .with_permits(shared.status_writes.clone())
+            .run(receiver, move || asked.leads());
         Self {
             tending: Tending::new(shared.client.clone(), key.clone()),
             exports: Exports::new(shared.clone(), key.clone()),

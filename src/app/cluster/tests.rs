@@ -46,6 +46,7 @@ fn shared() -> Shared {
         events: Events::new(&client, &identity).0,
         metrics: Arc::new(Metrics::new("0").unwrap()),
         showing: client.clone(),
+        status_writes: Default::default(),
         client,
         clock,
         identity,

@@ -63,6 +63,7 @@ impl Stage {
         };
         let shared = Shared {
             showing: client.clone(),
+            status_writes: Default::default(),
             client: client.clone(),
             clock,
             leader,

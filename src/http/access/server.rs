@@ -5,11 +5,10 @@ use std::{
     fmt, io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     pin::pin,
-    sync::Arc,
     time::Duration,
 };
 
-use axum::{Router, http::Request};
+use axum::{Router, extract, http::Request};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto::Builder,
@@ -18,7 +17,6 @@ use hyper_util::{
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    sync::{OwnedSemaphorePermit, Semaphore},
     time::{sleep, timeout},
 };
 use tokio_rustls::TlsAcceptor;
@@ -27,14 +25,15 @@ use tower::{Layer, util::MapRequestLayer};
 
 use super::{
     Access,
+    connections::{Connections, Login, Slot},
     tls::{self, Certificates, Files},
 };
 use crate::http::orchestrator;
 
-/// Connections at the same time; more wait.
+/// Concurrent connections to the API.
 const CONNECTIONS: usize = 256;
-/// The same where probes and scrapes come.
-const OPEN_CONNECTIONS: usize = 4096;
+/// Concurrent connections to a port for probes and scrapes. No client logs in there, so the oldest one always makes room.
+const OPEN_CONNECTIONS: usize = 1024;
 /// Longest head of a request, in bytes.
 const HEAD: usize = 16 * 1024;
 /// How long a client may take to agree on TLS, and then for what it asks.
@@ -111,6 +110,12 @@ impl Server {
     /// Has `router` answer whom `access` lets in, below `prefix` too, until `stop` is cancelled and whoever was asking then has
     /// an answer.
     pub async fn run(self, access: Access, prefix: &str, router: Router, stop: CancellationToken) {
+        // Only a request that `access` has let in reaches this layer.
+        let logged_in = |request: extract::Request| {
+            request.extensions().get::<Login>().into_iter().for_each(Login::succeeded);
+            request
+        };
+        let router = Router::new().fallback_service(MapRequestLayer::new(logged_in).layer(router));
         // Outside: the door knows paths without it.
         self.serve(orchestrator::below(prefix, access.guard(router)), CONNECTIONS, stop).await;
     }
@@ -121,13 +126,13 @@ impl Server {
     }
 
     async fn serve(mut self, router: Router, connections: usize, stop: CancellationToken) {
-        let (places, clients) = (Arc::new(Semaphore::new(connections)), TaskTracker::new());
+        let (mut connections, clients) = (Connections::new(connections), TaskTracker::new());
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => break,
-                accepted = accept(&self.listener, &places) => accepted,
+                accepted = accept(&self.listener, &mut connections) => accepted,
             };
-            let Ok((stream, address, place)) = accepted else {
+            let Ok((stream, address, slot)) = accepted else {
                 sleep(PAUSE).await;
                 continue;
             };
@@ -135,10 +140,13 @@ impl Server {
                 Some(certificates) => Some(certificates.acceptor().await),
                 None => None,
             };
-            let client = converse(stream, address, acceptor, router.clone(), stop.clone());
+            let client = converse(stream, address, slot.login.clone(), acceptor, router.clone(), stop.clone());
             clients.spawn(async move {
-                client.await;
-                drop(place);
+                tokio::select! {
+                    () = Box::pin(client) => {}
+                    () = slot.evicted.cancelled() => tracing::debug!(%address, "closed a connection without a login to make room"),
+                }
+                drop(slot);
             });
         }
         // Whoever listens here next does not have to wait for them.
@@ -149,27 +157,24 @@ impl Server {
 }
 
 /// The next client, once there is a place for it.
-async fn accept(
-    listener: &TcpListener,
-    places: &Arc<Semaphore>,
-) -> io::Result<(TcpStream, SocketAddr, OwnedSemaphorePermit)> {
-    let place = Arc::clone(places).acquire_owned().await.map_err(io::Error::other)?;
+async fn accept(listener: &TcpListener, connections: &mut Connections) -> io::Result<(TcpStream, SocketAddr, Slot)> {
     let (stream, address) = listener.accept().await?;
     // The last piece of an answer would wait up to 40 ms for the client to acknowledge the one before. A client that is gone is
     // noticed when it is read from.
     drop(stream.set_nodelay(true));
-    Ok((stream, address, place))
+    Ok((stream, address, connections.admit(address.ip()).await))
 }
 
 async fn converse(
     stream: TcpStream,
     address: SocketAddr,
+    login: Login,
     acceptor: Option<TlsAcceptor>,
     router: Router,
     stop: CancellationToken,
 ) {
     let Some(acceptor) = acceptor else {
-        return answer(stream, Peer::new(address, None), router, stop).await;
+        return answer(stream, Peer::new(address, None), login, router, stop).await;
     };
     let accepted = tokio::select! {
         accepted = timeout(PATIENCE, acceptor.accept(stream)) => accepted,
@@ -177,18 +182,20 @@ async fn converse(
     };
     let Ok(Ok(stream)) = accepted else { return };
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).and_then(tls::common_name);
-    answer(stream, Peer::new(address, certificate), router, stop).await;
+    answer(stream, Peer::new(address, certificate), login, router, stop).await;
 }
 
 /// Answers one client until it goes, or until `stop`.
 async fn answer(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     peer: Peer,
+    login: Login,
     router: Router,
     stop: CancellationToken,
 ) {
     let tell = move |mut request: Request<_>| {
         request.extensions_mut().insert(peer.clone());
+        request.extensions_mut().insert(login.clone());
         request
     };
     let service = TowerToHyperService::new(MapRequestLayer::new(tell).layer(router));
@@ -206,7 +213,7 @@ async fn answer(
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, path::Path};
+    use std::{fs, path::Path, sync::Arc};
 
     use axum::Extension;
     use rustls::{
@@ -271,6 +278,34 @@ mod tests {
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await.unwrap();
         assert!(answer.ends_with("\r\n\r\n127.0.0.1"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn idle_connections_without_a_login_make_room_for_clients() {
+        let server = Server::bind("127.0.0.1:0".parse().unwrap(), None).await.unwrap();
+        let address = server.address().unwrap();
+        let access = Access::new(Method::None, Power::default(), Arc::new(Names)).unwrap();
+        tokio::spawn(server.run(access, "", Router::new().fallback(|| async {}), CancellationToken::new()));
+        let connect = async || TcpStream::connect(address).await.unwrap();
+        let status = async |stream: &mut TcpStream, host: &str| {
+            stream.write_all(format!("HEAD /api/clusters HTTP/1.1\r\nHost: {host}\r\n\r\n").as_bytes()).await.unwrap();
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(stream.read_u8().await.unwrap());
+            }
+            String::from_utf8(head).unwrap().split(' ').nth(1).unwrap().to_owned()
+        };
+        let (mut client, mut refused) = (connect().await, connect().await);
+        assert_eq!(status(&mut client, "localhost").await, "200");
+        assert_eq!(status(&mut refused, "elsewhere").await, "403");
+        let mut idle = Vec::new();
+        for _ in 0..CONNECTIONS {
+            idle.push(connect().await);
+        }
+        assert_eq!(status(&mut connect().await, "localhost").await, "200");
+        // Had the new client waited for the idle timeout, that would have closed this connection first.
+        assert_eq!(status(&mut client, "localhost").await, "200");
+        assert_eq!(refused.read(&mut [0]).await.unwrap(), 0, "a refused request is no login");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use axum::{
     extract::{Path, State},
     routing::get,
 };
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 
 use super::{
     Answer, Parameters, World,
@@ -18,7 +18,11 @@ use super::{
 };
 use crate::{
     api::mysql_operation::OperationAction as Action,
-    core::{id::ServerAddr, relocation::obstacle},
+    core::{
+        id::ServerAddr,
+        policy::patterns::{Compiler, PatternError},
+        relocation::obstacle,
+    },
 };
 
 type Server = (String, String);
@@ -141,9 +145,10 @@ async fn replicas_below(State(world): State<World>, asked: Parameters, server: S
 /// Which servers are meant, by their `host:port`; `None`: all.
 fn pattern(asked: &Parameters) -> Result<Option<Regex>, String> {
     let Some(text) = asked.get("pattern").filter(|text| !text.is_empty()) else { return Ok(None) };
-    // Names of hosts are the same in upper and lower case.
-    let pattern = RegexBuilder::new(text).case_insensitive(true).build();
-    pattern.map(Some).map_err(|_| format!("{text:?} is no regular expression"))
+    Compiler::default().compile(text).map(Some).map_err(|error| match error {
+        PatternError::Syntax => format!("{text:?} is no regular expression"),
+        limit => format!("{text:?} {limit}"),
+    })
 }
 
 /// Has those replicas of a server that are meant replicate from `source`, or connect to the server anew.

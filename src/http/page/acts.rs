@@ -66,7 +66,10 @@ async fn arrive(request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     match timeout(ARRIVAL, to_bytes(body, ASKED_LEN_MAX)).await {
         Ok(Ok(body)) => next.run(Request::from_parts(parts, body.into())).await,
-        Ok(Err(_)) => (StatusCode::PAYLOAD_TOO_LARGE, "the request is too long").into_response(),
+        Ok(Err(_)) => {
+            (StatusCode::PAYLOAD_TOO_LARGE, format!("the request is too long: the limit is {ASKED_LEN_MAX} bytes"))
+                .into_response()
+        }
         Err(_) => (StatusCode::REQUEST_TIMEOUT, "the request did not arrive").into_response(),
     }
 }

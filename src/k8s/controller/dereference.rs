@@ -13,6 +13,13 @@ use crate::{
     k8s::secrets::{Loaded, SecretError, fetch},
 };
 
+/// The keys of the credentials Secret.
+const ACCOUNT_KEYS: [&str; 4] = ["username", "password", "replication-username", "replication-password"];
+/// Total size of those keys, in bytes.
+const ACCOUNTS_MAX: usize = 16 * 1024;
+/// Size of `ca.crt`, and of `tls.crt` and `tls.key` together, in bytes. A bundle of all public authorities fits.
+const PEM_MAX: usize = 256 * 1024;
+
 /// The Secrets of a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Secrets {
@@ -30,14 +37,15 @@ impl Secrets {
     /// # Errors
     /// [`SecretError`] of the first that cannot be read.
     pub async fn read(api: &Api<Secret>, spec: &MysqlClusterSpec) -> Result<Self, SecretError> {
-        let optional = |name: Option<String>| async move {
+        let optional = |name: Option<String>, keys: &'static [&'static str]| async move {
             match name {
-                Some(name) => fetch(api, &name).await.map(Some),
+                Some(name) => fetch(api, &name).await?.only(keys, PEM_MAX).map(Some),
                 None => Ok(None),
             }
         };
-        let credentials = fetch(api, &spec.credentials.secret_name);
-        let (ca, client) = (optional(spec.tls.ca_secret_name.clone()), optional(spec.tls.client_secret_name.clone()));
+        let credentials = async { fetch(api, &spec.credentials.secret_name).await?.only(&ACCOUNT_KEYS, ACCOUNTS_MAX) };
+        let ca = optional(spec.tls.ca_secret_name.clone(), &["ca.crt"]);
+        let client = optional(spec.tls.client_secret_name.clone(), &["tls.crt", "tls.key"]);
         let (credentials, ca, client) = try_join3(credentials, ca, client).await?;
         Ok(Self { credentials, ca, client })
     }

@@ -38,13 +38,14 @@ use super::{
 use crate::{
     api::{MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec},
     core::{
+        discovery::SERVERS_MAX,
         id::{ClusterKey, ServerAddr},
         membership::Membership,
         rebuild::Rebuild,
     },
     k8s::{
+        cache,
         exports::saved,
-        mirror,
         mirror::Mirror,
         records::{membership::membership, rebuild::rebuilds},
         registrations::honouring,
@@ -186,7 +187,7 @@ impl Reconciler {
         let parsed = Selector::try_from(selector.clone()).map_err(|error| error.to_string());
         self.pods = Some(parsed.map(|parsed| {
             let api = Api::<Pod>::namespaced(self.client.clone(), &self.key.namespace);
-            let stream = mirror::watch(api, watcher::Config::default().labels_from(&parsed));
+            let stream = cache::watch(api, watcher::Config::default().labels_from(&parsed));
             Pods { selector: selector.clone(), stream, mirror: Mirror::default(), failing: false, refused: None }
         }));
     }
@@ -226,7 +227,16 @@ impl Reconciler {
             Some(Ok(pods)) if !pods.mirror.complete() => {
                 pods.refused.clone().map(|error| Err(Invalid::Selector(error)))
             }
-            Some(Ok(pods)) => Some(Ok(servers_of(pods.mirror.objects(), &self.inputs.places.borrow(), port))),
+            Some(Ok(pods)) => {
+                let servers = servers_of(pods.mirror.objects(), &self.inputs.places.borrow(), port);
+                Some(match pods.mirror.objects().find_map(|pod| cache::excess(&pod.metadata)) {
+                    Some(excess) => Err(Invalid::Selector(excess.to_owned())),
+                    None if servers.len() > SERVERS_MAX => {
+                        Err(Invalid::Selector(format!("it selects more than the limit of {SERVERS_MAX} running pods")))
+                    }
+                    None => Ok(servers),
+                })
+            }
         }
     }
 

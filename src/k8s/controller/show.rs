@@ -4,18 +4,18 @@
 //! A recovery under way is told by its record; most have ended before two seconds have passed, and what is written then
 //! says all of it at once.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use kube::{Api, Client, api::PostParams};
 use tokio::{
-    sync::watch,
+    sync::{Semaphore, watch},
     time::{Instant, sleep, sleep_until},
 };
 
 use super::status::{Shown, render};
 use crate::{
-    api::{FIELD_MANAGER, mysql_cluster::DurabilityMode},
+    api::{FIELD_MANAGER, MysqlClusterStatus, mysql_cluster::DurabilityMode},
     core::id::ClusterKey,
     k8s::{
         deadline::{CallError, call},
@@ -42,21 +42,68 @@ const UNDER_WAY_URGENT_PACE: Duration = Duration::from_secs(1);
 const UNDER_WAY_PACE: Duration = Duration::from_secs(3);
 /// Compare-and-swap attempts for one write.
 const SWAPS_MAX: u32 = 5;
+/// Concurrent status writes of all clusters. Each holds a whole object, which can have 1.5 MiB, in memory.
+const WRITES_MAX: usize = 8;
+
+/// The permits for status writes, which the writers of all clusters share.
+#[derive(Debug, Clone)]
+pub(crate) struct WritePermits(Arc<Semaphore>);
+
+impl Default for WritePermits {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(WRITES_MAX)))
+    }
+}
+
+/// The part of the stored object that decides whether a write is needed.
+#[derive(Debug)]
+struct Stored {
+    status: Option<MysqlClusterStatus>,
+    /// The object's own spec does not ask for semi-sync. The state to be shown may be older than that spec.
+    ends_semi_sync: bool,
+}
+
+impl Stored {
+    fn of(object: &StoredCluster) -> Self {
+        let ends_semi_sync = wishes(object).is_some_and(|spec| spec.durability.mode != DurabilityMode::SemiSync);
+        Self { status: object.status.clone(), ends_semi_sync }
+    }
+
+    /// The status to write, or `None` if the stored one is up to date.
+    fn update(&self, shown: &Shown) -> Option<MysqlClusterStatus> {
+        let mut status = render(shown, &self.status.clone().unwrap_or_default(), Timestamp::now());
+        status.semi_sync.take_if(|_| self.ends_semi_sync);
+        Some(status).filter(|status| self.status.as_ref() != Some(status))
+    }
+}
 
 /// The writer of one cluster's status.
 #[derive(Debug)]
 pub struct Shower {
     api: Api<StoredCluster>,
     name: String,
-    newest: Option<StoredCluster>,
+    newest: Option<Stored>,
     pace: Duration,
+    permits: WritePermits,
 }
 
 impl Shower {
     /// The writer for the cluster `key`.
     #[must_use]
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
-        Self { api: clusters(client, &key.namespace), name: key.name.clone(), newest: None, pace: PACE }
+        Self {
+            api: clusters(client, &key.namespace),
+            name: key.name.clone(),
+            newest: None,
+            pace: PACE,
+            permits: WritePermits::default(),
+        }
+    }
+
+    /// Shares the limit on concurrent writes with the writers of other clusters.
+    #[must_use]
+    pub(crate) fn with_permits(self, permits: WritePermits) -> Self {
+        Self { permits, ..self }
     }
 
     /// With another time between writes.
@@ -69,11 +116,12 @@ impl Shower {
     /// Writes whatever `shown` becomes until its sender is dropped. `leads` is asked before every write.
     pub async fn run(mut self, mut shown: watch::Receiver<Option<Shown>>, leads: impl Fn() -> bool) {
         let mut written: Option<Shown> = None;
-        let (mut last, mut began) = (None, None);
+        let (mut last, mut began, mut permit) = (None, None, None);
         loop {
             let wanted = shown.borrow_and_update().clone();
             let due = wanted.filter(|wanted| written.as_ref() != Some(wanted));
             let Some(wanted) = due else {
+                permit = None;
                 if shown.changed().await.is_err() {
                     return;
                 }
@@ -83,6 +131,7 @@ impl Shower {
             began = held(&wanted).map(|_| began.unwrap_or_else(Instant::now));
             let until = self.earliest(&wanted, written.as_ref(), last, began);
             if Instant::now() < until {
+                permit = None;
                 tokio::select! {
                     () = sleep_until(until) => {}
                     changed = shown.changed() => {
@@ -96,11 +145,18 @@ impl Shower {
             }
             if !leads() {
                 // Whoever led meanwhile may have written something else.
-                (written, self.newest) = (None, None);
+                (written, self.newest, permit) = (None, None, None);
                 sleep(RETRY).await;
                 continue;
             }
-            match self.write(&wanted).await {
+            let Some(writing) = permit.take() else {
+                // The state and the leadership can change during this wait, so both are checked again.
+                permit = Arc::clone(&self.permits.0).acquire_owned().await.ok();
+                continue;
+            };
+            let result = Box::pin(self.write(&wanted)).await;
+            drop(writing);
+            match result {
                 Err(error) if !error.is_not_found() => {
                     tracing::warn!(cluster = %self.name, "status of {} not written: {error}", self.name);
                     sleep(RETRY).await;
@@ -137,27 +193,24 @@ impl Shower {
     /// [`CallError`].
     pub async fn write(&mut self, shown: &Shown) -> Result<bool, CallError> {
         // A recovery that began a new epoch wrote it there.
-        let began = |object: &StoredCluster| shown.epoch() > object.status.as_ref().and_then(|status| status.epoch);
-        let mut object = match self.newest.take().filter(|object| !began(object)) {
-            Some(object) => object,
-            None => self.read().await?,
-        };
+        let began = |stored: &Stored| shown.epoch() > stored.status.as_ref().and_then(|status| status.epoch);
+        self.newest.take_if(|stored| began(stored) || stored.update(shown).is_some());
+        if self.newest.is_some() {
+            return Ok(false);
+        }
+        let mut object = self.read().await?;
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         for attempt in 1.. {
-            let previous = object.status.clone().unwrap_or_default();
-            let mut status = render(shown, &previous, Timestamp::now());
-            // By this object's own wish, where it can be read: what is to be shown may be older than it.
-            let ends = || wishes(&object).is_some_and(|spec| spec.durability.mode != DurabilityMode::SemiSync);
-            status.semi_sync.take_if(|_| ends());
-            if object.status.as_ref() == Some(&status) {
-                self.newest = Some(object);
+            let stored = Stored::of(&object);
+            let Some(status) = stored.update(shown) else {
+                self.newest = Some(stored);
                 return Ok(false);
-            }
+            };
             object.status = Some(status);
             let put = self.api.replace_status(&self.name, &params, &object);
             match call("write the status of the MysqlCluster", put).await {
-                Ok(stored) => {
-                    self.newest = Some(stored);
+                Ok(written) => {
+                    self.newest = Some(Stored::of(&written));
                     return Ok(true);
                 }
                 Err(error) if error.is_conflict() && attempt < SWAPS_MAX => object = self.read().await?,

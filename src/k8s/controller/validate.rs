@@ -12,7 +12,7 @@ use std::{
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 use secrecy::{ExposeSecret, SecretString};
 
 use super::{
@@ -28,7 +28,10 @@ use crate::{
     core::{
         id::{AddrError, ClusterKey, Epoch, ServerAddr},
         membership::Membership,
-        policy::{DiscoverFrom, Discovery, Policy, Promotion, PromotionRule, RelayLog, RuleMatch, Within},
+        policy::{
+            DiscoverFrom, Discovery, Policy, Promotion, PromotionRule, RelayLog, RuleMatch, Within,
+            patterns::{Compiler, PatternError},
+        },
         rebuild::Rebuild,
         snapshot::workload::Recorded,
     },
@@ -44,9 +47,6 @@ pub use self::{
     routing::{routes, wish},
     servers::{servers, told, under_maintenance},
 };
-
-/// Largest compiled pattern, in bytes: what users write must not cost the operator its memory.
-const PATTERN_SIZE_MAX: usize = 1 << 20;
 
 /// Why an object cannot be served.
 #[derive(Debug, thiserror::Error)]
@@ -73,6 +73,9 @@ pub enum Invalid {
         /// The pattern.
         pattern: String,
     },
+    /// A field exceeds a limit, which the message names.
+    #[error("{0}")]
+    Limit(String),
     /// A hook cannot run.
     #[error("hooks: {0}")]
     Hook(String),
@@ -104,6 +107,7 @@ impl Invalid {
             | Self::ServerTwice(_)
             | Self::RouteTwice(_)
             | Self::Pattern { .. }
+            | Self::Limit(_)
             | Self::Selector(_)
             | Self::Hook(_) => "InvalidSpec",
             Self::Secret(error) => error.category(),
@@ -276,19 +280,22 @@ pub fn validate(
     })
 }
 
-fn pattern(field: &'static str, given: &str, pattern: &str) -> Result<Regex, Invalid> {
-    let built = RegexBuilder::new(pattern).size_limit(PATTERN_SIZE_MAX).case_insensitive(true).build();
-    built.map_err(|_| Invalid::Pattern { field, pattern: given.to_owned() })
+fn pattern(compiler: &mut Compiler, field: &'static str, given: &str, pattern: &str) -> Result<Regex, Invalid> {
+    compiler.compile(pattern).map_err(|error| match error {
+        PatternError::Syntax => Invalid::Pattern { field, pattern: given.to_owned() },
+        limit => Invalid::Limit(format!("{field}: {given:?} {limit}")),
+    })
 }
 
 /// `*` stands for any text, `?` for one character; the whole host must match.
-fn glob(field: &'static str, given: &str) -> Result<Regex, Invalid> {
+fn glob(compiler: &mut Compiler, field: &'static str, given: &str) -> Result<Regex, Invalid> {
     let escaped = regex::escape(given).replace(r"\*", ".*").replace(r"\?", ".");
-    pattern(field, given, &format!("^{escaped}$"))
+    pattern(compiler, field, given, &format!("^{escaped}$"))
 }
 
 fn discovery(spec: &MysqlClusterSpec) -> Result<Discovery, Invalid> {
-    let ignore = spec.discovery.ignore.iter().map(|text| pattern("discovery.ignore", text, text));
+    let mut compiler = Compiler::default();
+    let ignore = spec.discovery.ignore.iter().map(|text| pattern(&mut compiler, "discovery.ignore", text, text));
     Ok(Discovery {
         follow: spec.discovery.follow,
         from: match spec.discovery.from {
@@ -310,9 +317,9 @@ pub(in crate::k8s) fn promotion_rule(rule: wire::PromotionRule) -> PromotionRule
     }
 }
 
-fn rule_match(given: &PromotionMatch) -> Result<RuleMatch, Invalid> {
+fn rule_match(compiler: &mut Compiler, given: &PromotionMatch) -> Result<RuleMatch, Invalid> {
     Ok(RuleMatch {
-        host: given.host.as_deref().map(|host| glob("promotion.rules", host)).transpose()?,
+        host: given.host.as_deref().map(|host| glob(compiler, "promotion.rules", host)).transpose()?,
         zone: given.zone.clone(),
         region: given.region.clone(),
         labels: given.labels.clone(),
@@ -323,7 +330,9 @@ fn rule_match(given: &PromotionMatch) -> Result<RuleMatch, Invalid> {
 #[expect(clippy::cast_precision_loss, reason = "a lag limit beyond 2^53 ms is no limit")]
 fn promotion(spec: &MysqlClusterSpec) -> Result<Promotion, Invalid> {
     let given = &spec.promotion;
-    let rules = given.rules.iter().map(|entry| Ok((rule_match(&entry.matches)?, promotion_rule(entry.rule))));
+    let mut compiler = Compiler::default();
+    let rules =
+        given.rules.iter().map(|entry| Ok((rule_match(&mut compiler, &entry.matches)?, promotion_rule(entry.rule))));
     Ok(Promotion {
         registered: BTreeMap::new(),
         rules: rules.collect::<Result<_, Invalid>>()?,

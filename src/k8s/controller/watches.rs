@@ -1,16 +1,18 @@
 //! Objects of one kind in all of the operator's scope, as they are now.
 
-use std::{collections::BTreeSet, fmt::Debug};
+use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream::BoxStream, stream::SelectAll};
 use kube::{
     Api, ResourceExt,
-    core::{Resource, Status},
+    core::Status,
     runtime::watcher::{self, Event},
 };
-use serde::de::DeserializeOwned;
 
-use crate::k8s::{mirror, mirror::Mirror};
+use crate::k8s::{
+    cache::{self, Trim},
+    mirror::Mirror,
+};
 
 /// A watch over the scope: one stream and one mirror per namespace.
 pub(super) struct Watches<K> {
@@ -22,16 +24,14 @@ pub(super) struct Watches<K> {
     failing: bool,
 }
 
-impl<K> Watches<K>
-where
-    K: Resource<DynamicType = ()> + ResourceExt + Clone + DeserializeOwned + Debug + Send + 'static,
-{
+impl<K: Trim> Watches<K> {
     pub(super) fn new(apis: Vec<Api<K>>) -> Self {
         let mirrors = apis.iter().map(|_| Mirror::default()).collect();
         let refused = BTreeSet::new();
-        let streams = apis.into_iter().enumerate().map(|(index, api)| {
-            mirror::watch(api, watcher::Config::default()).map(move |event| (index, event)).boxed()
-        });
+        let streams = apis
+            .into_iter()
+            .enumerate()
+            .map(|(index, api)| cache::watch(api, watcher::Config::default()).map(move |event| (index, event)).boxed());
         Self { streams: streams.collect(), mirrors, refused, failing: false }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kube::{
     Api, Client, ResourceExt,
-    api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions},
+    api::{DeleteParams, Patch, PatchParams, Preconditions},
     core::{ApiResource, DynamicObject},
 };
 use serde_json::{Map, Value, json};
@@ -15,7 +15,10 @@ use crate::{
         fleet::{Listed, Seed},
         id::ClusterKey,
     },
-    k8s::deadline::{CallError, call},
+    k8s::{
+        cache,
+        deadline::{CallError, call},
+    },
 };
 
 /// Owner of the fields that a fleet gives. What people add to an object stays theirs.
@@ -60,8 +63,8 @@ impl Members {
     /// # Errors
     /// [`CallError`].
     pub async fn all(&self) -> Result<BTreeMap<String, Member>, CallError> {
-        let found = call("list the MysqlClusters", self.api.list(&ListParams::default())).await?;
-        Ok(found.items.iter().map(|object| (object.name_any(), self.member(object))).collect())
+        let member = |object: DynamicObject| (object.name_any(), self.member(&object));
+        Ok(cache::list_as(&self.api, "list the MysqlClusters", member).await?.into_iter().collect())
     }
 
     fn member(&self, object: &DynamicObject) -> Member {

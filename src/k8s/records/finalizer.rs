@@ -20,7 +20,10 @@ use super::{Records, stored::StoredCluster};
 use crate::{
     api::{FIELD_MANAGER, FINALIZER_RECOVERY, MysqlFailover},
     engine::turns::Turns,
-    k8s::deadline::{CallError, within},
+    k8s::{
+        cache,
+        deadline::{CallError, within},
+    },
 };
 
 /// Longest time by which a slow patch of the `MysqlCluster` delays a recovery.
@@ -46,6 +49,14 @@ pub(in crate::k8s) async fn set<K>(
 where
     K: Clone + DeserializeOwned + Debug,
 {
+    let name = meta.name.as_deref().unwrap_or_default();
+    let stored;
+    let meta = if cache::lacks_finalizers(meta) {
+        stored = within(budget, "read the finalizers", api.get_metadata(name)).await?.metadata;
+        &stored
+    } else {
+        meta
+    };
     if is_set(meta) == wanted || wanted && meta.deletion_timestamp.is_some() {
         return Ok(None);
     }
@@ -54,7 +65,6 @@ where
     let finalizers = Some(finalizers).filter(|all| !all.is_empty());
     let patch = json!({ "metadata": { "resourceVersion": meta.resource_version, "finalizers": finalizers } });
     let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
-    let name = meta.name.as_deref().unwrap_or_default();
     within(budget, "update the finalizers", api.patch(name, &params, &Patch::Merge(&patch))).await.map(Some)
 }
 

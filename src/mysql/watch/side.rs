@@ -31,8 +31,8 @@ const ROUND: Duration = Duration::from_secs(1);
 const QUERIES_EVERY: Duration = Duration::from_secs(5);
 /// Budget of one of the user's queries, in milliseconds.
 const QUERY_MS: u64 = 500;
-/// A query that did not answer in time is left alone for this long.
-const SLOW_QUERY_REST: Duration = Duration::from_secs(60);
+/// A query that timed out or returned an oversized row is not repeated for this long.
+const QUERY_BACKOFF: Duration = Duration::from_secs(60);
 /// A new connection is tried this often.
 const FRESH_EVERY: Duration = Duration::from_secs(10);
 /// The same after one was not taken.
@@ -54,11 +54,11 @@ pub(super) struct Side {
     pub(super) now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
 
-/// The session for queries, and when each may be asked again.
+/// The session for queries, and the queries in backoff with its end and its cause.
 #[derive(Default)]
 struct Asking {
     session: Option<Session>,
-    rests: BTreeMap<&'static str, Instant>,
+    rests: BTreeMap<&'static str, (Instant, String)>,
 }
 
 impl Side {
@@ -199,21 +199,22 @@ impl Side {
         query: Option<&str>,
     ) -> Result<Option<String>, String> {
         let Some(query) = query else { return Ok(None) };
-        let timed_out = || format!("it took longer than {QUERY_MS} ms");
-        if asking.rests.get(name).is_some_and(|until| *until > Instant::now()) {
-            return Err(timed_out());
+        if let Some((_, cause)) = asking.rests.get(name).filter(|(until, _)| *until > Instant::now()) {
+            return Err(cause.clone());
         }
         let mut session = match asking.session.take() {
             Some(session) => session,
-            None => Session::connect(&self.addr, options, &self.known, "baton/queries", options.connect_ms)
+            None => Session::connect_for_user_queries(&self.addr, options, &self.known)
                 .await
                 .map_err(|error| error.message)?,
         };
         match session.user_query(query, QUERY_MS).await {
-            Err(error) if error.kind == FailureKind::Silent => {
-                asking.rests.insert(name, Instant::now() + SLOW_QUERY_REST);
+            Err(error) if matches!(error.kind, FailureKind::Silent | FailureKind::NotMysql) => {
+                let timed_out = error.kind == FailureKind::Silent;
+                let cause = if timed_out { format!("it took longer than {QUERY_MS} ms") } else { error.message };
+                asking.rests.insert(name, (Instant::now() + QUERY_BACKOFF, cause.clone()));
                 self.end(options, session.id()).await;
-                Err(timed_out())
+                Err(cause)
             }
             Err(error) if error.code.is_none() && error.kind != FailureKind::Statement => Err(error.message),
             value => {

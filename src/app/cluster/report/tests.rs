@@ -29,6 +29,7 @@ fn report(server: &ApiServer) -> Report {
     Report::new(
         Shared {
             showing: client.clone(),
+            status_writes: Default::default(),
             client,
             clock,
             leader,

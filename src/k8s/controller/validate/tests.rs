@@ -173,6 +173,11 @@ async fn what_one_object_cannot_tell_is_refused_here() {
             "InvalidSpec",
             "discovery.ignore: \"(\" is not a regular expression",
         ),
+        (
+            json!({ "servers": [{ "host": "a" }], "discovery": { "ignore": ["a{9000}", "b{9000}"] } }),
+            "InvalidSpec",
+            "discovery.ignore: \"b{9000}\" exceeds the limit of 16384 characters",
+        ),
     ] {
         let error = desired(spec).await.unwrap_err();
         assert_eq!(error.category(), category);

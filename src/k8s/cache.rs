@@ -1,0 +1,126 @@
+//! Bounds the memory of objects that the operator keeps or lists.
+//!
+//! The API server stores objects of up to 1.5 MiB, whatever their schema says. Each object is therefore trimmed to the
+//! fields that the operator reads as soon as it is parsed, and lists are read in small pages. A trimmed object must not be
+//! written back, except to its status subresource, which ignores the spec and the metadata.
+
+mod kinds;
+mod metadata;
+
+use std::{borrow::Cow, fmt::Debug};
+
+use futures::{StreamExt, TryStreamExt, stream::BoxStream};
+use kube::{
+    Api, Resource,
+    api::ListParams,
+    core::{DynamicResourceScope, ObjectMeta},
+    runtime::watcher::{self, Event},
+};
+use serde::{Deserialize, Deserializer, de::DeserializeOwned};
+
+pub(super) use self::metadata::{excess, lacks_finalizers};
+use super::{
+    deadline::{CallError, call},
+    mirror,
+};
+
+/// Objects per page of a list. The client holds about three copies of a page while it parses it.
+const PAGE: u32 = 10;
+
+/// A kind whose objects the operator keeps in memory.
+pub(super) trait Trim: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static {
+    /// Objects per page of a list.
+    const PAGE: u32 = PAGE;
+
+    /// Drops what the operator does not read, and what exceeds a limit.
+    fn trim(&mut self);
+}
+
+/// An object that is trimmed while its page is parsed, so that only one object of the page is complete at a time.
+#[derive(Debug, Clone)]
+struct Trimmed<K>(K);
+
+impl<'de, K: Trim> Deserialize<'de> for Trimmed<K> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut object = K::deserialize(deserializer)?;
+        object.trim();
+        Ok(Self(object))
+    }
+}
+
+impl<K: Trim> Resource for Trimmed<K> {
+    type DynamicType = ();
+    type Scope = DynamicResourceScope;
+
+    fn kind(dynamic: &()) -> Cow<'_, str> {
+        K::kind(dynamic)
+    }
+
+    fn group(dynamic: &()) -> Cow<'_, str> {
+        K::group(dynamic)
+    }
+
+    fn version(dynamic: &()) -> Cow<'_, str> {
+        K::version(dynamic)
+    }
+
+    fn plural(dynamic: &()) -> Cow<'_, str> {
+        K::plural(dynamic)
+    }
+
+    fn metadata_api() -> bool {
+        K::metadata_api()
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        self.0.meta()
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        self.0.meta_mut()
+    }
+}
+
+fn trimming<K: Trim>(api: Api<K>) -> Api<Trimmed<K>> {
+    match api.namespace().map(str::to_owned) {
+        Some(namespace) => Api::namespaced_with(api.into_client(), &namespace, &()),
+        None => Api::all_with(api.into_client(), &()),
+    }
+}
+
+/// Like [`mirror::watch`], but yields trimmed objects.
+pub(super) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, watcher::Result<Event<K>>> {
+    let unwrap = |event: Event<Trimmed<K>>| match event {
+        Event::Init => Event::Init,
+        Event::InitApply(object) => Event::InitApply(object.0),
+        Event::InitDone => Event::InitDone,
+        Event::Apply(object) => Event::Apply(object.0),
+        Event::Delete(object) => Event::Delete(object.0),
+    };
+    mirror::watch(trimming(api), config.page_size(K::PAGE)).map_ok(unwrap).boxed()
+}
+
+/// Lists all objects, trimmed. `what` completes "cannot ...".
+pub(super) async fn list<K: Trim>(api: &Api<K>, what: &'static str) -> Result<Vec<K>, CallError> {
+    list_as(&trimming(api.clone()), what, |object| object.0).await
+}
+
+/// Lists all objects page by page, and keeps only what `keep` returns for each.
+pub(super) async fn list_as<K: Clone + DeserializeOwned + Debug, T>(
+    api: &Api<K>,
+    what: &'static str,
+    keep: impl Fn(K) -> T,
+) -> Result<Vec<T>, CallError> {
+    let (mut params, mut kept) = (ListParams::default().limit(PAGE), Vec::new());
+    loop {
+        let page = call(what, api.list(&params)).await?;
+        kept.extend(page.items.into_iter().map(&keep));
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(kept);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
