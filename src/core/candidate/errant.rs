@@ -29,9 +29,15 @@ fn fed(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
     }
     // The feed's source may have changed, or this operator never saw the old primary. A transaction that the replica received
     // and that no replica wrote can only have come from there.
-    let is_replica = |origin: &str| ballot.replicas.values().any(|other| other.identity.uuid == origin);
+
     let received = seen.channels.iter().fold(GtidSet::default(), |all, channel| all.union(&channel.received));
-    let received = unseen.subtract(&unseen.subtract(&received)).of_origins(|origin| !is_replica(origin));
+    let not_received = match seen.identity.version.flavor {
+        Flavor::MySql => unseen.subtract(&received),
+        // `unseen` names domains and servers, and a received position only domains.
+        Flavor::MariaDb => unseen.beyond(&received),
+    };
+    let replicas = ballot.replicas.values().map(|replica| replica.identity.uuid.as_str());
+    let received = replicas.fold(unseen.subtract(&not_received), |left, uuid| left.subtract(&left.of_source(uuid)));
     received.union(&ballot.old.map(|old| old.originated(unseen)).unwrap_or_default())
 }
 

@@ -193,6 +193,31 @@ fn what_somebody_wrote_on_a_replica_of_mariadb_does_not_make_it_the_most_advance
     assert!(winner == Ok(addr("r2")) && reason.starts_with("rule Prefer"), "it is only behind: {reason}");
 }
 
+/// The last probe of `p` shows a feed that is still connecting, so the `server_id` of its source is unknown.
+#[test]
+fn mariadb_transactions_of_a_feed_that_has_just_started_are_not_errant() {
+    let fed = |cluster: &mut Cluster, written: &str| {
+        mariadb(cluster, "0-1-90");
+        let mut feed = cluster.server("r2").observation.channels[0].clone();
+        (feed.name, feed.source, feed.received) = ("feed".to_owned(), Some(addr("legacy")), GtidSet::default());
+        cluster.snapshot.scope.feeds.insert(addr("legacy"));
+        cluster.server("p").observation.channels.push(feed);
+        let position: GtidSet = "0-1-100,9-7-3".parse().unwrap();
+        for name in REPLICAS {
+            let seen = &mut cluster.server(name).observation;
+            seen.written = GtidSet::of_binlog_state(if name == "r1" { written } else { "0-1-100,9-7-3" }).unwrap();
+            seen.executed = position.clone();
+            (seen.channels[0].received, seen.channels[0].applied) = (position.clone(), Some(position.clone()));
+        }
+    };
+    let (winner, reason) = chosen(|cluster, _| fed(cluster, "0-1-100,9-7-3"));
+    assert_eq!(winner, Ok(addr("r1")), "{reason}");
+    for errant in ["0-1-100,9-7-3,9-2-2", "0-1-100,9-7-4"] {
+        let (winner, reason) = chosen(|cluster, _| fed(cluster, errant));
+        assert!(winner == Ok(addr("r2")) && reason.ends_with("errant transactions"), "{errant}: {reason}");
+    }
+}
+
 /// `r3` lacks what `r1` has no binary log of any more.
 #[test]
 fn among_equals_who_has_the_logs_that_others_need_is_chosen() {

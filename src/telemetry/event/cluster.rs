@@ -77,6 +77,13 @@ impl Event for ClusterShown<'_> {
         metrics.condition(cluster, "Automatic", Some(!view.readiness.unwanted()));
         let epoch = view.epoch.0;
         let primary = view.primary.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string);
+        let readiness = &view.readiness;
+        let unreachable = |view: &ClusterView| view.writable.reason == "Unreachable";
+        let logged = before.is_some_and(|old| unreachable(old) && old.readiness.reason == readiness.reason);
+        if unreachable(view) && view.recovering.is_none() && !readiness.begins() && !logged {
+            let (reason, detail) = (readiness.reason, &readiness.message);
+            tracing::warn!(%cluster, epoch, primary, reason, detail, "the primary is unreachable and cannot be failed over");
+        }
         let (reason, message) = (view.ready.reason, &view.ready.message);
         if before.is_some_and(|old| (&old.primary, &old.ready) == (&view.primary, &view.ready)) {
             return;
