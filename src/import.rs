@@ -20,9 +20,15 @@ pub mod pattern;
 pub mod report;
 pub mod settings;
 pub mod shell;
+pub mod text;
 
 use manifest::Object;
 use report::Report;
+
+/// Most errors that a refusal lists, and most warnings or notes of one kind in a report.
+const PROBLEMS_MAX: usize = 20;
+/// Most characters of a name or value that a message quotes.
+const QUOTED_LEN_MAX: usize = 64;
 
 /// What whoever imports wishes, whatever the file is.
 #[derive(Debug, Clone, Default)]
@@ -57,4 +63,34 @@ impl From<String> for Refused {
     fn from(reason: String) -> Self {
         Self(vec![reason])
     }
+}
+
+impl Refused {
+    /// Keeps the first errors and makes them safe to print.
+    fn bounded(self) -> Self {
+        Self(bounded(self.0).iter().map(String::as_str).map(printable).collect())
+    }
+}
+
+/// Cuts a list of messages to [`PROBLEMS_MAX`]. The last one then counts the rest.
+fn bounded(mut messages: Vec<String>) -> Vec<String> {
+    if messages.len() > PROBLEMS_MAX {
+        let more = messages.len() - (PROBLEMS_MAX - 1);
+        messages.truncate(PROBLEMS_MAX - 1);
+        messages.push(format!("and {more} more"));
+    }
+    messages
+}
+
+/// Cuts text from a file to a length that suits a message.
+fn shortened(text: &str) -> String {
+    let end = text.char_indices().nth(QUOTED_LEN_MAX).and_then(|(end, _)| text.get(..end));
+    end.map_or_else(|| text.to_owned(), |start| format!("{start}..."))
+}
+
+/// Escapes control characters, which a terminal would obey.
+fn printable(text: &str) -> String {
+    let mut result = String::with_capacity(text.len());
+    text.chars().for_each(|c| if c.is_control() { result.extend(c.escape_default()) } else { result.push(c) });
+    result
 }

@@ -3,8 +3,16 @@
 //! What is made of the large ones is an example of `tests/api`, too, which a real API server sees.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, unreachable_pub, reason = "a test")]
 
+#[path = "import/mha_files.rs"]
+mod mha_files;
+#[path = "import/orchestrator_files.rs"]
+mod orchestrator_files;
+#[path = "import/properties.rs"]
+mod properties;
 #[path = "support/rules.rs"]
 mod rules;
+#[path = "import/samples.rs"]
+mod samples;
 
 use std::{collections::BTreeMap, fs, path::Path, process::Command};
 

@@ -1,6 +1,7 @@
 //! `baton import`: reads the files of orchestrator or MHA, prints manifests on standard output and the report beside them.
 
 use std::{
+    fmt::Display,
     fs,
     io::{Read, Write},
     path::{Path, PathBuf},
@@ -10,7 +11,12 @@ use std::{
 use clap::{Args, Subcommand};
 
 use super::fail;
-use crate::import::{Imported, Options, clusters::Named, manifest, mha, orchestrator};
+use crate::import::{
+    Imported, Options, Refused,
+    clusters::Named,
+    manifest, mha, orchestrator,
+    text::{self, FILE_LEN_MAX},
+};
 
 /// What is imported.
 #[derive(Debug, Subcommand)]
@@ -96,16 +102,33 @@ pub(super) fn run(import: Import) -> ExitCode {
 
 fn of_orchestrator(given: Orchestrator) -> Result<(), String> {
     let clusters = orchestrator::Clusters { named: given.cluster, fleet: given.fleet };
-    let imported = orchestrator::import(&read(&given.file)?, &clusters, &given.wishes.options());
-    print(&imported.map_err(|refused| refused.0.join("\nerror: "))?, &given.wishes)
+    let mut warnings = Vec::new();
+    let text = load(&given.file, &mut warnings)?;
+    print(orchestrator::import(&text, &clusters, &given.wishes.options()), warnings, &given.wishes)
 }
 
 fn of_mha(given: &Mha) -> Result<(), String> {
     let named = given.file.file_stem().map(|stem| stem.to_string_lossy().into_owned()).filter(|stem| stem != "-");
     let name = given.name.clone().or(named).ok_or("standard input has no name: give --name")?;
-    let global = given.global.as_deref().map(read).transpose()?;
-    let imported = mha::import(&read(&given.file)?, global.as_deref(), &name, &given.wishes.options());
-    print(&imported.map_err(|refused| refused.0.join("\nerror: "))?, &given.wishes)
+    let mut warnings = Vec::new();
+    let global = given.global.as_deref().map(|path| load(path, &mut warnings)).transpose()?;
+    let text = load(&given.file, &mut warnings)?;
+    print(mha::import(&text, global.as_deref(), &name, &given.wishes.options()), warnings, &given.wishes)
+}
+
+/// Reads and decodes a file or standard input. It stops reading one byte past the size limit.
+fn load(path: &Path, warnings: &mut Vec<String>) -> Result<String, String> {
+    let failed = |error: &dyn Display| format!("{}: {error}", path.display());
+    let source: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(std::io::stdin())
+    } else {
+        Box::new(fs::File::open(path).map_err(|error| failed(&error))?)
+    };
+    let mut bytes = Vec::new();
+    source.take(FILE_LEN_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| failed(&error))?;
+    let decoded = text::decode(&bytes).map_err(|error| failed(&error))?;
+    warnings.extend(decoded.warning.map(|warning| failed(&warning)));
+    Ok(decoded.text)
 }
 
 /// The text of a file, or of standard input.
@@ -119,7 +142,10 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     read.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn print(imported: &Imported, wishes: &Wishes) -> Result<(), String> {
+fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, wishes: &Wishes) -> Result<(), String> {
+    let mut imported = outcome.map_err(|refused| refused.0.join("\nerror: "))?;
+    warnings.append(&mut imported.report.next);
+    imported.report.next = warnings;
     let report = imported.report.to_string();
     match &wishes.report {
         Some(path) => fs::write(path, report).map_err(|error| format!("{}: {error}", path.display()))?,

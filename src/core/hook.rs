@@ -3,6 +3,7 @@
 //! A recovery carries the runs that it calls for from its first write on: a hook that is added later does not run for
 //! what happened before it, and whoever leads next knows what is still to be run.
 
+pub(crate) mod text;
 pub mod variables;
 pub mod wanted;
 

@@ -147,6 +147,9 @@ pub struct RuleMatch {
     /// Host pattern.
     #[serde(with = "patterns::one")]
     pub host: Option<Regex>,
+    /// Pattern for any name of the server: its address, `hostname` or `report_host`, with or without the port.
+    #[serde(default, with = "patterns::one", skip_serializing_if = "Option::is_none")]
+    pub host_pattern: Option<Regex>,
     /// Zone.
     pub zone: Option<String>,
     /// Region.
@@ -163,11 +166,20 @@ impl RuleMatch {
     pub fn matches(&self, addr: &ServerAddr, facts: &ServerFacts, identity: Option<&Identity>) -> bool {
         let same = |want: &Option<String>, have: Option<&String>| want.as_ref().is_none_or(|want| have == Some(want));
         self.host.as_ref().is_none_or(|host| host.is_match(addr.host()))
+            && self.host_pattern.as_ref().is_none_or(|pattern| has_name(pattern, addr, identity))
             && same(&self.zone, facts.zone.as_ref())
             && same(&self.region, facts.region.as_ref())
             && same(&self.server_uuid, identity.map(|identity| &identity.uuid))
             && self.labels.iter().all(|(key, value)| facts.labels.get(key) == Some(value))
     }
+}
+
+/// Whether `pattern` matches one of the server's names. Baton often knows a server only by its IP address.
+fn has_name(pattern: &Regex, addr: &ServerAddr, identity: Option<&Identity>) -> bool {
+    let own = identity.and_then(|identity| ServerAddr::new(&identity.hostname, addr.port()).ok());
+    let reported = identity.and_then(|identity| identity.reported.as_ref());
+    let mut names = [Some(addr), own.as_ref(), reported].into_iter().flatten();
+    names.any(|name| pattern.is_match(name.host()) || pattern.is_match(&name.to_string()))
 }
 
 /// How far from the lost primary a new one may be.

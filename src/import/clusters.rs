@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::Ipv6Addr, str::FromStr};
 
-use super::Refused;
+use super::{Refused, shortened};
 use crate::{
     api::{
         MysqlClusterSpec,
@@ -10,9 +10,13 @@ use crate::{
     },
     core::{
         fleet::{Inventory, Listed, Row},
-        id::ServerAddr,
+        id::{ServerAddr, is_cluster_name},
     },
 };
+
+/// Most servers that a cluster lists, and the longest name of its object, as in the schema.
+pub(super) const SERVERS_MAX: usize = 128;
+const NAME_LEN_MAX: usize = 52;
 
 /// A cluster as people name it: `NAME=HOST:PORT,HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,9 +60,29 @@ pub fn listed(named: &[Named], port: u16) -> Result<BTreeMap<String, Listed>, Re
                 .map(|(column, value)| (column.to_owned(), value)),
         )
     };
-    let rows = named.iter().flat_map(|cluster| cluster.servers.iter().map(|server| row(&cluster.name, server)));
+    let (usable, unusable): (Vec<_>, Vec<_>) = named.iter().partition(|cluster| problem(cluster).is_none());
+    let rows = usable.iter().flat_map(|cluster| cluster.servers.iter().map(|server| row(&cluster.name, server)));
     let inventory = Inventory::read(rows.collect());
-    if inventory.problems.is_empty() { Ok(inventory.clusters) } else { Err(Refused(inventory.problems)) }
+    let merged = inventory.clusters.values().filter_map(|listed| too_many(&listed.name, listed.servers.len()));
+    let problems: Vec<_> = unusable.into_iter().filter_map(problem).chain(merged).chain(inventory.problems).collect();
+    if problems.is_empty() { Ok(inventory.clusters) } else { Err(Refused(problems)) }
+}
+
+/// Why no object can be made for a cluster.
+fn problem(cluster: &Named) -> Option<String> {
+    let name = cluster.name.trim();
+    if !is_cluster_name(name) || name.len() > NAME_LEN_MAX {
+        return Some(format!(
+            "{:?} cannot be the name of a cluster: use at most {NAME_LEN_MAX} letters, digits, dots, underscores and dashes, \
+             with a letter or digit at each end. Give another name with --cluster (orchestrator) or --name (MHA)",
+            shortened(name)
+        ));
+    }
+    too_many(name, cluster.servers.len())
+}
+
+fn too_many(name: &str, count: usize) -> Option<String> {
+    (count > SERVERS_MAX).then(|| format!("{name} has {count} servers; the limit for a cluster is {SERVERS_MAX}"))
 }
 
 /// A cluster that Baton watches and leaves alone.

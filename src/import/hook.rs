@@ -1,8 +1,11 @@
 //! Scripts that ran on the machine of the old program, as hooks that run in a container.
 
+mod container;
+mod passwords;
+
 use std::collections::BTreeMap;
 
-use regex::Regex;
+use k8s_openapi::api::core::v1::EnvVar;
 
 use super::{Options, report::Told};
 use crate::api::{
@@ -18,11 +21,6 @@ const HOOKS_MAX: usize = 32;
 const COMMAND_LEN_MAX: usize = 4096;
 /// Longest run of a hook, as where nobody says another.
 const TIMEOUT: Duration = Duration::from_ms(60_000);
-/// What a command with a password, or an address that is as good as one, looks like. One that only names a variable does not.
-const PASSWORD: &str = r#"(?ix) (passw(or)?d | pwd | secret | token | [?&]key ) ["']? \s* [=:] \s* ["']? [^\s"'$<{(]
-    | --[\w-]* (passw(or)?d | pwd | secret | token) \s+ ["']? [^\s"'$<{(-] | bearer \s+ [^\s"'$<{(]
-    | :// [^/\s:@]+ : [^/\s@$]+ @ | mysql\w* \s ([^|;&]* \s)? (?-i:-p) ["']? [^\s"'$-]
-    | \s (-u | --user) [\s=]* ["']? [^\s:"'$]+ : [^\s"'$/{] | hooks\.slack\.com/services/."#;
 
 /// A script and when it runs.
 #[derive(Debug)]
@@ -35,35 +33,48 @@ pub(super) struct Script {
     pub(super) on: Vec<HookEvent>,
     /// Its failure refuses the operation.
     pub(super) aborts: bool,
+    /// Automatic failover is unsafe without it.
+    pub(super) required: bool,
     /// The next one waits for it.
     pub(super) waits: bool,
     /// The program that reads it.
     pub(super) shell: String,
+    /// The part that the user wrote.
+    pub(super) source: String,
     /// The script, or why it cannot run like that.
     pub(super) text: Result<String, String>,
+    /// Additional variables.
+    pub(super) env: Vec<EnvVar>,
 }
 
-/// The hooks for `scripts`, as far as they can be such.
-pub(super) fn hooks(scripts: Vec<Script>, options: &Options, told: &mut Told) -> Vec<Hook> {
+/// The hooks for `scripts`, as far as they can be such. `passwords` are those in the file's other settings.
+pub(super) fn hooks(scripts: Vec<Script>, passwords: &[&str], options: &Options, told: &mut Told) -> Vec<Hook> {
     let mut hooks: Vec<Hook> = Vec::new();
     let mut made: BTreeMap<&'static str, Vec<String>> = BTreeMap::new();
     let mut left_out = false;
     for script in scripts {
-        let text = match &script.text {
-            _ if hooks.len() >= HOOKS_MAX => Err(format!("a cluster has {HOOKS_MAX} hooks at most")),
-            Ok(text) => problem(text, options.passwords).map_or_else(|| Ok(text.clone()), Err),
-            Err(problem) => Err(problem.clone()),
-        };
-        let names = made.entry(script.setting).or_default();
-        if let (Some(image), Ok(text)) = (&options.hook_image, &text) {
-            names.push(script.name.clone());
-            hooks.push(hook(script, text.clone(), image));
-            continue;
+        let (setting, name, required) = (script.setting, script.name.clone(), script.required);
+        let names = made.entry(setting).or_default();
+        let mut works = false;
+        match options.hook_image.as_ref().map(|image| (image, command(&script, hooks.len(), passwords, options))) {
+            None => left_out = true,
+            Some((_, Err(problem))) => {
+                left_out = true;
+                told.note(setting, format!("left out {name}: {problem}"));
+            }
+            Some((image, Ok(command))) => {
+                let obstacle = container::obstacle(&script.source);
+                works = obstacle.is_none();
+                if let Some(obstacle) = obstacle {
+                    let effect = if script.aborts { "fail and refuse every operation that runs it" } else { "fail" };
+                    told.note(setting, format!("{name} is likely to {effect}: {obstacle}"));
+                }
+                names.push(name);
+                hooks.push(hook(script, command, image));
+            }
         }
-        left_out = true;
-        told.unasked |= script.aborts && script.on.contains(&HookEvent::PreFailover);
-        if let (Some(_), Err(problem)) = (&options.hook_image, text) {
-            told.note(script.setting, format!("left out {}: {problem}", script.name));
+        if required && !works {
+            told.lose_safeguard(setting);
         }
     }
     for (setting, names) in made {
@@ -71,7 +82,7 @@ pub(super) fn hooks(scripts: Vec<Script>, options: &Options, told: &mut Told) ->
     }
     if !hooks.is_empty() {
         told.next.push(format!(
-            "hooks: look through the commands ({}). They run in a container that has nothing of the old machine but what its \
+            "hooks: review the commands ({}), also for passwords. They run without root in a container that has only what its \
              image has, each for {TIMEOUT} at most; an exit code other than 0 is a failure. The chart needs jobs.enabled=true",
             hooks.len()
         ));
@@ -86,32 +97,33 @@ pub(super) fn hooks(scripts: Vec<Script>, options: &Options, told: &mut Told) ->
         };
         told.next.push(text.to_owned());
     }
-    if told.unasked && options.automatic {
-        told.next.push(
-            "a command that may refuse a failover is left out: Baton only watches, in spite of --automatic".to_owned(),
-        );
-    }
     hooks
 }
 
-/// Why a script is no hook.
-fn problem(text: &str, passwords: bool) -> Option<String> {
-    if text.len() > COMMAND_LEN_MAX {
-        return Some(format!("it is longer than {COMMAND_LEN_MAX} characters; put it into the image"));
+/// Returns the argument for the hook's shell, or why the script cannot become a hook. `count`: hooks made so far.
+fn command(script: &Script, count: usize, known: &[&str], options: &Options) -> Result<String, String> {
+    if count >= HOOKS_MAX {
+        return Err(format!("a cluster has {HOOKS_MAX} hooks at most"));
     }
-    let secret = !passwords && Regex::new(PASSWORD).map_or(true, |pattern| pattern.is_match(text));
-    secret.then(|| {
-        "it seems to have a password, which everybody could read who may read the cluster; put it into a Secret that \
-         job.envFrom names, or give --with-passwords"
-            .to_owned()
-    })
+    let command = container::argument(script.text.as_ref().map_err(String::clone)?);
+    if command.len() > COMMAND_LEN_MAX {
+        return Err(format!("it is longer than {COMMAND_LEN_MAX} characters; put it into the image"));
+    }
+    if !options.passwords && passwords::found_in(&script.source, known) {
+        return Err(
+            "it seems to have a password, which every reader of the MysqlCluster would see; put that into a Secret \
+                    that job.envFrom names, or give --with-passwords"
+                .to_owned(),
+        );
+    }
+    Ok(command)
 }
 
 fn hook(script: Script, text: String, image: &str) -> Hook {
     Hook {
         name: script.name,
-        events: Vec::new(),
-        on: script.on,
+        events: script.on,
+        on: Vec::new(),
         failure_policy: if script.aborts { FailurePolicy::Abort } else { FailurePolicy::Ignore },
         wait: script.waits,
         timeout: TIMEOUT,
@@ -123,43 +135,10 @@ fn hook(script: Script, text: String, image: &str) -> Hook {
             image: image.to_owned(),
             command: vec![script.shell, "-c".to_owned(), text],
             args: Vec::new(),
-            env: Vec::new(),
+            env: script.env,
             env_from: Vec::new(),
             service_account_name: None,
         }),
         pod_template_name: None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn commands_with_passwords_are_told_from_others() {
-        for text in [
-            "mysql -h db -ptop -e 'select 1'",
-            "mysql --password=top",
-            "curl -u ada:top https://x.example",
-            "curl -H 'Authorization: Bearer abc' x",
-            "curl https://ada:top@x.example/",
-            "curl 'https://chat.example/send?access_token=abc'",
-            "curl https://hooks.slack.com/services/T0/B0/x",
-            "PASSWORD=top /scripts/move",
-            "/scripts/move --api-token top",
-        ] {
-            assert!(problem(text, false).is_some(), "{text}");
-            assert_eq!(problem(text, true), None);
-        }
-        for text in [
-            "logger -t mysql 'lost {failedHost}'",
-            "mysql -p\"$PASSWORD\" -e 'select 1'",
-            "mysql -h db -P3306 --port 3306 -e 'select 1'",
-            "curl -u \"$ACCOUNT\" https://x.example:8080/",
-            "mkdir -p /var/log/x; /scripts/move \"${ORC_FAILED_HOST}\":\"${ORC_FAILED_PORT}\"",
-            "/scripts/move --token-file=/secret/x",
-        ] {
-            assert_eq!(problem(text, false), None, "{text}");
-        }
     }
 }

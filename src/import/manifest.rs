@@ -15,8 +15,10 @@ use crate::api::{
     mysql_fleet::{INTERVAL, Prune, Seed, Source},
 };
 
-/// Name of the Secret with Baton's account where nobody says another.
+/// Name of the Secret with Baton's account. An import puts the name of its cluster or fleet in front.
 pub const SECRET: &str = "baton-mysql";
+/// Most seeds of a fleet, as in its schema.
+const SEEDS_MAX: usize = 1024;
 
 /// Something to apply.
 #[derive(Debug, Clone)]
@@ -35,11 +37,21 @@ pub fn secret_name(options: &Options) -> String {
     options.secret.clone().unwrap_or_else(|| SECRET.to_owned())
 }
 
+/// The name of the Secret for the cluster or fleet `owner`. Imports of different files must not overwrite each other's.
+pub(super) fn secret_name_for(owner: Option<&str>, options: &Options) -> String {
+    owner.filter(|_| options.secret.is_none()).map_or_else(|| secret_name(options), |owner| format!("{owner}-{SECRET}"))
+}
+
 /// The Secret with these keys, unless there is one already.
 #[must_use]
 pub fn secret(keys: &[(&str, String)], options: &Options) -> Option<Object> {
+    named_secret(SECRET, keys, options)
+}
+
+/// Like [`secret`], with another name.
+pub(super) fn named_secret(name: &str, keys: &[(&str, String)], options: &Options) -> Option<Object> {
     let metadata =
-        ObjectMeta { name: Some(SECRET.to_owned()), namespace: options.namespace.clone(), ..ObjectMeta::default() };
+        ObjectMeta { name: Some(name.to_owned()), namespace: options.namespace.clone(), ..ObjectMeta::default() };
     let keys: BTreeMap<_, _> = keys.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect();
     let secret = Secret { metadata, string_data: Some(keys), ..Secret::default() };
     options.secret.is_none().then(|| Object::Secret(Box::new(secret)))
@@ -61,6 +73,12 @@ pub fn clusters(specs: Vec<(String, MysqlClusterSpec)>, options: &Options) -> Ve
 /// # Errors
 /// [`Refused`]: a fleet has one template for all, and says no more of a server than where it is.
 pub fn fleet(name: &str, specs: &[(String, MysqlClusterSpec)], options: &Options) -> Result<Object, Refused> {
+    let count: usize = specs.iter().map(|(_, spec)| spec.servers.len()).sum();
+    if count > SEEDS_MAX {
+        return Err(
+            format!("there are {count} servers; the limit for a fleet's seeds is {SEEDS_MAX}: omit --fleet").into()
+        );
+    }
     let schema = schemas().map_err(|error| error.to_string())?.remove("MysqlCluster").unwrap_or_default();
     let mut templates = specs.iter().map(|(_, spec)| {
         let alike = MysqlClusterSpec { cluster_name: None, servers: Vec::new(), ..spec.clone() };

@@ -3,15 +3,17 @@
 mod file;
 mod hooks;
 mod settings;
+mod value;
 
 use std::collections::BTreeSet;
 
 use self::file::{File, Section};
 use super::{
-    Imported, Options, Refused,
+    Imported, Options, Refused, bounded,
     clusters::{Named, listed, server, watched},
-    manifest::{self, secret_name},
+    manifest,
     report::{Facts, Report, Told},
+    shortened,
 };
 use crate::{
     api::{
@@ -26,32 +28,40 @@ pub use settings::GROUPS;
 /// Reads the file of one cluster, which is called `name`. `global`: the text of `masterha_default.cnf`, if there is one.
 ///
 /// # Errors
-/// [`Refused`]: MHA refuses the file, too, or no server could become primary.
+/// [`Refused`] if a line cannot be understood, a limit is exceeded, or no server could become primary.
 pub fn import(text: &str, global: Option<&str>, name: &str, options: &Options) -> Result<Imported, Refused> {
+    convert(text, global, name, options).map_err(Refused::bounded)
+}
+
+fn convert(text: &str, global: Option<&str>, name: &str, options: &Options) -> Result<Imported, Refused> {
     let file = File::read(text, global)?;
     let mut told = Told::default();
+    told.next.extend(bounded(file.warnings.clone()));
     let servers = servers(&file, &mut told)?;
-    let addresses = servers.iter().map(|(addr, _)| addr.to_string()).collect();
-    let named = listed(&[Named { name: name.to_owned(), servers: addresses }], crate::api::mysql_cluster::MYSQL_PORT)?;
-    let object = named.into_keys().next().unwrap_or_default();
+    let addresses: Vec<_> = servers.iter().map(|(addr, _)| addr.clone()).collect();
+    let named = Named { name: name.to_owned(), servers: addresses.iter().map(ToString::to_string).collect() };
+    let named = listed(&[named], crate::api::mysql_cluster::MYSQL_PORT)?;
+    let (object, name) = named.into_iter().next().map(|(object, listed)| (object, listed.name)).unwrap_or_default();
+    let secret = manifest::secret_name_for(Some(&object), options);
+    let cluster = hooks::Cluster { file: &file, addresses: &addresses, name: &name, secret: &secret };
     let mut spec = MysqlClusterSpec {
-        cluster_name: Some(name.to_owned()).filter(|name| *name != object),
-        hooks: hooks::hooks(&file, options, &mut told),
-        ..watched(secret_name(options))
+        cluster_name: Some(name.clone()).filter(|name| *name != object),
+        hooks: hooks::hooks(&cluster, options, &mut told),
+        ..watched(secret.clone())
     };
     let ports: BTreeSet<_> = servers.iter().map(|(addr, _)| addr.port()).collect();
     if let (Some(port), 1) = (ports.first(), ports.len()) {
         spec.port = *port;
     }
     spec.servers = servers.into_iter().map(|(_, server)| server).collect();
-    let options = &Options { automatic: options.automatic && !told.unasked, ..options.clone() };
+    let options = &Options { automatic: told.grant_automatic(options.automatic), ..options.clone() };
     if options.automatic {
         spec.failover.mode = Mode::Automatic;
         if file.any("ping_type").is_some_and(|kind| kind.eq_ignore_ascii_case("INSERT")) {
             spec.detection.write_canary = WriteCanary::On;
         }
     }
-    let secret = account(&file, options, &mut told);
+    let secret = account(&file, &secret, options, &mut told);
     told.next.push(if options.automatic {
         "stop masterha_manager before the manifest is applied: two programs that fail over get in each other's way".to_owned()
     } else {
@@ -73,19 +83,20 @@ fn servers(file: &File, told: &mut Told) -> Result<Vec<(ServerAddr, Server)>, Re
     let mut servers: Vec<(ServerAddr, Server)> = Vec::new();
     let mut problems = Vec::new();
     for section in &file.servers {
+        let place = format!("line {}: [{}]", section.line, shortened(&section.name));
         match address(file, section) {
             Ok(addr) if servers.iter().any(|(other, _)| *other == addr) => {
-                problems.push(format!("[{}] {addr} is there twice", section.name));
+                problems.push(format!("{place} repeats the server {addr}"));
             }
             Ok(addr) => {
                 let promotion = rule(section);
                 servers.push((addr.clone(), Server { promotion, ..server(&addr) }));
             }
-            Err(problem) => problems.push(format!("[{}] {problem}", section.name)),
+            Err(problem) => problems.push(format!("{place} {problem}")),
         }
     }
     if !servers.is_empty() && servers.iter().all(|(_, server)| server.promotion == Some(PromotionRule::MustNot)) {
-        problems.push("all servers have no_master=1: nobody could become primary".to_owned());
+        problems.push("all servers have no_master=1, so none could become primary".to_owned());
     }
     if !problems.is_empty() {
         return Err(Refused(problems));
@@ -103,6 +114,7 @@ fn servers(file: &File, told: &mut Told) -> Result<Vec<(ServerAddr, Server)>, Re
     }
     let all = servers.iter().map(|(addr, _)| addr.to_string()).collect::<Vec<_>>().join(", ");
     ["hostname", "ip", "port"].into_iter().for_each(|name| told.value(name, all.clone()));
+    told.note("hostname", "unlike MHA, Baton also finds replicas that are not listed, and can promote them");
     if !file.others.is_empty() {
         told.note("hostname", "left out the binary log servers, which are no members of a cluster");
     }
@@ -117,7 +129,7 @@ fn address(file: &File, section: &Section) -> Result<ServerAddr, String> {
 }
 
 fn rule(section: &Section) -> Option<PromotionRule> {
-    let is = |name| section.own(name).is_some_and(|value| value != "0");
+    let is = |name| section.own(name) == Some("1");
     match () {
         () if is("no_master") => Some(PromotionRule::MustNot),
         () if is("candidate_master") => Some(PromotionRule::Prefer),
@@ -126,13 +138,17 @@ fn rule(section: &Section) -> Option<PromotionRule> {
 }
 
 /// The Secret with the accounts that MHA has.
-fn account(file: &File, options: &Options, told: &mut Told) -> Option<manifest::Object> {
-    let name = secret_name(options);
+fn account(file: &File, name: &str, options: &Options, told: &mut Told) -> Option<manifest::Object> {
     let of = |key| file.servers.iter().map(|section| file.of(section, key)).collect::<BTreeSet<_>>();
-    let one = |key| of(key).into_iter().flatten().next();
+    // A user and a password belong together only if they are of the same server.
+    let one = |key: &str| {
+        let user = if key.starts_with("repl_") { "repl_user" } else { "user" };
+        let server = file.servers.iter().find(|section| file.of(section, user).is_some());
+        server.map_or_else(|| file.any(key), |section| file.of(section, key))
+    };
     for key in ["user", "password", "repl_user", "repl_password"] {
         if of(key).len() > 1 {
-            told.note(key, "servers have different ones, and Baton has one account for all");
+            told.note(key, "it differs between servers; Baton uses one account for all, and the first is taken");
         }
     }
     let user = one("user").unwrap_or("root");
@@ -152,12 +168,14 @@ fn account(file: &File, options: &Options, told: &mut Told) -> Option<manifest::
     told.value("password", place(filled.is_some()));
     for key in ["repl_user", "repl_password"] {
         told.value(key, place(replication.is_some()));
-        told.note(key, "without it replicas keep the account that they have");
     }
     if options.secret.is_none() && filled.is_none() {
         told.next.push(format!(
             "put the password into the Secret {name}, and give --secret {name} when you import again: else it is overwritten"
         ));
     }
-    manifest::secret(&keys, options)
+    if options.secret.is_some() || replication.is_none() {
+        told.ask_for_replication_account(name);
+    }
+    manifest::named_secret(name, &keys, options)
 }

@@ -1,8 +1,10 @@
 //! An `orchestrator.conf.json` (3.2.6, and what Percona's version has besides) as clusters of Baton.
 
+mod cluster;
 pub mod file;
 pub mod filters;
 mod hooks;
+mod json;
 pub mod reload;
 mod rules;
 pub mod settings;
@@ -12,15 +14,18 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use self::file::File;
+use self::{cluster::Specs, file::File};
 use super::{
-    Imported, Options, Refused,
+    Imported, Options, Refused, bounded,
     clusters::{Named, host_and_port, listed},
     manifest::{self, Object},
     pattern,
     report::{Facts, Report, Told},
 };
-use crate::{api::mysql_cluster::MYSQL_PORT, core::fleet::Listed};
+use crate::api::mysql_cluster::MYSQL_PORT;
+
+/// Largest size of the settings that every cluster repeats, times the number of clusters, in bytes.
+const MANIFESTS_LEN_MAX: usize = 32 << 20;
 
 /// The clusters that are to be made.
 #[derive(Debug, Clone, Default)]
@@ -36,6 +41,10 @@ pub struct Clusters {
 /// # Errors
 /// [`Refused`]: orchestrator refuses the file, too, or it has mistakes that orchestrator does not notice.
 pub fn import(text: &str, clusters: &Clusters, options: &Options) -> Result<Imported, Refused> {
+    convert(text, clusters, options).map_err(Refused::bounded)
+}
+
+fn convert(text: &str, clusters: &Clusters, options: &Options) -> Result<Imported, Refused> {
     let file = File::read(text)?;
     let broken = rules::broken(&file);
     if !broken.is_empty() {
@@ -43,14 +52,22 @@ pub fn import(text: &str, clusters: &Clusters, options: &Options) -> Result<Impo
     }
     let mut told = Told::default();
     let port = file.number("DefaultInstancePort").and_then(|port| u16::try_from(port).ok()).unwrap_or(MYSQL_PORT);
-    let listed = listed(&named(&file, clusters, port, &mut told), port)?;
-    let common = spec::common(&file, options, &mut told);
-    let options = &Options { automatic: options.automatic && !told.unasked, ..options.clone() };
-    let of_cluster = |(object, listed): (&String, &Listed)| {
-        let spec = spec::of_cluster(&common, &file, object, listed, options, &mut told);
-        (object.clone(), spec)
-    };
-    let specs: Vec<_> = listed.iter().map(of_cluster).collect();
+    told.next.extend(bounded(file.warnings.clone()));
+    let listed = listed(&named(&file, clusters, port, &mut told)?, port)?;
+    let secret =
+        manifest::secret_name_for(clusters.fleet.as_ref().or(listed.keys().next()).map(String::as_str), options);
+    let common = spec::common(&file, &secret, options, &mut told);
+    let len = serde_json::to_vec(&common).map_err(|error| error.to_string())?.len();
+    if len.saturating_mul(listed.len()) > MANIFESTS_LEN_MAX {
+        let limit = MANIFESTS_LEN_MAX >> 20;
+        return Err(
+            format!("the manifests would exceed the limit of {limit} MiB: import fewer clusters at once").into()
+        );
+    }
+    let options = &Options { automatic: told.grant_automatic(options.automatic), ..options.clone() };
+    let specs = Specs::new(&file, &common, options.automatic, &mut told)?;
+    let specs: Vec<_> =
+        listed.iter().map(|(object, listed)| (object.clone(), specs.of(object, listed, &mut told))).collect();
     let shown = if specs.is_empty() { vec![(String::new(), common)] } else { specs.clone() };
     let shown: Result<Vec<_>, _> =
         shown.iter().map(|(name, spec)| Ok((name.clone(), serde_json::to_value(spec)?))).collect();
@@ -65,7 +82,7 @@ pub fn import(text: &str, clusters: &Clusters, options: &Options) -> Result<Impo
         specs: &shown,
     };
     let report = Report::new(&facts, told);
-    let mut objects: Vec<Object> = account(&file, options).into_iter().collect();
+    let mut objects: Vec<Object> = account(&file, &secret, options).into_iter().collect();
     match &clusters.fleet {
         _ if specs.is_empty() => objects.clear(),
         Some(name) => objects.push(manifest::fleet(name, &specs, options)?),
@@ -75,35 +92,38 @@ pub fn import(text: &str, clusters: &Clusters, options: &Options) -> Result<Impo
 }
 
 /// The clusters that the caller names, else those that the file's seeds are of.
-fn named(file: &File, clusters: &Clusters, port: u16, told: &mut Told) -> Vec<Named> {
+fn named(file: &File, clusters: &Clusters, port: u16, told: &mut Told) -> Result<Vec<Named>, String> {
     let seeds = file.texts("DiscoverySeeds");
     if !clusters.named.is_empty() {
         told.value("DiscoverySeeds", "not used, as --cluster names the clusters");
-        return clusters.named.clone();
+        return Ok(clusters.named.clone());
     }
     let mut named: BTreeMap<String, Named> = BTreeMap::new();
-    for seed in &seeds {
-        let name = name_of(file, seed, port);
+    let aliases = file.value("ClusterNameToAlias").and_then(Value::as_object).into_iter().flatten();
+    // orchestrator skips an empty pattern.
+    let aliases = aliases.filter(|(pattern, _)| !pattern.is_empty());
+    let (patterns, aliases): (Vec<_>, Vec<_>) =
+        aliases.filter_map(|(pattern, alias)| Some((pattern.as_str(), alias.as_str()?))).unzip();
+    let patterns = pattern::compile_all(&patterns, true)?;
+    for seed in seeds.iter().map(|seed| seed.trim()) {
+        let (host, own) = host_and_port(seed);
+        let port = own.map_or_else(|| port.to_string(), str::to_owned);
+        let first = patterns.matches(format!("{host}:{port}").as_bytes()).into_iter().next();
+        let name = first
+            .and_then(|index| aliases.get(index))
+            .map_or_else(|| name_of(host, &port), |alias| (*alias).to_owned());
         let cluster = named.entry(name.clone()).or_insert_with(|| Named { name, servers: Vec::new() });
-        cluster.servers.push(seed.clone());
+        cluster.servers.push(seed.to_owned());
     }
     told.value("DiscoverySeeds", format!("{} clusters of {} seeds", named.len(), seeds.len()));
     if seeds.len() > 1 {
         told.note("DiscoverySeeds", "seeds of the same cluster belong into one: --cluster NAME=HOST:PORT,HOST:PORT");
     }
-    named.into_values().collect()
+    Ok(named.into_values().collect())
 }
 
-/// The alias that the file has for the cluster of a seed, else the seed's own name.
-fn name_of(file: &File, seed: &str, port: u16) -> String {
-    let (host, own) = host_and_port(seed);
-    let port = own.map_or_else(|| port.to_string(), str::to_owned);
-    let aliases = file.value("ClusterNameToAlias").and_then(Value::as_object);
-    let alias = aliases.into_iter().flatten().find(|(key, _)| pattern::found(key, &format!("{host}:{port}")));
-    if let Some(alias) = alias.and_then(|(_, alias)| alias.as_str()) {
-        return alias.to_owned();
-    }
-    // What the cluster is called for people, the server may tell: this is a name that an object can have.
+/// A name for the cluster of a seed that has no alias.
+fn name_of(host: &str, port: &str) -> String {
     let ip = host.chars().all(|c| c.is_ascii_digit() || c == '.') || host.contains(':');
     let own = if port == MYSQL_PORT.to_string() { host.to_owned() } else { format!("{host}-{port}") };
     let plain = own.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
@@ -111,11 +131,11 @@ fn name_of(file: &File, seed: &str, port: u16) -> String {
 }
 
 /// The Secret with the account that orchestrator has on the servers.
-fn account(file: &File, options: &Options) -> Option<Object> {
+fn account(file: &File, name: &str, options: &Options) -> Option<Object> {
     let user = file.text("MySQLTopologyUser").unwrap_or("REPLACE-WITH-THE-USER-NAME");
     let password = file.text("MySQLTopologyPassword").filter(|_| options.passwords && !asks_environment(file));
     let password = password.unwrap_or("REPLACE-WITH-THE-PASSWORD");
-    manifest::secret(&[("username", user.to_owned()), ("password", password.to_owned())], options)
+    manifest::named_secret(name, &[("username", user.to_owned()), ("password", password.to_owned())], options)
 }
 
 /// Whether the password is the name of a variable that orchestrator reads.

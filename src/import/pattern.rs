@@ -1,6 +1,45 @@
-//! Regular expressions on host names, as far as the resources can say them.
+//! The regular expressions in an orchestrator file.
+//!
+//! As in Go, `\w` and `\d` are ASCII, which also keeps compiled patterns small. Patterns for hosts ignore case, because
+//! Baton keeps host names in lower case.
 
-use regex::Regex;
+use regex::bytes::{Regex, RegexBuilder, RegexSet, RegexSetBuilder};
+
+/// Longest pattern, in bytes.
+pub(super) const PATTERN_LEN_MAX: usize = 4096;
+/// Largest compiled pattern, and largest compiled list of patterns, in bytes.
+const SIZE_MAX: usize = 1 << 20;
+const SET_SIZE_MAX: usize = 32 << 20;
+
+/// Compiles one pattern.
+pub(super) fn compile(pattern: &str, ignore_case: bool) -> Result<Regex, regex::Error> {
+    let build = |unicode| {
+        RegexBuilder::new(pattern).case_insensitive(ignore_case).unicode(unicode).size_limit(SIZE_MAX).build()
+    };
+    build(false).or_else(|_| build(true))
+}
+
+/// Compiles a list of patterns so that one pass over a name tries them all.
+pub(super) fn compile_all(patterns: &[&str], ignore_case: bool) -> Result<RegexSet, String> {
+    let build = |unicode| {
+        let mut builder = RegexSetBuilder::new(patterns);
+        builder
+            .case_insensitive(ignore_case)
+            .unicode(unicode)
+            .size_limit(SET_SIZE_MAX)
+            .dfa_size_limit(SET_SIZE_MAX)
+            .build()
+    };
+    build(false).or_else(|_| build(true)).map_err(|_| {
+        format!("the regular expressions of one setting exceed the limit of {} MiB when compiled", SET_SIZE_MAX >> 20)
+    })
+}
+
+/// The text of the pattern's first group, unless it is empty.
+pub(super) fn captured(pattern: &Regex, text: &str) -> Option<String> {
+    let group = pattern.captures(text.as_bytes())?.get(1)?;
+    Some(String::from_utf8_lossy(group.as_bytes()).into_owned()).filter(|value| !value.is_empty())
+}
 
 /// The glob for the same host names as a regular expression, which need not match from begin to end; `None`: `*` and `?`
 /// cannot say it.
@@ -34,14 +73,13 @@ pub fn glob(pattern: &str) -> Option<String> {
 /// Whether a regular expression is found in `text`; one that cannot be read is not.
 #[must_use]
 pub fn found(pattern: &str, text: &str) -> bool {
-    Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(text))
+    compile(pattern, false).is_ok_and(|pattern| pattern.is_match(text.as_bytes()))
 }
 
 /// What the first group of a regular expression finds in `text`.
 #[must_use]
 pub fn first_group(pattern: &str, text: &str) -> Option<String> {
-    let found = Regex::new(pattern).ok()?.captures(text)?;
-    found.get(1).map(|group| group.as_str().to_owned()).filter(|value| !value.is_empty())
+    captured(&compile(pattern, false).ok()?, text)
 }
 
 #[cfg(test)]

@@ -7,7 +7,11 @@ use std::{
 
 use serde_json::Value;
 
-use super::settings::{Becomes, Group, nearest};
+use super::{
+    bounded, printable,
+    settings::{Becomes, Group, nearest},
+    shortened,
+};
 
 /// Longest value that is shown, in characters.
 const VALUE_LEN_MAX: usize = 80;
@@ -47,10 +51,12 @@ pub struct Report {
 pub(super) struct Told {
     values: BTreeMap<&'static str, String>,
     notes: BTreeMap<&'static str, Vec<String>>,
+    /// The same notes, to find duplicates.
+    noted: BTreeSet<(&'static str, String)>,
     /// See [`Report::next`].
     pub(super) next: Vec<String>,
-    /// Something that may refuse a failover could not be taken over: none may begin by itself.
-    pub(super) unasked: bool,
+    /// Settings that restrict failovers and were not carried over. Any of them keeps automatic failover off.
+    lost: BTreeSet<&'static str>,
 }
 
 impl Told {
@@ -61,10 +67,35 @@ impl Told {
 
     /// Something to know about the setting.
     pub(super) fn note(&mut self, setting: &'static str, text: impl Into<String>) {
-        let (notes, text) = (self.notes.entry(setting).or_default(), text.into());
-        if !notes.contains(&text) {
-            notes.push(text);
+        let text = text.into();
+        if self.noted.insert((setting, text.clone())) {
+            self.notes.entry(setting).or_default().push(text);
         }
+    }
+
+    /// Records that a setting which can refuse a failover or exclude a server was not carried over in full.
+    pub(super) fn lose_safeguard(&mut self, setting: &'static str) {
+        self.lost.insert(setting);
+    }
+
+    /// Whether `--automatic`, if `requested`, can be granted. If not, the report gives the reason.
+    pub(super) fn grant_automatic(&mut self, requested: bool) -> bool {
+        if requested && !self.lost.is_empty() {
+            let settings = self.lost.iter().copied().collect::<Vec<_>>().join(", ");
+            self.next.push(format!(
+                "Baton only watches, in spite of --automatic: {settings} can restrict a failover and could not be carried \
+                 over. Fix that, then import again or set failover.mode to Automatic"
+            ));
+        }
+        requested && self.lost.is_empty()
+    }
+
+    /// Adds the step for the replication account in the Secret `secret`.
+    pub(super) fn ask_for_replication_account(&mut self, secret: &str) {
+        self.next.push(format!(
+            "make sure that the Secret {secret} has replication-username and replication-password: after a switchover or a \
+             failover the old primary needs a replication account. docs/mysql.md has a grant that works instead"
+        ));
     }
 }
 
@@ -100,7 +131,7 @@ impl Report {
                     Becomes::Place(place) => (&mut report.placed, place.replace('`', "")),
                     Becomes::Nothing(reason) => (&mut report.dropped, reason.replace('`', "")),
                 };
-                let notes = told.notes.remove(name).unwrap_or_default();
+                let notes = bounded(told.notes.remove(name).unwrap_or_default());
                 lines.push(Line { name: (*name).to_owned(), text, notes });
             }
         }
@@ -121,20 +152,18 @@ fn unknown(groups: &[Group], name: &str) -> Line {
         || "no such setting: it had no effect".to_owned(),
         |meant| format!("no such setting: it had no effect. Is {meant} meant?"),
     );
-    Line { name: name.escape_debug().to_string(), text, notes: Vec::new() }
+    Line { name: shortened(name).escape_debug().to_string(), text, notes: Vec::new() }
 }
 
 /// The value at `path` of all specs; where they differ, which cluster has which.
 fn value_of(specs: &[(String, Value)], path: &str) -> String {
     let pointer = format!("/{}", path.replace('.', "/"));
-    let mut values: Vec<(String, Vec<&str>)> = Vec::new();
+    let mut values: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (name, spec) in specs {
-        let value = spec.pointer(&pointer).map_or_else(|| "not set".to_owned(), shown);
-        match values.iter_mut().find(|(known, _)| *known == value) {
-            Some((_, names)) => names.push(name),
-            None => values.push((value, vec![name])),
-        }
+        values.entry(spec.pointer(&pointer).map_or_else(|| "not set".to_owned(), shown)).or_default().push(name);
     }
+    let mut values = Vec::from_iter(values);
+    values.sort_by_key(|(_, names)| names.first().copied());
     if let [(value, _)] = values.as_slice() {
         return value.clone();
     }
@@ -143,7 +172,7 @@ fn value_of(specs: &[(String, Value)], path: &str) -> String {
         let more = names.len().saturating_sub(NAMED_MAX);
         if more == 0 { format!("{value} ({named})") } else { format!("{value} ({named} and {more} more)") }
     };
-    values.iter().map(of).collect::<Vec<_>>().join(", ")
+    bounded(values.iter().map(of).collect()).join(", ")
 }
 
 /// A value on one line.
@@ -170,12 +199,12 @@ impl fmt::Display for Report {
         for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
             writeln!(f, "{title} ({})", lines.len())?;
             for line in *lines {
-                writeln!(f, "  {:width$}  {}", line.name, line.text)?;
-                line.notes.iter().try_for_each(|note| writeln!(f, "  {:width$}  - {note}", ""))?;
+                writeln!(f, "  {:width$}  {}", line.name, printable(&line.text))?;
+                line.notes.iter().try_for_each(|note| writeln!(f, "  {:width$}  - {}", "", printable(note)))?;
             }
             writeln!(f)?;
         }
         writeln!(f, "What to do")?;
-        self.next.iter().enumerate().try_for_each(|(index, step)| writeln!(f, "  {}. {step}", index + 1))
+        self.next.iter().enumerate().try_for_each(|(index, step)| writeln!(f, "  {}. {}", index + 1, printable(step)))
     }
 }

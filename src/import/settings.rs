@@ -2,8 +2,15 @@
 
 use std::fmt::Write as _;
 
-use regex::Regex;
 use serde_json::Value;
+
+use super::{
+    pattern::{PATTERN_LEN_MAX, compile},
+    shortened,
+};
+
+/// Most entries of a list or a map in a file.
+const ENTRIES_MAX: usize = 10_000;
 
 /// What a setting can hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +71,9 @@ impl Kind {
         let texts = || value.as_array().map(|items| items.iter().map(Value::as_str).collect::<Option<Vec<_>>>());
         let wrong = |wanted: &str| Some(format!("is not {wanted}"));
         let bad = |texts: &[&str]| texts.iter().find_map(|text| bad_pattern(text));
+        let entries = value.as_array().map(Vec::len).or_else(|| value.as_object().map(serde_json::Map::len));
         match self {
+            _ if entries > Some(ENTRIES_MAX) => Some(format!("has more entries than the limit of {ENTRIES_MAX}")),
             Self::Text if !value.is_string() => wrong("a text"),
             Self::Flag if !value.is_boolean() => wrong("true or false"),
             Self::Decimal if !value.is_number() => wrong("a number"),
@@ -95,7 +104,13 @@ fn pattern(filter: &str) -> Option<&str> {
 }
 
 fn bad_pattern(text: &str) -> Option<String> {
-    Regex::new(text).err().map(|_| format!("has a regular expression that cannot be read: {text:?}"))
+    let problem = match (text.len() <= PATTERN_LEN_MAX).then(|| compile(text, false)) {
+        None => format!("is longer than the limit of {PATTERN_LEN_MAX} bytes"),
+        Some(Ok(_)) => return None,
+        Some(Err(regex::Error::CompiledTooBig(limit))) => format!("exceeds the limit of {limit} bytes when compiled"),
+        Some(Err(_)) => "cannot be read".to_owned(),
+    };
+    Some(format!("has a regular expression that {problem}: {:?}", shortened(text)))
 }
 
 /// The setting that is called `name`, in upper or lower case.
@@ -110,6 +125,8 @@ pub fn find(groups: &[Group], name: &str) -> Option<(&'static str, Kind)> {
 pub fn nearest(groups: &[Group], name: &str) -> Option<&'static str> {
     let lower = name.to_ascii_lowercase();
     let names = groups.iter().flat_map(|group| group.settings).map(|(known, _)| *known);
+    // Names whose lengths differ by more than a quarter cannot be similar enough.
+    let names = names.filter(|known| known.len().abs_diff(name.len()) * 4 <= known.len().max(name.len()));
     let likeness = |known: &str| strsim::normalized_damerau_levenshtein(&known.to_ascii_lowercase(), &lower);
     let best = names.map(|known| (likeness(known), known)).max_by(|one, other| one.0.total_cmp(&other.0));
     best.filter(|(likeness, _)| *likeness >= 0.75).map(|(_, known)| known)

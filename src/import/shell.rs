@@ -1,6 +1,8 @@
 //! Commands that orchestrator completed before a shell read them: `{failedHost}` became the host's name, whatever that
 //! was. Here they are made to read variables instead, so that no value is ever read as a command.
 
+pub mod words;
+
 /// What orchestrator replaced, and the variable that has the same value.
 pub const TOKENS: &[(&str, &str)] = &[
     ("failureType", "ORC_FAILURE_TYPE"),
@@ -120,7 +122,9 @@ fn read(rest: &str, before: char, inside: Inside, open: &mut Vec<Inside>) -> usi
 
 /// What stands for the token that `text` begins with, and what follows it.
 fn token(text: &str) -> Option<(String, &str)> {
-    let (name, after) = text.strip_prefix('{')?.split_once('}')?;
+    let inner = text.strip_prefix('{')?;
+    let (name, after) = inner.split_at_checked(inner.find(|c: char| !c.is_ascii_alphabetic())?)?;
+    let after = after.strip_prefix('}')?;
     if name == COUNT_LOST.0 {
         return Some((COUNT_LOST.1.to_owned(), after));
     }

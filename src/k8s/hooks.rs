@@ -1,5 +1,7 @@
 //! The hooks of a cluster as Jobs. What happened reaches them as environment variables only.
 
+mod references;
+
 use k8s_openapi::api::core::v1::{
     Container, EmptyDirVolumeSource, EnvVar, PodSpec, PodTemplate, PodTemplateSpec, Volume,
 };
@@ -78,7 +80,9 @@ pub fn problem(hook: &Hook) -> Option<String> {
     Some(format!("hook {}: there is no variable {unknown}", hook.name))
 }
 
-/// Why a hook is never run: Kubernetes puts variables in before a shell reads its line, and people and servers choose their words.
+/// Why a hook is never run: its `sh -c` script has `$(NAME)` where `"$NAME"` is meant.
+///
+/// Only the common forms are recognised. Safety does not depend on that: a reference never yields shell syntax.
 #[must_use]
 pub fn unsafe_line(hook: &Hook) -> Option<String> {
     let name =
@@ -169,12 +173,22 @@ impl Occasion<'_> {
         let gates = wanted(std::slice::from_ref(hook)).iter().any(|hook| hook.gates(self.run.on));
         let runs = i64::from(hook.retries).saturating_add(1);
         let env: Vec<_> = told.iter().map(|(name, value)| variable(name, literal(value))).collect();
+        let mut work = work(hook, env, timeout_s, template);
+        let pod = match &mut work {
+            Work::HookContainer(pod) => Some(&mut **pod),
+            Work::Owners(template) => template.spec.as_mut(),
+            _ => None,
+        };
+        if let Some(pod) = pod {
+            let containers = pod.containers.iter_mut().chain(pod.init_containers.iter_mut().flatten());
+            containers.for_each(|container| references::make_plain(container, told));
+        }
         Task {
             key: self.key,
             uid: self.uid,
             name: self.job(),
             record: self.record,
-            work: work(hook, env, timeout_s, template),
+            work,
             hook: Some(&self.run.hook),
             run_s: Some(timeout_s),
             // What waits for it waits no longer, however often it is tried.

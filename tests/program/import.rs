@@ -53,3 +53,15 @@ fn what_cannot_be_imported_ends_with_the_reasons_and_without_manifests() {
         assert!(said.contains(reason), "{said}");
     }
 }
+
+#[test]
+fn files_are_decoded_and_read_only_up_to_the_size_limit() {
+    let gbk = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/import/samples/orc-gbk.json");
+    let (code, manifests, report) = import(&["orchestrator", gbk, "--cluster", "shop=db-1", "--hook-image", "s:1"], "");
+    assert_eq!(code, Some(0), "{report}");
+    assert!(manifests.contains("echo 切换完成") && report.contains("read as GBK (line 1)"), "{manifests}{report}");
+    for kind in ["orchestrator", "mha"] {
+        let (code, _, said) = import(&[kind, "/dev/zero"], "");
+        assert_eq!((code, said.as_str()), (Some(1), "error: /dev/zero: the file is larger than the limit of 1 MiB\n"));
+    }
+}

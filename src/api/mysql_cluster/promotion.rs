@@ -50,13 +50,19 @@ pub struct PromotionRuleEntry {
 /// Which servers a rule is about; everything given must match.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.host) || has(self.zone) || has(self.region) || has(self.labels) || has(self.serverUuid)", "match must name at least one of host, zone, region, labels and serverUuid"))]
+#[x_kube(validation = ("has(self.host) || has(self.hostPattern) || has(self.zone) || has(self.region) || has(self.labels) || has(self.serverUuid)", "match must name at least one of host, hostPattern, zone, region, labels and serverUuid"))]
 pub struct PromotionMatch {
     /// Host name or IP address as a glob: * stands for any text, ? for one character.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[A-Za-z0-9._:*?-]+$')", "match.host must be a host name or IP address in which * and ? may stand for other characters"))]
     pub host: Option<String>,
+
+    /// Regular expression that is searched for, ignoring case, in the server's address, its hostname variable and its
+    /// report_host, each with and without the port. For example ^db-(backup|report).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub host_pattern: Option<String>,
 
     /// Failure domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,76 +1,106 @@
-//! The file as MHA reads it: sections with `name = value`, of which `[server default]` holds for all servers.
+//! Parses an MHA file: sections of `name = value`, where `[server default]` applies to all servers.
+//!
+//! A file that works in MHA (Perl's `Config::Tiny`) has the same meaning here. Where MHA would stop or misread an evident
+//! intent, such as `no_master=false` or a `# comment` after a value, the intent is taken.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::settings::GROUPS;
-use crate::import::{Refused, settings::nearest};
+use super::{settings::GROUPS, value};
+use crate::import::{
+    PROBLEMS_MAX, Refused,
+    clusters::SERVERS_MAX,
+    settings::{find, nearest},
+    shortened,
+    text::normalized,
+};
 
-/// Values by their names.
+const DEFAULT: &str = "server default";
+
+/// Values by setting. An empty value overrides the default.
 type Values = BTreeMap<&'static str, String>;
 
-/// One server.
-#[derive(Debug)]
+/// One section.
+#[derive(Debug, Default)]
 pub(super) struct Section {
-    /// As it is between the brackets.
+    /// The name between the brackets.
     pub(super) name: String,
+    /// Number of its first line.
+    pub(super) line: usize,
     values: Values,
 }
 
 /// The settings of one cluster.
 #[derive(Debug, Default)]
 pub(super) struct File {
-    /// What holds for all servers.
+    /// Settings for all servers.
     pub(super) default: Values,
     /// The servers in the order of the file.
     pub(super) servers: Vec<Section>,
     /// Settings of sections for binary log servers.
     pub(super) others: BTreeSet<&'static str>,
+    /// Lines that may not mean what their author thinks.
+    pub(super) warnings: Vec<String>,
 }
 
 impl Section {
-    /// A value of this server.
+    /// A value that this section sets and that is not empty.
     pub(super) fn own(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 }
 
 impl File {
-    /// Reads the file of a cluster, and the one for all clusters.
+    /// Reads the file of a cluster and the global file.
     ///
     /// # Errors
-    /// [`Refused`] with what MHA refuses.
+    /// [`Refused`] with each line that cannot be understood.
     pub(super) fn read(text: &str, global: Option<&str>) -> Result<Self, Refused> {
-        let (mut file, mut problems) = (Self::default(), Vec::new());
-        for (name, values) in sections(global.unwrap_or_default(), &mut problems) {
-            if name == "server default" {
-                file.default.extend(values);
+        let (mut file, mut parser) = (Self::default(), Parser { global: true, ..Parser::default() });
+        for section in parser.sections(&normalized(global.unwrap_or_default())?) {
+            if section.name == DEFAULT {
+                file.default.extend(section.values);
+            } else {
+                let name = shortened(&section.name);
+                parser
+                    .warn(section.line, &format!("[{name}] is ignored, as in MHA: only [server default] counts here"));
             }
         }
-        for (name, values) in sections(text, &mut problems) {
-            let of =
+        parser.global = false;
+        for section in parser.sections(&normalized(text)?) {
+            let name = section.name.to_ascii_lowercase();
+            let is =
                 |kind: &str| name.strip_prefix(kind).is_some_and(|rest| !rest.is_empty() && !rest.starts_with(' '));
-            match name.as_str() {
-                "server default" => file.default.extend(values),
-                _ if of("server") => file.servers.push(Section { name, values }),
-                _ if of("binlog") => file.others.extend(values.keys()),
-                _ => problems
-                    .push(format!("[{name}] is neither [server default] nor the name of a server, as [server1] is")),
+            if name == DEFAULT {
+                file.default.extend(section.values);
+            } else if is("server") {
+                file.servers.push(section);
+            } else if is("binlog") {
+                file.others.extend(section.values.keys());
+            } else {
+                let name = shortened(&section.name);
+                let problem = format!("[{name}] is not a section of MHA: use [server default], [server1] or [binlog1]");
+                parser.refuse(section.line, &problem);
             }
         }
-        if file.servers.is_empty() {
-            problems.push("there is no server: each has a section, as [server1] is".to_owned());
+        let count = file.servers.len();
+        if count == 0 {
+            parser.problems.push("the file has no server: add a section such as [server1]".to_owned());
+        } else if count > SERVERS_MAX {
+            parser
+                .problems
+                .insert(0, format!("the file has {count} servers; the limit for a cluster is {SERVERS_MAX}"));
         }
-        let all = std::iter::once(&file.default).chain(file.servers.iter().map(|section| &section.values));
-        problems.extend(all.flatten().filter_map(|(name, value)| problem(name, value)));
-        if problems.is_empty() { Ok(file) } else { Err(Refused(problems)) }
+        file.warnings = parser.warnings;
+        if parser.problems.is_empty() { Ok(file) } else { Err(Refused(parser.problems)) }
     }
 
-    /// A value of a server, or that of all.
+    /// The server's value, or the default if its section does not have the setting.
     pub(super) fn of<'a>(&'a self, section: &'a Section, name: &str) -> Option<&'a str> {
-        section.own(name).or_else(|| self.default.get(name).map(String::as_str).filter(|value| !value.is_empty()))
+        let value = section.values.get(name).or_else(|| self.default.get(name));
+        value.map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    /// The value of all, or that of the first server that has one.
+    /// The value of the first server that has one.
     pub(super) fn any(&self, name: &str) -> Option<&str> {
         self.servers.iter().find_map(|section| self.of(section, name))
     }
@@ -82,53 +112,82 @@ impl File {
     }
 }
 
-/// What MHA does not accept as the value of a setting.
-fn problem(name: &str, value: &str) -> Option<String> {
-    let types = ["SELECT", "CONNECT", "INSERT"];
-    match name {
-        "ping_interval" | "ssh_connection_timeout" if !value.parse().is_ok_and(|number: u64| number > 0) => {
-            Some(format!("{name} {value:?} is not a whole number from 1 on"))
-        }
-        "ping_type" if !types.contains(&value.to_ascii_uppercase().as_str()) => {
-            Some(format!("ping_type {value:?} is none of {}", types.join(", ")))
-        }
-        _ => None,
-    }
+/// Collects errors and warnings. Neither quotes a whole line, which may hold a password.
+#[derive(Debug, Default)]
+struct Parser {
+    /// Whether the global file is being read.
+    global: bool,
+    problems: Vec<String>,
+    warnings: Vec<String>,
 }
 
-/// The sections of a text. Lines that are none are problems, as are names that MHA does not know.
-fn sections(text: &str, problems: &mut Vec<String>) -> Vec<(String, Values)> {
-    let mut sections: Vec<(String, Values)> = Vec::new();
-    let lines = text.lines().map(str::trim).enumerate();
-    for (index, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with(['#', ';'])) {
-        if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
-            sections.push((name.trim().to_owned(), Values::new()));
-            continue;
+impl Parser {
+    fn at(&self, line: usize, text: &str) -> String {
+        format!("line {line}{}: {text}", if self.global { " of the global file" } else { "" })
+    }
+
+    fn refuse(&mut self, line: usize, text: &str) {
+        self.problems.push(self.at(line, text));
+    }
+
+    fn warn(&mut self, line: usize, text: &str) {
+        self.warnings.push(self.at(line, text));
+    }
+
+    /// Returns the sections in order. Sections with the same name are merged, as in MHA.
+    fn sections(&mut self, text: &str) -> Vec<Section> {
+        let (mut sections, mut positions, mut current) = (Vec::<Section>::new(), BTreeMap::new(), None);
+        for (number, line) in (1..).zip(text.split('\n')) {
+            // Concatenated files have a byte order mark in the middle.
+            let line = line.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+            if line.is_empty() || line.starts_with(['#', ';']) {
+                continue;
+            }
+            if let Some(name) = header(line) {
+                current = Some(*positions.entry(name.clone()).or_insert_with(|| {
+                    sections.push(Section { name, line: number, values: Values::new() });
+                    sections.len() - 1
+                }));
+            } else if let Some((name, raw)) = line.split_once('=') {
+                self.setting(number, name.trim(), raw, current.and_then(|index| sections.get_mut(index)));
+            } else {
+                self.refuse(number, "expected [section], name=value or a comment that starts with #");
+            }
         }
-        let Some((name, value)) = line.split_once('=').map(|(name, value)| (name.trim(), value.trim())) else {
-            problems.push(format!("line {} is neither a [section] nor name = value", index + 1));
-            continue;
+        sections
+    }
+
+    fn setting(&mut self, line: usize, name: &str, raw: &str, section: Option<&mut Section>) {
+        let Some((name, _)) = find(GROUPS, name) else {
+            let meant = (self.problems.len() < PROBLEMS_MAX).then(|| nearest(GROUPS, name)).flatten();
+            let meant = meant.map(|meant| format!("; did you mean {meant}?")).unwrap_or_default();
+            let is_name = name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-' | '.'));
+            let name = if is_name && !name.is_empty() { shortened(name) } else { "the text before =".to_owned() };
+            return self.refuse(line, &format!("{name} is not a setting of MHA{meant}"));
         };
-        let known = GROUPS.iter().flat_map(|group| group.settings).find(|(known, _)| *known == name);
-        match (known, sections.last_mut()) {
-            (None, _) => {
-                let meant = nearest(GROUPS, name).map(|meant| format!(". Is {meant} meant?"));
-                problems.push(format!("{name} is no setting of MHA{}", meant.unwrap_or_default()));
-            }
-            (_, None) => problems.push(format!("{name} is in no section")),
-            (Some((known, _)), Some((_, values))) => {
-                values.insert(known, plain(value).to_owned());
-            }
+        let Some(section) = section else {
+            return self.refuse(line, &format!("{name} is outside a section: put [server default] above it"));
+        };
+        // MHA strips quotes again each time that a value is inherited.
+        let inherited = usize::from(section.name == DEFAULT) + usize::from(self.global);
+        let value = match value::parse(name, raw, inherited) {
+            Ok(value) => value,
+            Err(problem) => return self.refuse(line, &problem),
+        };
+        if value::is_password(name) && [" #", "\t#", " ;", "\t;"].iter().any(|mark| value.contains(mark)) {
+            self.warn(line, &format!("what looks like a comment is part of {name}, as in MHA"));
+        }
+        if section.values.insert(name, value.clone()).is_some_and(|earlier| earlier != value) {
+            let section = shortened(&section.name);
+            self.warn(line, &format!("{name} replaces an earlier value in [{section}], as in MHA"));
         }
     }
-    sections
 }
 
-/// A value without a comment behind it and without the quotes around it.
-fn plain(value: &str) -> &str {
-    let value = value.split_once(" ;").map_or(value, |(value, _)| value.trim_end());
-    match value.strip_suffix(['"', '\'']) {
-        Some(inner) => inner.strip_prefix(['"', '\'']).unwrap_or(inner),
-        None => value,
-    }
+/// The name in a section header, which a comment may follow.
+fn header(line: &str) -> Option<String> {
+    let (name, rest) = line.strip_prefix('[')?.split_once(']')?;
+    let (name, rest) = (name.split_whitespace().collect::<Vec<_>>().join(" "), rest.trim_start());
+    let name = if name.eq_ignore_ascii_case(DEFAULT) { DEFAULT.to_owned() } else { name };
+    (rest.is_empty() || rest.starts_with(['#', ';'])).then_some(name)
 }

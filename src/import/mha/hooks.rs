@@ -1,92 +1,278 @@
-//! The scripts of MHA as hooks, with the arguments that they are used to.
+//! MHA's scripts as hooks, called with the arguments that MHA 0.58 passes.
 
-use super::file::File;
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::{EnvVar, EnvVarSource, SecretKeySelector};
+
+use super::file::{File, Section};
 use crate::{
     api::mysql_cluster::{
         Hook,
-        hooks::HookEvent::{PostFailover, PostPrimaryFailover, PostSwitchover, PostUnsuccessfulFailover, PreFailover},
+        hooks::HookEvent::{
+            self, PostFailover, PostPrimaryFailover, PostSwitchover, PostUnsuccessfulFailover, PreFailover,
+        },
     },
+    core::id::ServerAddr,
     import::{
         Options,
         hook::{self, Script},
         report::Told,
+        shell::words::{quote, split},
     },
 };
 
-const OLD: &str = r#"--orig_master_host="$ORC_FAILED_HOST" --orig_master_ip="$ORC_FAILED_HOST" --orig_master_port="$ORC_FAILED_PORT""#;
-const NEW: &str = r#"--new_master_host="$ORC_SUCCESSOR_HOST" --new_master_ip="$ORC_SUCCESSOR_HOST" --new_master_port="$ORC_SUCCESSOR_PORT""#;
-/// Events are about switchovers and intermediate primaries, too, which MHA did not call these scripts for.
+const SHUTDOWN: &str = "shutdown_script";
+const FAILOVER: &str = "master_ip_failover_script";
+const ONLINE_CHANGE: &str = "master_ip_online_change_script";
+/// Hook events also cover switchovers and intermediate primaries, for which MHA did not call these scripts.
 const FAILOVER_ONLY: &str =
     r#"[ -z "$BATON_SWITCHOVER" ] && [ "$ORC_INSTANCE_TYPE" != intermediate-master ] || exit 0"#;
-/// Nor does it switch a machine off whose server a person replaces.
-const BY_ITSELF_ONLY: &str = r#"[ -z "$ORC_COMMAND" ] && [ "$ORC_INSTANCE_TYPE" != intermediate-master ] || exit 0"#;
-/// With 10 a script says that MHA may go on.
-const TEN_IS_WELL: &str = "code=$?; [ $code = 10 ] || exit $code";
+/// A forced failover does not power the old primary off.
+const AUTOMATIC_ONLY: &str = r#"[ -z "$ORC_COMMAND" ] && [ "$ORC_INSTANCE_TYPE" != intermediate-master ] || exit 0"#;
+/// Exit code 10 tells MHA to continue.
+const TEN_IS_SUCCESS: &str = "code=$?; [ $code = 10 ] || exit $code";
+/// Collects the arguments that the report script gets only after a successful failover.
+const PROMOTED: &str = r#"replicas=
+for replica in ${ORC_REPLICA_HOSTS//,/ }; do
+  [[ ",$ORC_LOST_REPLICAS,$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT," = *",$replica,"* ]] || replicas+=,${replica%:*}
+done"#;
+/// The options that MHA puts before `ssh_options`.
+const SSH_OPTIONS: &str = "-o StrictHostKeyChecking=no -o PasswordAuthentication=no -o BatchMode=yes";
 
-/// The hooks of the cluster.
-pub(super) fn hooks(file: &File, options: &Options, told: &mut Told) -> Vec<Hook> {
-    let mut scripts = Vec::new();
-    let mut add = |setting: &'static str, name: &str, on: Vec<_>, text: &dyn Fn(&str) -> String| {
-        let script = file.any(setting).map(|script| Script {
-            setting,
-            name: name.to_owned(),
-            aborts: on == [PreFailover],
-            on,
-            waits: true,
-            shell: "bash".to_owned(),
-            text: Ok(text(script)),
-        });
-        scripts.extend(script);
-    };
-    let pid_file = file.any("master_pid_file").map(|path| format!(" --pid_file={path}")).unwrap_or_default();
-    add("shutdown_script", "shutdown", vec![PreFailover], &|script| {
-        let server = r#"--host="$ORC_FAILED_HOST" --ip="$ORC_FAILED_HOST" --port="$ORC_FAILED_PORT""#;
-        format!("{BY_ITSELF_ONLY}\n{script} --command=stop {server}{pid_file}\n{TEN_IS_WELL}")
-    });
-    add("master_ip_failover_script", "master-ip-failover", vec![PostPrimaryFailover], &|script| {
-        format!("{FAILOVER_ONLY}\n{script} --command=start {OLD} {NEW}\n{TEN_IS_WELL}")
-    });
-    add("master_ip_online_change_script", "master-ip-online-change", vec![PostSwitchover], &|script| {
-        format!("{script} --command=start {OLD} {NEW} --orig_master_is_new_slave\n{TEN_IS_WELL}")
-    });
-    add("report_script", "report", vec![PostFailover, PostUnsuccessfulFailover], &|script| {
-        let servers = r#"--orig_master_host="$ORC_FAILED_HOST" --new_master_host="$ORC_SUCCESSOR_HOST" --new_slave_hosts="$ORC_REPLICA_HOSTS""#;
-        let mail = r#"--subject="$BATON_CLUSTER_NAME: failover of $ORC_FAILED_HOST: $BATON_PHASE" --body="$BATON_MESSAGE $BATON_LOG""#;
-        format!("{FAILOVER_ONLY}\n{script} {servers} {mail}")
-    });
-    if options.hook_image.is_some() {
-        for setting in ["master_ip_failover_script", "master_ip_online_change_script"] {
-            told.note(
-                setting,
-                "it is called once, with --command=start, and gets no account: the new primary accepts writes already",
-            );
-        }
-        told.note(
-            "shutdown_script",
-            "the failover waits for it; it is always told stop, never stopssh, as nobody tried SSH",
-        );
-    }
-    hook::hooks(scripts, options, told)
+/// The old or the new primary.
+#[derive(Debug, Clone, Copy)]
+struct Side {
+    /// Shell array for its arguments.
+    array: &'static str,
+    /// Prefix of its hook variables.
+    variables: &'static str,
+    /// Prefix of its arguments.
+    prefix: &'static str,
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::core::hook::variables::NAMES;
+const OLD: Side = Side { array: "old", variables: "ORC_FAILED", prefix: "--orig_master_" };
+const NEW: Side = Side { array: "new", variables: "ORC_SUCCESSOR", prefix: "--new_master_" };
 
-    #[test]
-    fn scripts_are_told_what_hooks_know() {
-        let scripts =
-            "shutdown_script=/s\nmaster_ip_failover_script=/f\nmaster_ip_online_change_script=/o\nreport_script=/r";
-        let file = File::read(&format!("[server default]\n{scripts}\n[server1]\nhostname=a"), None).unwrap();
-        let options = Options { hook_image: Some("scripts:1".to_owned()), ..Options::default() };
-        let hooks = hooks(&file, &options, &mut Told::default());
-        let texts: Vec<_> = hooks.iter().map(|hook| hook.job.as_ref().unwrap().command[2].clone()).collect();
-        assert_eq!(texts.len(), 4);
-        let variable = regex::Regex::new(r"\$((?:ORC|BATON)_\w+)").unwrap();
-        let named: Vec<_> =
-            texts.iter().flat_map(|text| variable.captures_iter(text)).map(|found| found[1].to_owned()).collect();
-        assert!(named.len() > 10, "{named:?}");
-        assert!(named.iter().all(|name| NAMES.contains(&name.as_str())), "{named:?}");
+/// The cluster whose scripts are converted.
+#[derive(Debug)]
+pub(super) struct Cluster<'a> {
+    pub(super) file: &'a File,
+    /// Addresses of `file.servers`, in the same order.
+    pub(super) addresses: &'a [ServerAddr],
+    pub(super) name: &'a str,
+    /// Name of the Secret with the account.
+    pub(super) secret: &'a str,
+}
+
+/// Returns the hooks of the cluster.
+pub(super) fn hooks(cluster: &Cluster<'_>, options: &Options, told: &mut Told) -> Vec<Hook> {
+    let file = cluster.file;
+    let scripts = [
+        cluster.script(SHUTDOWN, "shutdown", &[PreFailover], cluster.shutdown()),
+        cluster.script(FAILOVER, "master-ip-failover", &[PostPrimaryFailover], cluster.failover()),
+        cluster.script(ONLINE_CHANGE, "master-ip-online-change", &[PostSwitchover], cluster.online_change()),
+        cluster.script("report_script", "report", &[PostFailover, PostUnsuccessfulFailover], cluster.report()),
+    ];
+    if options.hook_image.is_some() {
+        for setting in [FAILOVER, ONLINE_CHANGE] {
+            told.note(
+                setting,
+                "it is called only with --command=start, when the new primary accepts writes. If its stop command \
+                 removes an address from the old primary, do that in start too",
+            );
+            if file.any("ssh_user").is_none() {
+                told.note(setting, "the file has no ssh_user, so the script gets root");
+            }
+        }
+        told.note(
+            SHUTDOWN,
+            "the failover waits for it; it gets --command=stop, never stopssh, as Baton does not try SSH",
+        );
     }
+    let passwords =
+        file.servers.iter().flat_map(|server| ["password", "repl_password"].map(|key| file.of(server, key)));
+    let passwords: Vec<_> = passwords.flatten().collect();
+    hook::hooks(scripts.into_iter().flatten().collect(), &passwords, options, told)
+}
+
+/// A script under construction: shell lines that run first, then the arguments of the call.
+#[derive(Debug)]
+struct Call {
+    /// The primary whose section names the script.
+    side: Side,
+    lines: Vec<String>,
+    arguments: Vec<String>,
+    /// Shell line that follows the call.
+    after: Option<&'static str>,
+}
+
+impl Call {
+    fn new(side: Side, guard: Option<&str>, command: &str) -> Self {
+        let (lines, arguments) = (guard.map(str::to_owned).into_iter().collect(), vec![format!("--command={command}")]);
+        Self { side, lines, arguments, after: Some(TEN_IS_SUCCESS) }
+    }
+
+    /// Adds the address and port of a primary.
+    fn address(&mut self, Side { variables, prefix, .. }: Side) {
+        self.arguments.push(format!(r#"{prefix}ip="${variables}_HOST" {prefix}port="${variables}_PORT""#));
+    }
+
+    /// Adds the account, which comes from the Secret.
+    fn account(&mut self, Side { prefix, .. }: Side) {
+        self.arguments.push(format!(r#"{prefix}user="$MHA_USER" {prefix}password="$MHA_PASSWORD""#));
+    }
+}
+
+impl Cluster<'_> {
+    fn shutdown(&self) -> Call {
+        let side = Side { prefix: "--", ..OLD };
+        let mut call = Call::new(side, Some(AUTOMATIC_ONLY), "stop");
+        call.address(side);
+        self.add(&mut call, side, &|server| {
+            let pid_file = self.file.of(server, "master_pid_file").map(|path| format!(" --pid_file={}", quote(path)));
+            self.login(side, server, Some("--")) + &pid_file.unwrap_or_default()
+        });
+        call.arguments.extend(self.ssh_options());
+        call
+    }
+
+    fn failover(&self) -> Call {
+        let mut call = Call::new(NEW, Some(FAILOVER_ONLY), "start");
+        call.address(OLD);
+        self.add(&mut call, OLD, &|server| self.login(OLD, server, None));
+        call.address(NEW);
+        self.add(&mut call, NEW, &|server| self.login(NEW, server, Some("--")));
+        call.account(NEW);
+        call.arguments.extend(self.ssh_options());
+        call
+    }
+
+    fn online_change(&self) -> Call {
+        let mut call = Call::new(NEW, None, "start");
+        for side in [OLD, NEW] {
+            call.address(side);
+            self.add(&mut call, side, &|server| self.login(side, server, Some(side.prefix)));
+            call.account(side);
+        }
+        call.arguments.extend(self.ssh_options());
+        call.arguments.push("--orig_master_is_new_slave".to_owned());
+        call
+    }
+
+    fn report(&self) -> Call {
+        let lines = vec![FAILOVER_ONLY.to_owned(), PROMOTED.to_owned()];
+        let mut call = Call { side: OLD, lines, arguments: Vec::new(), after: None };
+        self.add(&mut call, OLD, &|server| host(OLD, server));
+        self.add(&mut call, NEW, &|server| host(NEW, server));
+        let new = call.arguments.pop().unwrap_or_default();
+        call.lines
+            .push(format!(r#"[ -z "$ORC_SUCCESSOR_HOST" ] || promoted=({new} --new_slave_hosts="${{replicas#,}}")"#));
+        call.arguments.extend([
+            format!(r#""${{promoted[@]}}" --conf={}"#, quote(&format!("{}.cnf", self.name))),
+            r#"--subject="$BATON_CLUSTER_NAME: failover of $ORC_FAILED_HOST: $BATON_PHASE""#.to_owned(),
+            r#"--body="$BATON_MESSAGE $BATON_LOG""#.to_owned(),
+        ]);
+        call
+    }
+
+    /// The host name and SSH arguments of a server. `user` is the prefix of `ssh_user`, if the script gets that.
+    fn login(&self, side: Side, server: &Section, user: Option<&str>) -> String {
+        let mut arguments = vec![host(side, server)];
+        let mut add =
+            |prefix: &str, name: &str, value: &str| arguments.push(format!("{prefix}{name}={}", quote(value)));
+        if let Some(prefix) = user {
+            add(prefix, "ssh_user", self.file.of(server, "ssh_user").unwrap_or("root"));
+        }
+        if let Some(ssh_host) = server.own("ssh_host").filter(|host| Some(*host) != server.own("hostname")) {
+            add(side.prefix, "ssh_host", ssh_host);
+            add(side.prefix, "ssh_ip", server.own("ssh_ip").unwrap_or(ssh_host));
+        }
+        if let Some(port) = self.file.of(server, "ssh_port").filter(|port| *port != "22") {
+            add(side.prefix, "ssh_port", port);
+        }
+        arguments.join(" ")
+    }
+
+    /// In MHA the last `ssh_options` apply to all servers.
+    fn ssh_options(&self) -> Option<String> {
+        let own = self.file.servers.iter().rev().find_map(|server| server.own("ssh_options"));
+        let options = own.or_else(|| self.file.any("ssh_options"))?.replace(['"', '\''], "");
+        Some(format!("--ssh_options={}", quote(&format!("{SSH_OPTIONS} {options}"))))
+    }
+
+    /// Adds arguments that depend on which server is the primary.
+    fn add(&self, call: &mut Call, side: Side, arguments: &dyn Fn(&Section) -> String) {
+        let arguments = self.same(arguments).unwrap_or_else(|| {
+            call.lines.push(self.case(side, &|server| format!("{}=({})", side.array, arguments(server))));
+            format!(r#""${{{}[@]}}""#, side.array)
+        });
+        call.arguments.push(arguments);
+    }
+
+    /// Returns `text` if it is the same for all servers.
+    fn same(&self, text: &dyn Fn(&Section) -> String) -> Option<String> {
+        let mut texts: BTreeSet<_> = self.file.servers.iter().map(text).collect();
+        texts.pop_first().filter(|_| texts.is_empty())
+    }
+
+    /// A `case` statement with a branch for each server. A server that is not in the file gets the defaults.
+    fn case(&self, Side { variables, .. }: Side, branch: &dyn Fn(&Section) -> String) -> String {
+        let default = branch(&Section::default());
+        let mut lines = vec![format!(r#"case "${variables}_HOST:${variables}_PORT" in"#)];
+        let branches = self.addresses.iter().zip(self.file.servers.iter().map(branch));
+        let branches = branches.filter(|(_, text)| *text != default);
+        lines.extend(branches.map(|(addr, text)| format!("  {}:{}) {text} ;;", addr.host(), addr.port())));
+        lines.extend([format!("  *) {default} ;;"), "esac".to_owned()]);
+        lines.join("\n")
+    }
+
+    /// Completes a call with the script in `setting`, if a server has one.
+    fn script(&self, setting: &'static str, name: &str, on: &[HookEvent], mut call: Call) -> Option<Script> {
+        self.file.any(setting)?;
+        let command = |server: &Section| self.file.of(server, setting).unwrap_or_default().to_owned();
+        let program = self.same(&command).unwrap_or_else(|| {
+            call.lines.push(self.case(call.side, &|server| match command(server).as_str() {
+                "" => "exit 0".to_owned(),
+                command => format!(r#"mha_script() {{ {command} "$@"; }}"#),
+            }));
+            "mha_script".to_owned()
+        });
+        call.lines.push(format!("{program} {}", call.arguments.join(" ")));
+        call.lines.extend(call.after.map(str::to_owned));
+        let mut sources: BTreeSet<_> = self.file.servers.iter().map(command).collect();
+        let text = if sources.iter().any(|source| split(source).unfinished) {
+            Err("it has a quote that is not closed".to_owned())
+        } else {
+            Ok(call.lines.join("\n"))
+        };
+        sources.extend(self.ssh_options());
+        let with_account = matches!(setting, FAILOVER | ONLINE_CHANGE);
+        let account = [("MHA_USER", "username"), ("MHA_PASSWORD", "password")].into_iter().filter(|_| with_account);
+        Some(Script {
+            setting,
+            name: name.to_owned(),
+            on: on.to_vec(),
+            aborts: setting == SHUTDOWN,
+            // MHA stops a failover if either script fails.
+            required: matches!(setting, SHUTDOWN | FAILOVER),
+            waits: true,
+            shell: "bash".to_owned(),
+            source: Vec::from_iter(sources).join("\n"),
+            text,
+            env: account.map(|(name, key)| self.variable(name, key)).collect(),
+        })
+    }
+
+    /// A variable that is read from the Secret.
+    fn variable(&self, name: &str, key: &str) -> EnvVar {
+        let selector = SecretKeySelector { key: key.to_owned(), name: self.secret.to_owned(), optional: None };
+        let source = EnvVarSource { secret_key_ref: Some(selector), ..EnvVarSource::default() };
+        EnvVar { name: name.to_owned(), value: None, value_from: Some(source) }
+    }
+}
+
+/// The `host` argument. It is the server's `hostname`, while Baton knows the server by its `ip` if it has one.
+fn host(Side { variables, prefix, .. }: Side, server: &Section) -> String {
+    let hostname = server.own("hostname").filter(|name| server.own("ip").is_some_and(|ip| ip != *name));
+    format!("{prefix}host={}", hostname.map_or_else(|| format!(r#""${variables}_HOST""#), quote))
 }

@@ -45,17 +45,22 @@ pub const GROUPS: &[Group] = &[
         &[("use_gtid_auto_pos", Text)],
     ),
     group(
-        Nothing("Baton does not log in to the machines of the servers"),
+        Place("only arguments of the imported scripts; put their SSH key into the image or a PodTemplate"),
         &[
             ("ssh_user", Text),
             ("ssh_host", Text),
             ("ssh_ip", Text),
             ("ssh_port", Text),
             ("ssh_options", Text),
+            ("master_pid_file", Text),
+        ],
+    ),
+    group(
+        Nothing("Baton does not log in to the machines of the servers"),
+        &[
             ("ssh_connection_timeout", Text),
             ("skip_init_ssh_check", Text),
             ("remote_workdir", Text),
-            ("master_pid_file", Text),
             ("master_binlog_dir", Text),
             ("handle_raw_binlog", Text),
             ("disable_log_bin", Text),

@@ -1,21 +1,20 @@
 //! The file as orchestrator reads it: names in any case, of two values the later one, `null` is not there.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{
-    Deserialize, Deserializer,
-    de::{MapAccess, Visitor},
-};
 use serde_json::{Value, json};
 
-use super::settings;
+use super::{
+    json::{Entries, parse},
+    settings,
+};
 use crate::import::{
     Refused,
     settings::{Kind, find},
 };
+
+/// Most settings in a file. orchestrator has about 250.
+const SETTINGS_MAX: usize = 2000;
 
 /// The settings of one file.
 #[derive(Debug, Clone, Default)]
@@ -23,31 +22,8 @@ pub struct File {
     settings: BTreeMap<&'static str, Value>,
     /// Names that orchestrator does not know, in the order of the file.
     pub unknown: Vec<String>,
-}
-
-/// An object of JSON, in order.
-struct Entries(Vec<(String, Value)>);
-
-impl<'de> Deserialize<'de> for Entries {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Ordered;
-        impl<'de> Visitor<'de> for Ordered {
-            type Value = Entries;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object with settings")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Entries, A::Error> {
-                let mut entries = Vec::new();
-                while let Some(entry) = map.next_entry()? {
-                    entries.push(entry);
-                }
-                Ok(Entries(entries))
-            }
-        }
-        deserializer.deserialize_map(Ordered)
-    }
+    /// Parts of the file that have no effect.
+    pub(super) warnings: Vec<String>,
 }
 
 impl File {
@@ -56,21 +32,26 @@ impl File {
     /// # Errors
     /// [`Refused`]: it is no JSON, or settings have values that they cannot have.
     pub fn read(text: &str) -> Result<Self, Refused> {
-        let Entries(entries) =
-            serde_json::from_str(text).map_err(|error| format!("the file is no configuration in JSON: {error}"))?;
+        let (Entries(entries), warning) = parse(text)?;
+        if entries.len() > SETTINGS_MAX {
+            return Err(format!("the file has {} settings; the limit is {SETTINGS_MAX}", entries.len()).into());
+        }
         let groups = settings::all();
-        let (mut file, mut problems) = (Self::default(), Vec::new());
+        let (mut file, mut problems) = (Self { warnings: Vec::from_iter(warning), ..Self::default() }, Vec::new());
         for (name, value) in entries {
             match find(&groups, &name) {
                 None => file.unknown.push(name),
                 Some(_) if value.is_null() => {}
                 Some((known, kind)) => {
                     problems.extend(problem(known, kind, &value));
+                    if file.settings.get(known).is_some_and(|earlier| *earlier != value) {
+                        file.warnings.push(format!("{known} is set twice; the last value counts, as in orchestrator"));
+                    }
                     file.settings.insert(known, value);
                 }
             }
         }
-        if problems.is_empty() { Ok(file) } else { Err(Refused(problems)) }
+        if problems.is_empty() { Ok(file) } else { Err(Refused(problems).bounded()) }
     }
 
     /// Names of the settings that the file has.

@@ -3,9 +3,13 @@
 //! It selects them by name, which is the address of the primary, or by alias. Which server is the primary is in no file:
 //! a cluster is selected if it is, whichever of its servers that may be.
 
+use std::collections::BTreeSet;
+
+use regex::bytes::RegexSet;
+
 use crate::{
     core::fleet::Listed,
-    import::pattern::{found, glob},
+    import::pattern::{compile_all, found, glob},
 };
 
 /// Whether a filter selects a cluster.
@@ -22,23 +26,49 @@ pub enum Selected {
 /// Whether one of the filters selects the cluster.
 #[must_use]
 pub fn selected(filters: &[String], cluster: &Listed) -> Selected {
-    let by = |address: &str| filters.iter().any(|filter| matches(filter, &cluster.name, address));
-    let count = cluster.servers.iter().filter(|server| by(&server.addr.to_string())).count();
-    match count {
-        0 => Selected::No,
-        _ if count == cluster.servers.len() => Selected::Yes,
-        _ => Selected::Perhaps,
-    }
+    Filters::new(filters).map_or(Selected::No, |filters| filters.select(cluster))
 }
 
-fn matches(filter: &str, alias: &str, name: &str) -> bool {
-    if let Some(pattern) = filter.strip_prefix("alias~=") {
-        return found(pattern, alias);
+/// A list of filters, compiled once for all clusters.
+#[derive(Debug)]
+pub(super) struct Filters {
+    /// The filters as written. One that equals an alias or an address selects that cluster.
+    literal: BTreeSet<String>,
+    aliases: RegexSet,
+    addresses: RegexSet,
+    /// Whether a filter refers to aliases.
+    pub(super) by_alias: bool,
+}
+
+impl Filters {
+    pub(super) fn new(filters: &[String]) -> Result<Self, String> {
+        let (by_alias, others): (Vec<_>, Vec<_>) = filters
+            .iter()
+            .map(String::as_str)
+            .partition(|filter| filter.starts_with("alias=") || filter.starts_with("alias~="));
+        let aliases: Vec<_> = by_alias.iter().filter_map(|filter| filter.strip_prefix("alias~=")).collect();
+        let addresses: Vec<_> = others.into_iter().filter(|filter| !matches!(*filter, "" | "*")).collect();
+        Ok(Self {
+            literal: filters.iter().cloned().collect(),
+            aliases: compile_all(&aliases, false)?,
+            addresses: compile_all(&addresses, true)?,
+            by_alias: !by_alias.is_empty(),
+        })
     }
-    if let Some(exact) = filter.strip_prefix("alias=") {
-        return exact == alias;
+
+    pub(super) fn select(&self, cluster: &Listed) -> Selected {
+        let alias = cluster.name.as_str();
+        let named = ["*", alias, &format!("alias={alias}")].iter().any(|filter| self.literal.contains(*filter));
+        if named || self.aliases.is_match(alias.as_bytes()) {
+            return Selected::Yes;
+        }
+        let matches = |address: &String| self.literal.contains(address) || self.addresses.is_match(address.as_bytes());
+        match cluster.servers.iter().map(|server| server.addr.to_string()).filter(matches).count() {
+            0 => Selected::No,
+            count if count == cluster.servers.len() => Selected::Yes,
+            _ => Selected::Perhaps,
+        }
     }
-    filter == "*" || filter == alias || filter == name || (!filter.is_empty() && found(filter, name))
 }
 
 /// A filter for hosts as a glob, or the hosts of the cluster that it matches.
@@ -60,7 +90,7 @@ mod tests {
 
     #[test]
     fn clusters_are_selected_as_orchestrator_does() {
-        for filter in ["*", ".*", "Shop", "alias=Shop", "alias~=^Sh", "^db-", "db-[12]"] {
+        for filter in ["*", ".*", "Shop", "alias=Shop", "alias~=^Sh", "^db-", "^DB-", "db-[12]"] {
             assert_eq!(by(filter), Selected::Yes, "{filter}");
         }
         for filter in ["", "shop", "alias=Sho", "alias~=^ho", "^Shop$", "db-3"] {

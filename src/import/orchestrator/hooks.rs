@@ -32,6 +32,9 @@ const LISTS: [List; 9] = [
     ("PostUnsuccessfulFailoverProcesses", "post-unsuccessful-failover", &[PostUnsuccessfulFailover], false),
     ("PostGracefulTakeoverProcesses", "post-switchover", &[PostSwitchover], false),
 ];
+/// Settings that hold a secret.
+const PASSWORDS: [&str; 5] =
+    ["MySQLTopologyPassword", "MySQLOrchestratorPassword", "HTTPAuthPassword", "ConsulAclToken", "OAuthClientSecret"];
 const TAKE_MASTER: &str = "PostTakeMasterProcesses";
 /// What a command of that list is given: both servers as arguments, and in variables that elsewhere have the host alone.
 const TAKEN: &str = "set -- \"$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT\" \"$ORC_FAILED_HOST:$ORC_FAILED_PORT\"\n\
@@ -46,15 +49,16 @@ pub(super) fn hooks(file: &File, options: &Options, told: &mut Told) -> Vec<Hook
         let (setting, ..) = list;
         let commands = file.texts(setting);
         told.value(setting, "none");
-        for (index, command) in commands.iter().enumerate() {
+        for (index, command) in commands.iter().enumerate().filter(|(_, command)| !command.trim().is_empty()) {
             let script = script(&list, index + 1, command, shell);
             if options.hook_image.is_some() {
-                remarks(setting, command, &script, told);
+                remarks(setting, &script, told);
             }
             scripts.push(script);
         }
     }
-    hook::hooks(scripts, options, told)
+    let passwords: Vec<_> = PASSWORDS.iter().filter_map(|name| file.text(name)).collect();
+    hook::hooks(scripts, &passwords, options, told)
 }
 
 fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
@@ -72,27 +76,23 @@ fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
         name: format!("{name}-{number}"),
         on: on.to_vec(),
         aborts: aborts && aside.is_none(),
+        required: aborts && aside.is_none(),
         waits: aside.is_none(),
         shell: shell.to_owned(),
+        source: command.to_owned(),
         text,
+        env: Vec::new(),
     }
 }
 
 /// What is not as it was, for a command.
-fn remarks(setting: &'static str, command: &str, script: &Script, told: &mut Told) {
+fn remarks(setting: &'static str, script: &Script, told: &mut Told) {
     let (name, text) = (&script.name, script.text.as_deref().unwrap_or_default());
     if !script.waits {
         told.note(setting, format!("{name}: & at its end has become wait: false"));
     }
     if text.contains(COORDINATES) {
         told.note(setting, format!("{name}: the new primary's binary log coordinates are not told; the text is empty"));
-    }
-    let again = ["ssh ", "eval ", " -c "].iter().any(|word| command.contains(word));
-    if again && text != command && text.contains("${ORC_") {
-        told.note(
-            setting,
-            format!("{name}: another shell seems to read it, and the values in it as commands: check that"),
-        );
     }
     if setting == TAKE_MASTER {
         told.note(

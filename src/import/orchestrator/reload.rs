@@ -6,7 +6,8 @@ use serde_json::{Map, Value};
 
 use super::{file::File, rules, settings, spec};
 use crate::import::{
-    Options,
+    Options, bounded,
+    manifest::SECRET,
     report::{Facts, Line, Report, Told},
     settings::{Becomes, Group},
 };
@@ -42,7 +43,7 @@ pub fn read(text: &str) -> Result<(Value, String), String> {
         return Err(broken.join("\n"));
     }
     let mut told = Told::default();
-    let common = spec::common(&file, &Options::default(), &mut told);
+    let common = spec::common(&file, SECRET, &Options::default(), &mut told);
     let common = serde_json::to_value(common).map_err(|error| error.to_string())?;
     file.empty().for_each(|name| told.value(name, "nothing, as it is empty"));
     let (groups, given) = (settings::all().into_iter().map(taken_over).collect::<Vec<_>>(), file.given());
@@ -56,7 +57,7 @@ pub fn read(text: &str) -> Result<(Value, String), String> {
     }
     let specs = [(String::new(), common)];
     let facts = Facts { groups: &groups, given, unknown: &file.unknown, different: &[], specs: &specs };
-    Ok((spec.into_iter().collect(), lines(&Report::new(&facts, told))))
+    Ok((spec.into_iter().collect(), lines(&Report::new(&facts, told), &file)))
 }
 
 /// The same settings, which become nothing unless a running operator takes them over.
@@ -69,7 +70,7 @@ fn taken_over(group: Group) -> Group {
     Group { becomes, ..group }
 }
 
-fn lines(report: &Report) -> String {
+fn lines(report: &Report, file: &File) -> String {
     let taken = report.taken.iter().map(|line: &Line| {
         let notes = line.notes.iter().map(String::as_str);
         let said: Vec<_> = std::iter::once(line.text.as_str()).chain(notes).collect();
@@ -77,7 +78,7 @@ fn lines(report: &Report) -> String {
     });
     let left = [&report.placed, &report.dropped, &report.unknown].into_iter().flatten();
     let left = left.map(|line| format!("not taken over: {}: {}", line.name, line.text));
-    taken.chain(left).collect::<Vec<_>>().join("\n")
+    taken.chain(left).chain(bounded(file.warnings.clone())).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

@@ -1,44 +1,35 @@
-//! Settings as the spec of a `MysqlCluster`: first what all clusters have in common, then what is different in each.
+//! The part of a `MysqlCluster`'s spec that all clusters of a file have in common.
 
-use super::{
-    file::File,
-    filters::{Selected, hosts, selected},
-    hooks::hooks,
-};
+use super::{file::File, hooks::hooks};
 use crate::{
     api::{
         MysqlClusterSpec,
         common::Duration,
         mysql_cluster::{
-            DiscoverFrom, Discovery, Mode, Promotion, PromotionMatch, PromotionRule, PromotionRuleEntry, Queries,
-            RelayLog, Server, Tls, TlsMode, Within,
+            DiscoverFrom, Discovery, Promotion, PromotionMatch, PromotionRule, PromotionRuleEntry, Queries, RelayLog,
+            Tls, TlsMode, Within,
         },
     },
-    core::fleet::{Listed, Seed},
-    import::{
-        Options,
-        clusters::{server, watched},
-        manifest::secret_name,
-        pattern::{first_group, found, glob},
-        report::Told,
-    },
+    core::policy::patterns::Compiler,
+    import::{Options, clusters::watched, report::Told, shortened},
 };
 
 /// Longest query, longest pattern, most patterns and most rules: what the schema allows.
 const QUERY_LEN_MAX: usize = 4096;
 const PATTERN_LEN_MAX: usize = 256;
 const ENTRIES_MAX: usize = 64;
-/// Longest zone or region.
-const PLACE_LEN_MAX: usize = 128;
+/// Queries whose results can exclude a server from promotion.
+const EXCLUDING_QUERIES: [&str; 5] =
+    ["DetectPromotionRuleQuery", "ReplicationLagQuery", "SlaveLagQuery", "DetectDataCenterQuery", "DetectRegionQuery"];
 /// Longest time that is written, in seconds: ten years.
 const LONGEST_S: u64 = 315_360_000;
 /// Seconds for which orchestrator holds the next recovery back, where the file does not say.
 const BLOCK_S: u64 = 3600;
 
-/// What all clusters of the file have in common. Baton watches them.
-pub(super) fn common(file: &File, options: &Options, told: &mut Told) -> MysqlClusterSpec {
-    let mut spec = watched(secret_name(options));
-    account(file, options, told);
+/// What all clusters of the file have in common. Baton watches them. `secret` names the Secret with the account.
+pub(super) fn common(file: &File, secret: &str, options: &Options, told: &mut Told) -> MysqlClusterSpec {
+    let mut spec = watched(secret.to_owned());
+    account(file, secret, options, told);
     spec.discovery = discovery(file, told);
     spec.tls = tls(file, options, told);
     spec.promotion = promotion(file, told);
@@ -51,8 +42,7 @@ pub(super) fn common(file: &File, options: &Options, told: &mut Told) -> MysqlCl
     spec
 }
 
-fn account(file: &File, options: &Options, told: &mut Told) {
-    let name = secret_name(options);
+fn account(file: &File, name: &str, options: &Options, told: &mut Told) {
     told.value("MySQLTopologyUser", file.text("MySQLTopologyUser").unwrap_or("to be filled in"));
     if options.secret.is_some() {
         told.value("MySQLTopologyPassword", format!("as it is in {name}"));
@@ -67,6 +57,7 @@ fn account(file: &File, options: &Options, told: &mut Told) {
             "put the password into the Secret {name}, and give --secret {name} when you import again: else it is overwritten"
         ));
     }
+    told.ask_for_replication_account(name);
 }
 
 /// A query that the schema takes.
@@ -74,6 +65,9 @@ fn query(file: &File, name: &'static str, told: &mut Told) -> Option<String> {
     let text = file.text(name)?;
     if text.chars().count() > QUERY_LEN_MAX {
         told.note(name, format!("left out: it is longer than {QUERY_LEN_MAX} characters"));
+        if EXCLUDING_QUERIES.contains(&name) {
+            told.lose_safeguard(name);
+        }
         return None;
     }
     Some(text.to_owned())
@@ -93,24 +87,50 @@ fn queries(file: &File, told: &mut Told) -> Queries {
     }
 }
 
-fn discovery(file: &File, told: &mut Told) -> Discovery {
-    let mut ignore = Vec::new();
-    for name in [
-        "DiscoveryIgnoreHostnameFilters",
-        "DiscoveryIgnoreReplicaHostnameFilters",
-        "DiscoveryIgnoreMasterHostnameFilters",
-    ] {
-        for pattern in file.texts(name).into_iter().filter(|pattern| !pattern.is_empty()) {
-            if ignore.len() >= ENTRIES_MAX || pattern.chars().count() > PATTERN_LEN_MAX {
-                told.note(
-                    name,
-                    format!("left out {pattern:?}: there are {ENTRIES_MAX} of {PATTERN_LEN_MAX} characters at most"),
-                );
-            } else if !ignore.contains(&pattern) {
-                ignore.push(pattern);
+/// The patterns of `settings` that one field of the spec can hold. Each keeps servers from being promoted, so losing one
+/// keeps automatic failover off. An empty pattern is replaced by `empty`.
+fn patterns(file: &File, settings: &[&'static str], empty: Option<&str>, told: &mut Told) -> Vec<String> {
+    let (mut kept, mut compiler) = (Vec::<String>::new(), Compiler::default());
+    for &setting in settings {
+        for pattern in file.texts(setting) {
+            let pattern = if pattern.is_empty() { empty } else { Some(pattern.as_str()) };
+            let Some(pattern) = pattern.filter(|pattern| !kept.iter().any(|known| known == pattern)) else { continue };
+            let problem = if kept.len() >= ENTRIES_MAX {
+                Some(format!("there are {ENTRIES_MAX} rules at most"))
+            } else if pattern.chars().count() > PATTERN_LEN_MAX {
+                Some(format!("it is longer than {PATTERN_LEN_MAX} characters"))
+            } else {
+                compiler.compile(pattern).err().map(|error| format!("it {error}"))
+            };
+            if let Some(problem) = problem {
+                told.note(setting, format!("left out {:?}: {problem}", shortened(pattern)));
+                told.lose_safeguard(setting);
+            } else {
+                kept.push(pattern.to_owned());
             }
         }
     }
+    kept
+}
+
+/// Rules for the hosts that must not become primary. As in orchestrator, an empty pattern matches every host.
+fn never_promoted(file: &File, told: &mut Told) -> Vec<PromotionRuleEntry> {
+    let setting = "PromotionIgnoreHostnameFilters";
+    told.value(setting, "MustNot for the servers whose address, hostname or report_host matches");
+    let rule = |pattern| PromotionRuleEntry {
+        matches: PromotionMatch { host_pattern: Some(pattern), ..PromotionMatch::default() },
+        rule: PromotionRule::MustNot,
+    };
+    patterns(file, &[setting], Some(".*"), told).into_iter().map(rule).collect()
+}
+
+fn discovery(file: &File, told: &mut Told) -> Discovery {
+    let settings = [
+        "DiscoveryIgnoreHostnameFilters",
+        "DiscoveryIgnoreReplicaHostnameFilters",
+        "DiscoveryIgnoreMasterHostnameFilters",
+    ];
+    let ignore = patterns(file, &settings, None, told);
     let from =
         if file.flag("DiscoverByShowSlaveHosts") { DiscoverFrom::ReplicaHosts } else { DiscoverFrom::ProcessList };
     Discovery { from, ignore, ..Discovery::default() }
@@ -151,7 +171,7 @@ fn promotion(file: &File, told: &mut Told) -> Promotion {
     let lag_query = query(file, "ReplicationLagQuery", told).or_else(|| query(file, "SlaveLagQuery", told));
     let minutes = file.number("FailMasterPromotionOnLagMinutes").filter(|minutes| *minutes > 0 && lag_query.is_some());
     Promotion {
-        rules: Vec::new(),
+        rules: never_promoted(file, told),
         within: if file.flag("PreventCrossDataCenterMasterFailover") {
             Within::Zone
         } else if file.flag("PreventCrossRegionMasterFailover") {
@@ -186,101 +206,4 @@ fn block_s(file: &File, told: &mut Told) -> u64 {
             seconds
         }
     }
-}
-
-/// The spec of one cluster.
-pub(super) fn of_cluster(
-    common: &MysqlClusterSpec,
-    file: &File,
-    object: &str,
-    cluster: &Listed,
-    options: &Options,
-    told: &mut Told,
-) -> MysqlClusterSpec {
-    let mut spec = common.clone();
-    spec.cluster_name = Some(cluster.name.clone()).filter(|name| name != object);
-    if spec.cluster_name.is_some() {
-        told.note("DetectClusterAliasQuery", format!("not asked in {object}, whose clusterName is given"));
-    }
-    let ports: Vec<_> = cluster.servers.iter().map(|server| server.addr.port()).collect();
-    if let [port, rest @ ..] = ports.as_slice()
-        && rest.iter().all(|other| other == port)
-    {
-        spec.port = *port;
-    }
-    spec.servers = cluster.servers.iter().map(|server| placed(file, server, told)).collect();
-    spec.promotion.rules = banned(file, cluster, told);
-    if options.automatic {
-        spec.failover.mode = mode(file, "RecoverMasterClusterFilters", object, cluster, told);
-        spec.failover.intermediate = mode(file, "RecoverIntermediateMasterClusterFilters", object, cluster, told);
-        if file.flag("RecoverNonWriteableMaster") {
-            spec.failover.read_only_primary = spec.failover.mode;
-        }
-    }
-    spec
-}
-
-/// Whether orchestrator acts in the cluster by itself, whoever is its primary.
-fn mode(file: &File, filters: &'static str, object: &str, cluster: &Listed, told: &mut Told) -> Mode {
-    let ignored = "RecoveryIgnoreHostnameFilters";
-    let left_alone = |server: &Seed| file.texts(ignored).iter().any(|filter| found(filter, server.addr.host()));
-    match selected(&file.texts(filters), cluster) {
-        Selected::No => Mode::DetectOnly,
-        Selected::Perhaps => {
-            told.note(filters, format!("{object} is selected by some of its addresses and not by others: DetectOnly"));
-            Mode::DetectOnly
-        }
-        Selected::Yes if cluster.servers.iter().any(left_alone) => {
-            told.note(ignored, format!("it matches a server of {object}: DetectOnly"));
-            Mode::DetectOnly
-        }
-        Selected::Yes => Mode::Automatic,
-    }
-}
-
-/// A server with what its name tells, where no query does.
-fn placed(file: &File, seed: &Seed, told: &mut Told) -> Server {
-    let host = seed.addr.host();
-    let mut tells = |pattern: &'static str, query: &str, what: &str| {
-        let text = file.text(pattern)?;
-        if file.text(query).is_some() {
-            told.value(pattern, format!("not used, as {query} is asked"));
-            return None;
-        }
-        told.value(pattern, format!("{what} of the servers that are named"));
-        told.note(pattern, "of servers that Baton finds itself it is not known: name all, or give a query");
-        let found = first_group(text, host).filter(|place| place.chars().count() <= PLACE_LEN_MAX);
-        if found.is_none() {
-            told.note(pattern, format!("it finds nothing in {host}"));
-        }
-        found
-    };
-    let zone = tells("DataCenterPattern", "DetectDataCenterQuery", "zone");
-    let region = tells("RegionPattern", "DetectRegionQuery", "region");
-    let environment = tells("PhysicalEnvironmentPattern", "DetectPhysicalEnvironmentQuery", "label environment");
-    let labels = environment.map(|environment| ("environment".to_owned(), environment)).into_iter().collect();
-    Server { zone, region, labels, ..server(&seed.addr) }
-}
-
-/// Rules for the hosts that must not become primary.
-fn banned(file: &File, cluster: &Listed, told: &mut Told) -> Vec<PromotionRuleEntry> {
-    let setting = "PromotionIgnoreHostnameFilters";
-    told.value(setting, "MustNot for the hosts that match");
-    let mut banned = Vec::new();
-    for filter in file.texts(setting) {
-        if glob(&filter).is_none() {
-            let text = format!("{filter:?} cannot be said with * and ?: it holds for the servers that are named");
-            told.note(setting, text);
-        }
-        let new = hosts(&filter, cluster).into_iter().filter(|host| !banned.contains(host)).collect::<Vec<_>>();
-        banned.extend(new);
-    }
-    if banned.len() > ENTRIES_MAX {
-        told.note(setting, format!("there are {ENTRIES_MAX} rules at most: the rest is left out"));
-    }
-    let rule = |host: String| PromotionRuleEntry {
-        matches: PromotionMatch { host: Some(host), ..PromotionMatch::default() },
-        rule: PromotionRule::MustNot,
-    };
-    banned.into_iter().take(ENTRIES_MAX).map(rule).collect()
 }

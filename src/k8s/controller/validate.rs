@@ -324,6 +324,11 @@ fn rule_match(compiler: &mut Compiler, given: &PromotionMatch) -> Result<RuleMat
         region: given.region.clone(),
         labels: given.labels.clone(),
         server_uuid: given.server_uuid.as_deref().map(str::to_ascii_lowercase),
+        host_pattern: given
+            .host_pattern
+            .as_deref()
+            .map(|text| pattern(compiler, "promotion.rules", text, text))
+            .transpose()?,
     })
 }
 

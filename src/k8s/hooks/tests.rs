@@ -205,3 +205,69 @@ fn pod_options_apply_to_every_kind_of_hook() {
     assert_eq!(pod["metadata"]["annotations"], json!({ "linkerd.io/inject": "enabled" }));
     assert!(pod["spec"]["securityContext"].is_null() && pod["spec"]["containers"][0]["resources"].is_null(), "{pod}");
 }
+
+/// Expands `$(NAME)` and `$$` as the kubelet does.
+fn expanded(text: &str, env: &std::collections::BTreeMap<String, String>) -> String {
+    let reference = regex::Regex::new(r"\$\$|\$\(([^)]*)\)").unwrap();
+    let value = |found: &regex::Captures<'_>| match found.get(1) {
+        None => "$".to_owned(),
+        Some(name) => env.get(name.as_str()).cloned().unwrap_or_else(|| found[0].to_owned()),
+    };
+    reference.replace_all(text, value).into_owned()
+}
+
+/// Runs `container` as a `job` hook and from a PodTemplate, with `reason`. Returns its output, which must be the same.
+fn output(container: &Value, reason: &str) -> String {
+    let (key, run) = (key(), Run { hook: "ask".to_owned(), on: Event::PostFailover });
+    let occasion = Occasion { key: &key, uid: "uid", record: "shop-7", mark: "7", run: &run };
+    let mut container = container.clone();
+    (container["name"], container["image"]) = (json!("own"), json!("localhost/tools"));
+    let template = serde_json::from_value(json!({ "spec": { "containers": [container] } })).unwrap();
+    let kinds = [(json!({ "job": container }), None), (json!({ "podTemplateName": "own" }), Some(template))];
+    let [of_job, of_template] = kinds.map(|(what, template)| {
+        let pod = match occasion.task(&hook(&what), &[("BATON_REASON", reason.to_owned())], template).work {
+            Work::HookContainer(pod) => *pod,
+            Work::Owners(template) => template.spec.unwrap(),
+            Work::Program(_) => panic!("{what}"),
+        };
+        let container = &pod.containers[0];
+        let mut env = std::collections::BTreeMap::new();
+        for variable in container.env.iter().flatten() {
+            env.insert(variable.name.clone(), expanded(variable.value.as_deref().unwrap(), &env));
+        }
+        let words = container.command.iter().chain(&container.args).flatten();
+        let words: Vec<_> = words.map(|word| expanded(word, &env)).collect();
+        let output = std::process::Command::new(&words[0]).args(&words[1..]).envs(&env).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    });
+    assert_eq!(of_job, of_template);
+    of_job
+}
+
+#[test]
+fn a_reference_to_the_reason_never_runs_in_a_shell() {
+    let renamed = json!([{ "name": "A", "value": "$(BATON_REASON)" }, { "name": "B", "value": "$(A)" }]);
+    let embedded = json!([{ "name": "A", "value": "echo $(BATON_REASON)" }]);
+    for container in [
+        json!({ "command": ["bash", "-O", "extglob", "-c"], "args": ["echo $(BATON_REASON)"] }),
+        json!({ "command": ["sh", "-c", "echo \"$(B)\""], "env": renamed }),
+        json!({ "command": ["sh", "-c", "eval \"$A\""], "env": embedded }),
+        json!({ "command": ["env", "A=echo $(BATON_REASON)", "sh", "-c", "echo \"$A\" | sh"] }),
+        json!({ "command": ["sh", "-c", "eval \"echo '$1'\"", "sh", "$(BATON_REASON)"] }),
+    ] {
+        // If it runs, `expr` prints 42.
+        for reason in ["$(expr 40 + 2)", "`expr 40 + 2`", "a'; expr 40 + 2; echo '", "a\"\nexpr 40 + 2 #"] {
+            let output = output(&container, reason);
+            assert!(output.contains("expr 40 + 2") && !output.contains("42"), "{container}: {output}");
+        }
+        assert_eq!(output(&container, "disk full: db-1"), "disk full: db-1\n");
+    }
+}
+
+#[test]
+fn variables_keep_the_exact_reason() {
+    let reason = "it's $(BATON_RECORD);\n$$";
+    let script = r#"printf %s "$BATON_REASON|$A|" '$$(BATON_REASON)'"#;
+    let container = json!({ "command": ["sh", "-c", script], "env": [{ "name": "A", "value": "$(BATON_REASON)" }] });
+    assert_eq!(output(&container, reason), format!("{reason}|{reason}|$(BATON_REASON)"));
+}

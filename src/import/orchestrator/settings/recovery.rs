@@ -35,7 +35,10 @@ pub(super) const GROUPS: &[Group] = &[
         Field("promotion.within", "`Zone` or `Region`"),
         &[("PreventCrossDataCenterMasterFailover", Flag), ("PreventCrossRegionMasterFailover", Flag)],
     ),
-    group(Field("promotion.rules", "`MustNot`"), &[("PromotionIgnoreHostnameFilters", Patterns)]),
+    group(
+        Field("promotion.rules", "`MustNot` with `match.hostPattern`"),
+        &[("PromotionIgnoreHostnameFilters", Patterns)],
+    ),
     group(
         Place(
             "`spec.durability`: with `mode: SemiSync` Baton sets semi-sync and keeps it; `acks` is the servers' wait count",

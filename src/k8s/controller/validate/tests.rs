@@ -77,6 +77,25 @@ async fn defaults_are_filled_in() {
 }
 
 #[tokio::test]
+async fn a_host_pattern_matches_every_name_of_a_server() {
+    let rules = json!([{ "match": { "hostPattern": "^DB-(backup|report)[0-9]$|:3307$" }, "rule": "MustNot" }]);
+    let desired = desired(json!({ "promotion": { "rules": rules } })).await.unwrap();
+    let matches = |address: &str, hostname: &str, reported: Option<&str>| {
+        let identity = Identity {
+            uuid: String::new(),
+            server_id: 1,
+            version: crate::core::version::Version::mysql(8, 4, 0),
+            hostname: hostname.to_owned(),
+            reported: reported.map(addr),
+        };
+        desired.policy.promotion.rules[0].0.matches(&addr(address), &ServerFacts::default(), Some(&identity))
+    };
+    assert!(matches("db-backup1:3306", "a", None) && matches("10.0.0.7:3307", "a", None));
+    assert!(matches("10.0.0.7:3306", "DB-Backup1", None) && matches("10.0.0.7:3306", "a", Some("db-report2:3306")));
+    assert!(!matches("db-1:3306", "db-backup12", Some("db-1:3306")));
+}
+
+#[tokio::test]
 async fn every_wish_reaches_the_policy() {
     let desired = desired(json!({
         "clusterName": "Shop", "port": 3307, "paused": true, "domain": "shop.example",

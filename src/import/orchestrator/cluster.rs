@@ -1,0 +1,139 @@
+//! The part of a spec that differs between the clusters of a file: name, servers and failover mode.
+
+use regex::bytes::{Regex, RegexSet};
+
+use super::{
+    file::File,
+    filters::{Filters, Selected},
+};
+use crate::{
+    api::{
+        MysqlClusterSpec,
+        mysql_cluster::{Mode, Server},
+    },
+    core::fleet::{Listed, Seed},
+    import::{
+        clusters::server,
+        pattern::{captured, compile, compile_all},
+        report::Told,
+    },
+};
+
+/// Longest zone or region.
+const PLACE_LEN_MAX: usize = 128;
+const PRIMARY: &str = "RecoverMasterClusterFilters";
+const INTERMEDIATE: &str = "RecoverIntermediateMasterClusterFilters";
+const IGNORED: &str = "RecoveryIgnoreHostnameFilters";
+/// Patterns that find a server's place in its name: the setting, the query that wins over it, and what it finds.
+const PLACES: [(&str, &str, &str); 3] = [
+    ("DataCenterPattern", "DetectDataCenterQuery", "zone"),
+    ("RegionPattern", "DetectRegionQuery", "region"),
+    ("PhysicalEnvironmentPattern", "DetectPhysicalEnvironmentQuery", "label environment"),
+];
+
+/// Makes the spec of each cluster. The file's patterns are compiled once.
+#[derive(Debug)]
+pub(super) struct Specs<'a> {
+    file: &'a File,
+    common: &'a MysqlClusterSpec,
+    automatic: bool,
+    primary: Filters,
+    intermediate: Filters,
+    ignored: RegexSet,
+    /// In the order of [`PLACES`].
+    places: [Option<(&'static str, Regex)>; 3],
+}
+
+impl<'a> Specs<'a> {
+    pub(super) fn new(
+        file: &'a File,
+        common: &'a MysqlClusterSpec,
+        automatic: bool,
+        told: &mut Told,
+    ) -> Result<Self, String> {
+        let places = PLACES.map(|(setting, query, what)| {
+            let pattern = file.text(setting)?;
+            if file.text(query).is_some() {
+                told.value(setting, format!("not used, as {query} is asked"));
+                return None;
+            }
+            told.value(setting, format!("{what} of the servers that are named"));
+            told.note(setting, "of servers that Baton finds itself it is not known: name all, or give a query");
+            Some((setting, compile(pattern, true).ok()?))
+        });
+        let ignored = file.texts(IGNORED);
+        Ok(Self {
+            file,
+            common,
+            automatic,
+            primary: Filters::new(&file.texts(PRIMARY))?,
+            intermediate: Filters::new(&file.texts(INTERMEDIATE))?,
+            ignored: compile_all(&ignored.iter().map(String::as_str).collect::<Vec<_>>(), true)?,
+            places,
+        })
+    }
+
+    /// The spec of `cluster`, whose object is called `object`.
+    pub(super) fn of(&self, object: &str, cluster: &Listed, told: &mut Told) -> MysqlClusterSpec {
+        let mut spec = self.common.clone();
+        spec.cluster_name = Some(cluster.name.clone()).filter(|name| name != object);
+        if spec.cluster_name.is_some() {
+            told.note("DetectClusterAliasQuery", format!("not asked in {object}, whose clusterName is given"));
+        }
+        let ports: Vec<_> = cluster.servers.iter().map(|server| server.addr.port()).collect();
+        if let [port, rest @ ..] = ports.as_slice()
+            && rest.iter().all(|other| other == port)
+        {
+            spec.port = *port;
+        }
+        spec.servers = cluster.servers.iter().map(|server| self.placed(server, told)).collect();
+        if self.automatic {
+            spec.failover.mode = self.mode(PRIMARY, &self.primary, cluster, told);
+            spec.failover.intermediate = self.mode(INTERMEDIATE, &self.intermediate, cluster, told);
+            if self.file.flag("RecoverNonWriteableMaster") {
+                spec.failover.read_only_primary = spec.failover.mode;
+            }
+        }
+        spec
+    }
+
+    /// `Automatic` if orchestrator recovers the cluster whichever server is its primary. Otherwise a note gives the reason.
+    fn mode(&self, setting: &'static str, filters: &Filters, cluster: &Listed, told: &mut Told) -> Mode {
+        let name = &cluster.name;
+        let ignored = |server: &Seed| self.ignored.is_match(server.addr.host().as_bytes());
+        match filters.select(cluster) {
+            Selected::Yes if !cluster.servers.iter().any(ignored) => return Mode::Automatic,
+            Selected::Yes => told.note(IGNORED, format!("it matches a server of {name}: DetectOnly")),
+            Selected::Perhaps => {
+                told.note(
+                    setting,
+                    format!("{name} is selected by some of its addresses and not by others: DetectOnly"),
+                );
+            }
+            Selected::No => {
+                if filters.by_alias {
+                    let text = "alias filters are compared with the cluster's name, because the import cannot query the \
+                                servers for aliases: give --cluster ALIAS=HOST:PORT";
+                    told.note(setting, text);
+                }
+                told.note(setting, format!("no filter matches the name or an address of {name}: DetectOnly"));
+            }
+        }
+        Mode::DetectOnly
+    }
+
+    /// A server with the zone, region and environment in its name.
+    fn placed(&self, seed: &Seed, told: &mut Told) -> Server {
+        let host = seed.addr.host();
+        let [zone, region, environment] = self.places.each_ref().map(|place| {
+            let (setting, pattern) = place.as_ref()?;
+            let found = captured(pattern, host).filter(|place| place.chars().count() <= PLACE_LEN_MAX);
+            if found.is_none() {
+                told.note(setting, format!("it finds nothing in {host}"));
+            }
+            found
+        });
+        let labels = environment.map(|environment| ("environment".to_owned(), environment)).into_iter().collect();
+        Server { zone, region, labels, ..server(&seed.addr) }
+    }
+}

@@ -1,0 +1,102 @@
+//! The bytes of an imported file as text: its size limit, its encoding and its line ends.
+
+use encoding_rs::{Encoding, GB18030, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+
+use super::Refused;
+
+/// Largest file, in bytes. Real files have about 10 KiB.
+pub const FILE_LEN_MAX: usize = 1 << 20;
+/// Most line numbers in a warning.
+const LINES_SHOWN: usize = 10;
+
+/// A decoded file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Decoded {
+    /// The text, with `\n` line ends and without a byte order mark.
+    pub text: String,
+    /// Names the lines whose encoding was guessed, unless they are all comments.
+    pub warning: Option<String>,
+}
+
+/// Decodes UTF-8 or UTF-16. Lines that are not UTF-8 are read as GBK or Latin-1, whichever fits.
+///
+/// # Errors
+/// [`Refused`] if the file is too large or is not text.
+pub fn decode(bytes: &[u8]) -> Result<Decoded, Refused> {
+    check_size(bytes.len())?;
+    let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or(match bytes {
+        [0, 1..=u8::MAX, ..] => (UTF_16BE, 0),
+        [1..=u8::MAX, 0, ..] => (UTF_16LE, 0),
+        _ => (UTF_8, 0),
+    });
+    let bytes = bytes.get(mark..).unwrap_or_default();
+    let decoded = if encoding == UTF_8 {
+        by_line(bytes)
+    } else {
+        let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
+        let text = text.ok_or_else(|| "the file is not valid UTF-16: save it as UTF-8".to_owned())?;
+        by_line(text.as_bytes())
+    };
+    if decoded.text.contains('\0') {
+        return Err("the file has NUL bytes and is not a text file: save it as UTF-8".to_owned().into());
+    }
+    Ok(decoded)
+}
+
+/// Returns text that is already decoded with `\n` line ends and without a byte order mark.
+pub(super) fn normalized(text: &str) -> Result<String, Refused> {
+    check_size(text.len())?;
+    Ok(by_line(text.trim_start_matches('\u{feff}').as_bytes()).text)
+}
+
+fn check_size(len: usize) -> Result<(), Refused> {
+    if len > FILE_LEN_MAX {
+        return Err(format!("the file is larger than the limit of {} MiB", FILE_LEN_MAX >> 20).into());
+    }
+    Ok(())
+}
+
+/// Splits at LF, CR, CRLF and CRCRLF, as MHA does.
+fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    bytes.split(|byte| *byte == b'\n').flat_map(|line| {
+        let line = line.strip_suffix(b"\r\r").or_else(|| line.strip_suffix(b"\r")).unwrap_or(line);
+        line.split(|byte| *byte == b'\r')
+    })
+}
+
+/// Decodes each line by itself, because files that were edited on several machines mix encodings.
+fn by_line(bytes: &[u8]) -> Decoded {
+    let legacy: Vec<_> = lines(bytes).filter(|line| str::from_utf8(line).is_err()).collect();
+    let (encoding, name) = if is_gbk(&legacy.join(&b'\n')) { (GB18030, "GBK") } else { (WINDOWS_1252, "Latin-1") };
+    let (mut text, mut guessed) = (String::with_capacity(bytes.len()), Vec::new());
+    for (index, line) in lines(bytes).enumerate() {
+        if index > 0 {
+            text.push('\n');
+        }
+        if let Ok(line) = str::from_utf8(line) {
+            text.push_str(line);
+            continue;
+        }
+        text.push_str(&encoding.decode_without_bom_handling(line).0);
+        if !matches!(line.trim_ascii_start(), [b'#' | b';', ..] | [b'/', b'/', ..]) {
+            guessed.push(index + 1);
+        }
+    }
+    let warning = (!guessed.is_empty()).then(|| {
+        let shown: Vec<_> = guessed.iter().take(LINES_SHOWN).map(usize::to_string).collect();
+        let more = if guessed.len() > LINES_SHOWN { " and more" } else { "" };
+        format!(
+            "text that is not UTF-8 was read as {name} (line {}{more}): check the commands, queries and passwords from there",
+            shown.join(", ")
+        )
+    });
+    Decoded { text, warning }
+}
+
+/// In Chinese text most non-ASCII bytes come in pairs. In Latin-1 text most stand alone.
+fn is_gbk(bytes: &[u8]) -> bool {
+    let (alone, paired): (Vec<_>, Vec<_>) =
+        bytes.split(u8::is_ascii).map(<[u8]>::len).filter(|len| *len > 0).partition(|len| *len == 1);
+    let valid = GB18030.decode_without_bom_handling_and_without_replacement(bytes).is_some();
+    valid && paired.iter().sum::<usize>() > 2 * alone.len()
+}
