@@ -6,7 +6,7 @@ mod cluster;
 mod evictions;
 pub mod export;
 mod feed;
-mod fleets;
+pub mod fleets;
 mod hooks;
 mod http;
 pub mod job;

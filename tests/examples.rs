@@ -75,6 +75,25 @@ fn manifests_to_begin_with_are_accepted() {
     assert_eq!(serde_json::to_value(read).unwrap(), *budget, "Kubernetes knows every field");
 }
 
+/// Collects the field names and enum values that YAML 1.1 reads as a boolean or as null.
+fn yaml_keywords(schema: &Value, found: &mut Vec<String>) {
+    let fields = schema["properties"].as_object().into_iter().flatten();
+    let values = schema["enum"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let words = fields.clone().map(|(name, _)| name.as_str()).chain(values);
+    let keywords = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
+    found.extend(words.filter(|word| keywords.contains(&word.to_lowercase().as_str())).map(str::to_owned));
+    let parts = ["items", "additionalProperties"].into_iter().filter_map(|key| schema.get(key));
+    fields.map(|(_, field)| field).chain(parts).for_each(|part| yaml_keywords(part, found));
+}
+
+#[test]
+fn only_the_words_with_an_alternative_need_quotes_in_yaml() {
+    let mut found = Vec::new();
+    schemas().values().for_each(|schema| yaml_keywords(&schema["properties"]["spec"], &mut found));
+    found.sort();
+    assert_eq!(found, ["Off", "On", "on"]);
+}
+
 /// All rules in a schema, with their messages.
 fn messages(schema: &Value, found: &mut Vec<String>) {
     match schema {

@@ -18,6 +18,8 @@ mod client;
 mod durable;
 #[path = "input/evicted.rs"]
 mod evicted;
+#[path = "input/examples.rs"]
+mod examples;
 #[path = "input/finalizers.rs"]
 mod finalizers;
 #[path = "input/fleet.rs"]

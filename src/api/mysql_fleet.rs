@@ -114,6 +114,11 @@ pub struct HttpSource {
     #[schemars(length(max = 256), regex(pattern = r"^(/[^/]*)+$"))]
     pub pointer: Option<String>,
 
+    /// Reads only this URL and takes it for the complete inventory, even if the response announces further pages or rows. By default
+    /// Baton follows links to the next page within the same scheme, host and port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub single_page: Option<bool>,
+
     /// Secret in this namespace whose keys are sent as headers; ca.crt: the only authority that is trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
@@ -188,9 +193,13 @@ pub struct MysqlFleetStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<i64>,
 
-    /// What is wrong with the inventory, and which objects are not as it says; the first 32.
+    /// What is wrong with the inventory, and which objects are not as it says; at most 20 entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
+
+    /// Parts of the inventory that were ignored or guessed, such as unknown columns. They do not affect Ready.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 
     /// Ready (every cluster of the inventory has its object), Reconciling (the inventory is still to be read) and Stalled (something
     /// has to be corrected, see the message).

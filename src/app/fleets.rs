@@ -1,6 +1,9 @@
 //! Keeps the clusters of each `MysqlFleet` in step with its inventory, while this process leads. One that is slow keeps
 //! no other.
 
+pub mod answer;
+mod json;
+mod paging;
 mod source;
 
 use std::{
@@ -14,13 +17,13 @@ use tokio::{sync::watch, time::sleep};
 use super::{AbortOnDrop, Shared};
 use crate::{
     core::{
-        fleet::{Inventory, farewell},
+        fleet::{Inventory, Problems, farewell},
         time::Mono,
     },
     engine::ports::Clock,
     k8s::fleets::{
         Fleet, Fleets, Found,
-        members::{Member, Members, twice},
+        members::{Member, Members, misread, twice},
     },
 };
 
@@ -124,6 +127,9 @@ impl Keeper {
 
     fn tell(&self, fleet: &Fleet, found: &Found) {
         let (key, clusters) = (fleet.key(), found.clusters.unwrap_or_default());
+        for warning in &found.warnings {
+            tracing::warn!(fleet = %key, warning, "the inventory was read with a warning");
+        }
         match found.problems.first() {
             None => {
                 tracing::info!(fleet = %key, clusters, "{key}: {clusters} clusters are as the inventory lists them")
@@ -141,12 +147,15 @@ impl Keeper {
         if let Some(field) = twice(fleet.template()) {
             return failed("InvalidTemplate", format!("template.{field}: the inventory tells it"));
         }
-        let rows = match fleet.source(&self.shared.client).await {
-            Ok(source) => source::read(source).await,
+        if let Some(problem) = misread(fleet.template()) {
+            return failed("InvalidTemplate", problem.to_owned());
+        }
+        let read = match fleet.source(&self.shared.client).await {
+            Ok(source) => source::read(source, fleet.single_page()).await,
             Err(error) => return failed(error.category(), error.to_string()),
         };
-        let inventory = match rows {
-            Ok(rows) => Inventory::read(rows),
+        let inventory = match read {
+            Ok(inventory) => inventory,
             Err(error) => return failed("SourceFailed", format!("the inventory cannot be read: {error}")),
         };
         match self.members.all().await {
@@ -162,11 +171,14 @@ impl Keeper {
         there: &BTreeMap<String, Member>,
         missing: &BTreeMap<String, Mono>,
     ) -> Found {
-        let mut problems = inventory.problems.clone();
+        let mut problems = Problems::of(inventory);
         for (name, listed) in &inventory.clusters {
             let member = there.get(name);
             if member.is_some_and(|member| !member.ours) {
                 problems.push(format!("{name}: there is a MysqlCluster of this name that is not of this fleet"));
+            } else if member.is_some() && inventory.partial.is_some() {
+                // Some of its servers may be in the missing rows.
+                continue;
             } else if !self.shared.leads() {
                 problems.push("another operator goes on".to_owned());
                 break;
@@ -177,7 +189,7 @@ impl Keeper {
         let ours = there.iter().filter(|(_, member)| member.ours);
         let present = ours.map(|(name, member)| (name.clone(), member.ready)).collect();
         let now = self.shared.clock.now();
-        let farewell = farewell(inventory, &present, missing, problems.len(), &fleet.prune(), now);
+        let farewell = farewell(inventory, &present, missing, problems.count(), &fleet.prune(), now);
         self.missing = farewell.missing;
         let left = present.keys().filter(|name| !inventory.clusters.contains_key(*name)).count();
         let mut removed = 0;
@@ -191,8 +203,15 @@ impl Keeper {
                 Err(error) => problems.push(format!("{name}: {error}")),
             }
         }
-        problems.extend(farewell.held);
-        let reason = if problems.is_empty() { "InStep" } else { "Incomplete" };
-        Found { clusters: Some(inventory.clusters.len()), missing: left.saturating_sub(removed), problems, reason }
+        if let Some(held) = farewell.held {
+            problems.push(held);
+        }
+        Found {
+            clusters: Some(inventory.clusters.len()),
+            missing: left.saturating_sub(removed),
+            reason: if problems.count() == 0 { "InStep" } else { "Incomplete" },
+            problems: problems.into_lines(),
+            warnings: inventory.warnings.clone(),
+        }
     }
 }

@@ -32,6 +32,7 @@ use super::{
     id::ServerAddr,
     observation::{Channel, GtidMode, Observation},
     policy::{DataLoss, Policy, PromotionRule, ServerFacts},
+    query::parse_rule,
     recovery::{CandidateRecord, Loss},
     rules::{Rule, holds},
     snapshot::hearing::no_connection,
@@ -155,18 +156,6 @@ pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Promot
     let owners = facts.promotion.or_else(matching);
     let registered = policy.promotion.registered.get(addr).copied().filter(|_| owners != Some(PromotionRule::MustNot));
     registered.or(owners).or_else(asked).unwrap_or(PromotionRule::Neutral)
-}
-
-/// Reads a rule as Baton or orchestrator writes it.
-fn parse_rule(text: &str) -> Option<PromotionRule> {
-    match text.trim().to_ascii_lowercase().replace(['_', '-'], "").as_str() {
-        "must" => Some(PromotionRule::Must),
-        "prefer" => Some(PromotionRule::Prefer),
-        "neutral" => Some(PromotionRule::Neutral),
-        "prefernot" => Some(PromotionRule::PreferNot),
-        "mustnot" => Some(PromotionRule::MustNot),
-        _ => None,
-    }
 }
 
 /// Decides.

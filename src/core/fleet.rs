@@ -3,22 +3,24 @@
 //! Nothing is removed for an inventory that is empty, has mistakes, or lacks many clusters at once: such a one is more
 //! often broken than right.
 
+mod reader;
+mod row;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    id::{ServerAddr, is_cluster_name},
-    time::Mono,
+pub use self::{
+    reader::{Reader, TooManyRows},
+    row::{COLUMNS, column},
 };
+use super::{id::ServerAddr, time::Mono};
 
 /// One line of an inventory, one server of a cluster: values by the name of their column.
 pub type Row = BTreeMap<String, String>;
 
 /// Most lines that are read.
 pub const ROWS_MAX: usize = 10_000;
-/// Longest name of an object: `MysqlCluster` has the same limit.
-const OBJECT_LEN_MAX: usize = 52;
-/// Port where a line has none.
-const PORT: u16 = 3306;
+/// Most problems that are kept; the rest are counted.
+pub const PROBLEMS_MAX: usize = 20;
 
 /// One server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,88 +51,71 @@ pub struct Listed {
 pub struct Inventory {
     /// Clusters by the name of their object.
     pub clusters: BTreeMap<String, Listed>,
-    /// Lines that cannot be used, with the reason.
+    /// The first rows that cannot be used, each with the reason.
     pub problems: Vec<String>,
+    /// Number of problems beyond the first [`PROBLEMS_MAX`].
+    pub more_problems: usize,
+    /// Parts of the input that were ignored or guessed, such as unknown columns.
+    pub warnings: Vec<String>,
+    /// The reason why rows are missing, if the source has more than it returned.
+    pub partial: Option<String>,
 }
 
 impl Inventory {
-    /// Reads the lines, whatever their order. A cluster with a line that cannot be used is left as it is: it is not in
-    /// `clusters`, and there is a problem.
+    /// Reads rows in any order. A cluster with a row that cannot be used is not in `clusters`, and has a problem.
     #[must_use]
-    pub fn read(mut rows: Vec<Row>) -> Self {
-        rows.sort();
-        let mut inventory = Self::default();
-        let mut spoilt = BTreeSet::new();
-        let mut owners: BTreeMap<ServerAddr, String> = BTreeMap::new();
-        for row in &rows {
-            let result = line(row).and_then(|(object, listed)| {
-                for seed in &listed.servers {
-                    let owner = owners.entry(seed.addr.clone()).or_insert_with(|| object.clone());
-                    if *owner != object {
-                        spoilt.insert(owner.clone());
-                        return Err((Some(object), format!("{} is of {owner}, too", seed.addr)));
-                    }
-                }
-                inventory.add(object, listed)
-            });
-            if let Err((object, why)) = result {
-                spoilt.extend(object);
-                let named = ["name", "host"].map(|column| row.get(column).map_or("?", String::as_str));
-                inventory.problems.push(format!("{}: {why}", named.join(" ")));
-            }
+    pub fn read(rows: Vec<Row>) -> Self {
+        let mut reader = Reader::default();
+        match rows.into_iter().try_for_each(|row| reader.add(&row.into_iter().collect::<Vec<_>>())) {
+            Ok(()) => reader.finish(),
+            Err(error) => Self { problems: vec![error.to_string()], ..Self::default() },
         }
-        inventory.clusters.retain(|object, _| !spoilt.contains(object));
-        for listed in inventory.clusters.values_mut() {
-            // The order of the lines changes with any column.
-            listed.servers.sort_by(|one, other| one.addr.cmp(&other.addr));
-        }
-        inventory
-    }
-
-    fn add(&mut self, object: String, listed: Listed) -> Result<(), Mistake> {
-        let Some(known) = self.clusters.get_mut(&object) else {
-            self.clusters.insert(object, listed);
-            return Ok(());
-        };
-        if known.name != listed.name {
-            let why = format!("{} and {} would have the same object, {object}", known.name, listed.name);
-            return Err((Some(object), why));
-        }
-        if listed.domain.is_some() && known.domain.is_some() && known.domain != listed.domain {
-            return Err((Some(object), format!("{} has two domains", listed.name)));
-        }
-        known.domain = known.domain.take().or(listed.domain);
-        let new = listed.servers.into_iter().filter(|seed| !known.servers.iter().any(|one| one.addr == seed.addr));
-        let new: Vec<_> = new.collect();
-        known.servers.extend(new);
-        Ok(())
     }
 }
 
-/// The object that a mistake is about, where that is known, and the reason.
-type Mistake = (Option<String>, String);
-
-fn line(row: &Row) -> Result<(String, Listed), Mistake> {
-    let value = |column: &str| row.get(column).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
-    let name = value("name").ok_or_else(|| (None, "it has no name".to_owned()))?;
-    let object = object_name(&name).ok_or_else(|| (None, format!("{name:?} cannot be the name of a cluster")))?;
-    let wrong = |why: String| (Some(object.clone()), why);
-    let host = value("host").ok_or_else(|| wrong(format!("{name} has no host")))?;
-    let port = match value("port") {
-        Some(text) => text.parse().map_err(|_| wrong(format!("{text:?} is no port")))?,
-        None => PORT,
-    };
-    let addr = ServerAddr::new(&host, port).map_err(|error| wrong(error.to_string()))?;
-    let seed = Seed { addr, zone: value("zone"), region: value("region"), promotion: value("promotion") };
-    let listed = Listed { name, domain: value("domain"), servers: vec![seed] };
-    Ok((object, listed))
+/// A list of problems that keeps the first [`PROBLEMS_MAX`] and counts the rest.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Problems {
+    first: Vec<String>,
+    more: usize,
 }
 
-/// The name of the object for a cluster: in lower case, with a dash for what a name of Kubernetes cannot have.
-fn object_name(name: &str) -> Option<String> {
-    let lower = name.to_ascii_lowercase();
-    let plain: String = lower.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
-    Some(plain).filter(|plain| is_cluster_name(name) && plain.len() <= OBJECT_LEN_MAX)
+impl Problems {
+    /// Returns the problems of an inventory, the most important first.
+    #[must_use]
+    pub fn of(inventory: &Inventory) -> Self {
+        let partial = inventory
+            .partial
+            .iter()
+            .map(|why| format!("the inventory is incomplete, so no existing cluster is changed or removed: {why}"));
+        let mut problems = Self { first: Vec::new(), more: inventory.more_problems };
+        partial.chain(inventory.problems.iter().cloned()).for_each(|problem| problems.push(problem));
+        problems
+    }
+
+    /// Adds a problem.
+    pub fn push(&mut self, problem: String) {
+        if self.first.len() < PROBLEMS_MAX {
+            self.first.push(problem);
+        } else {
+            self.more += 1;
+        }
+    }
+
+    /// Returns the number of all problems.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.first.len() + self.more
+    }
+
+    /// Returns at most [`PROBLEMS_MAX`] lines. If there are more problems, the last line counts them.
+    #[must_use]
+    pub fn into_lines(mut self) -> Vec<String> {
+        if let Some(last) = self.first.last_mut().filter(|_| self.more > 0) {
+            *last = format!("and {} more problems", self.more + 1);
+        }
+        self.first
+    }
 }
 
 /// When objects are removed.
@@ -191,7 +176,9 @@ fn held(inventory: &Inventory, gone: usize, all: usize, mistakes: usize, prune: 
     match () {
         () if prune.after_ms.is_none() => None,
         () if inventory.clusters.is_empty() => Some("the inventory lists no cluster: none is removed".to_owned()),
-        () if mistakes > 0 => Some(format!("{gone} are not listed, but something else is wrong: none is removed")),
+        () if mistakes > 0 || inventory.partial.is_some() => {
+            Some(format!("{gone} are not listed, but something else is wrong: none is removed"))
+        }
         () if gone.saturating_mul(100) > all.saturating_mul(share) => {
             Some(format!("{gone} of {all} are not listed, more than prune.maxShare ({share} %): none is removed"))
         }

@@ -477,6 +477,12 @@ pub struct Facts {
 }
 
 impl Facts {
+    /// Name of the cluster name query in [`Self::errors`].
+    pub const CLUSTER_NAME: &str = "queries.clusterName";
+    /// Name of the domain query in [`Self::errors`].
+    pub const DOMAIN: &str = "queries.domain";
+    /// Name of the semi-sync priority query in [`Self::errors`].
+    pub const SEMI_SYNC_PRIORITY: &str = "queries.semiSyncPriority";
     /// Name of the lag query in [`Self::errors`].
     pub const LAG: &str = "promotion.lagQuery";
     /// Name of the promotion rule query in [`Self::errors`].

@@ -170,6 +170,8 @@ pub struct ClusterView {
     pub unjudged: BTreeSet<ServerAddr>,
     /// What is wrong, most urgent first.
     pub analyses: Vec<AnalysisView>,
+    /// Parts of the spec that probably do not have their intended effect, the most important first.
+    pub warnings: Vec<Answer>,
     /// The failure that a failover would follow now if the owner, or the block period, did not hold it back.
     pub held_back: Option<AnalysisView>,
     /// What would happen if the primary died now.

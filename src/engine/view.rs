@@ -21,6 +21,7 @@ use crate::core::{
     snapshot::{Reach, ServerState, Snapshot},
     status::{AnalysisView, Answer, ClusterView, Quarantined, Reachability, ServerView},
     topology::Topology,
+    warnings::warnings,
 };
 
 /// Problems shown for one server.
@@ -58,6 +59,7 @@ pub(super) fn view(
         domain: told.and_then(|facts| facts.domain.clone()).filter(|name| id::is_domain(name)),
         epoch: facts.epoch,
         analyses: analyses.iter().map(shown).collect(),
+        warnings: warnings(policy, analyses),
         held_back,
         replicating: replicating(snapshot, primary.as_ref()),
         durable: semi_sync::durable(snapshot, policy).unwrap_or_else(|| durable(snapshot, primary.as_ref())),

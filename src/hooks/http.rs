@@ -61,11 +61,13 @@ pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Re
 /// # Errors
 /// The same, without what was answered, or that the answer is longer than `most` bytes.
 pub async fn fetch(request: &Request, most: usize) -> Result<Vec<u8>, String> {
+    read(open(request).await?, most).await
+}
+
+/// Sends a request, and returns a successful response before its body is read.
+pub(crate) async fn open(request: &Request) -> Result<Response, String> {
     let answer = ask(request, &BTreeMap::new()).await?;
-    if !answer.status().is_success() {
-        return Err(format!("answered with {}", answer.status()));
-    }
-    read(answer, most).await
+    if answer.status().is_success() { Ok(answer) } else { Err(format!("answered with {}", answer.status())) }
 }
 
 /// Sends a request; status and body of the answer, whatever it says.
@@ -145,7 +147,7 @@ fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> 
 }
 
 /// What went wrong with its causes, without the URL, which may have secrets.
-fn words(error: &reqwest::Error) -> String {
+pub(crate) fn words(error: &reqwest::Error) -> String {
     let mut text = match () {
         () if error.is_timeout() => "no answer in time".to_owned(),
         () if error.is_connect() => "cannot connect".to_owned(),

@@ -23,15 +23,15 @@ use crate::{
         mysql_fleet::{HttpSource, Seed, SqlSource},
     },
     core::{
-        fleet::{Prune, Row},
+        fleet::{PROBLEMS_MAX, Prune, Row},
         id::ClusterKey,
     },
 };
 
 /// Least time between two looks at an inventory.
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
-/// Problems shown.
-const PROBLEMS_MAX: usize = 32;
+/// Longest problem in the status, in bytes. An error of the API server can quote the whole template.
+const PROBLEM_LEN_MAX: usize = 2048;
 /// Reasons that may pass without anybody's help.
 const PASSING: [&str; 2] = ["SourceFailed", "ApiUnavailable"];
 /// The key of a Secret for requests that is no header.
@@ -132,6 +132,11 @@ impl Fleet {
         cache::excess(&self.object.metadata)
     }
 
+    /// Whether the paging fields of an HTTP source are ignored.
+    pub(crate) fn single_page(&self) -> bool {
+        self.object.spec.source.http.as_ref().is_some_and(|http| http.single_page == Some(true))
+    }
+
     /// When objects go.
     #[must_use]
     pub fn prune(&self) -> Prune {
@@ -159,9 +164,11 @@ impl Fleet {
 }
 
 fn row(seed: &Seed) -> Row {
-    let pairs = [("name", seed.name.clone()), ("host", seed.host.clone()), ("port", seed.port.to_string())];
+    let pairs = [("name", seed.name.clone()), ("host", seed.host.clone())];
+    // The API server fills in the default, which must not contradict a port in `host`.
+    let port = (seed.port != crate::api::mysql_cluster::MYSQL_PORT).then(|| ("port", seed.port.to_string()));
     let domain = seed.domain.clone().map(|domain| ("domain", domain));
-    pairs.into_iter().chain(domain).map(|(column, value)| (column.to_owned(), value)).collect()
+    pairs.into_iter().chain(port).chain(domain).map(|(column, value)| (column.to_owned(), value)).collect()
 }
 
 async fn database(secrets: &Api<Secret>, sql: &SqlSource) -> Result<Source, SecretError> {
@@ -206,6 +213,8 @@ pub struct Found {
     pub missing: usize,
     /// What is wrong, most important first.
     pub problems: Vec<String>,
+    /// Parts of the inventory that were ignored or guessed.
+    pub warnings: Vec<String>,
     /// One word for the condition.
     pub reason: &'static str,
 }
@@ -280,7 +289,8 @@ fn status(found: Option<&Found>, before: &MysqlFleetStatus, generation: Option<i
         return MysqlFleetStatus { observed_generation: generation, conditions, ..before.clone() };
     };
     let number = |count: usize| i64::try_from(count).ok();
-    let message = found.problems.first().cloned().unwrap_or_default();
+    let short = |text: &String| conditions::cut(text, PROBLEM_LEN_MAX).to_owned();
+    let message = found.problems.first().or(found.warnings.first()).map(short).unwrap_or_default();
     let condition = |type_, holds: bool| Wanted::new(type_, Truth::from(holds), found.reason, &message);
     let (well, passes) = (found.problems.is_empty(), PASSING.contains(&found.reason));
     let stalled = !well && !passes;
@@ -289,7 +299,8 @@ fn status(found: Option<&Found>, before: &MysqlFleetStatus, generation: Option<i
         observed_generation: generation,
         clusters: found.clusters.and_then(number).or(before.clusters),
         missing: number(found.missing).filter(|_| read).or(before.missing),
-        problems: found.problems.iter().take(PROBLEMS_MAX).cloned().collect(),
+        problems: found.problems.iter().take(PROBLEMS_MAX).map(short).collect(),
+        warnings: found.warnings.iter().map(short).collect(),
         conditions: render([condition("Ready", well), condition("Reconciling", passes), condition("Stalled", stalled)]),
     }
 }
@@ -314,6 +325,7 @@ mod tests {
             clusters: Some(2),
             missing: 0,
             problems: problems.iter().map(|problem| (*problem).to_owned()).collect(),
+            warnings: Vec::new(),
             reason,
         };
         let reading = status(None, &MysqlFleetStatus::default(), Some(1));

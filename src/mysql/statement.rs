@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use mysql_async::{Conn, Opts, OptsBuilder, Row, SslOpts, Value, prelude::Queryable};
+use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, SslOpts, Value, prelude::Queryable};
 use secrecy::ExposeSecret;
 use tokio::time::timeout;
 
@@ -12,6 +12,9 @@ use super::{
     options::{Account, Pem},
 };
 use crate::core::{id::ServerAddr, observation::FailureKind};
+
+/// Longest packet that is sent or received, in bytes. One row is one packet.
+const PACKET_MAX: usize = 4 << 20;
 
 /// Where a statement is run.
 #[derive(Debug, Clone)]
@@ -31,14 +34,24 @@ async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, Session
     timeout(limit, work).await.unwrap_or_else(|_| Err(SessionError::silent("the statement", limit_ms)))
 }
 
-fn texts(row: &Row) -> BTreeMap<String, String> {
+/// Returns the lower-case name and the value of each column.
+fn cells(row: &Row) -> Vec<(String, Option<String>)> {
     let value = |index: usize| match row.as_ref(index)? {
         Value::NULL => None,
         Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
         other => Some(other.as_sql(true).trim_matches('\'').to_owned()),
     };
     let columns = row.columns_ref().iter().enumerate();
-    columns.filter_map(|(index, column)| Some((column.name_str().to_ascii_lowercase(), value(index)?))).collect()
+    columns.map(|(index, column)| (column.name_str().to_ascii_lowercase(), value(index))).collect()
+}
+
+/// Names the limit if a row exceeds [`PACKET_MAX`]. The driver does not export the type of this error.
+fn row_error(error: Error) -> SessionError {
+    if matches!(error, Error::Io(_)) && error.to_string().contains("larger than max_allowed_packet") {
+        let message = format!("a row is larger than the limit of {} MiB; select fewer columns", PACKET_MAX >> 20);
+        return SessionError::new(FailureKind::Statement, &message);
+    }
+    SessionError::from(error)
 }
 
 impl Database {
@@ -59,6 +72,7 @@ impl Database {
             .pass(Some(self.account.password.expose_secret().to_owned()))
             .db_name(self.name.clone())
             .prefer_socket(false)
+            .max_allowed_packet(Some(PACKET_MAX))
             .ssl_opts(ssl)
             .into()
     }
@@ -103,21 +117,38 @@ impl Database {
         most: usize,
         limit: Duration,
     ) -> Result<Vec<BTreeMap<String, String>>, SessionError> {
+        let mut rows: Vec<BTreeMap<String, String>> = Vec::new();
+        let each = |cells: Vec<(String, Option<String>)>| {
+            let wanted = rows.len() < most;
+            if wanted {
+                rows.push(cells.into_iter().filter_map(|(name, value)| Some((name, value?))).collect());
+            }
+            wanted
+        };
+        self.each_row(query, limit, each).await?;
+        Ok(rows)
+    }
+
+    /// Passes each row of `query` to `each` as it arrives, until `each` returns false. NULL is `None`.
+    pub(crate) async fn each_row(
+        &self,
+        query: &str,
+        limit: Duration,
+        mut each: impl FnMut(Vec<(String, Option<String>)>) -> bool,
+    ) -> Result<(), SessionError> {
         let read = async {
             let mut conn = self.connect().await?;
-            let mut rows = Vec::new();
             {
                 let mut result = conn.query_iter(query).await.map_err(SessionError::from)?;
-                while let Some(row) = result.next().await.map_err(SessionError::from)? {
-                    if rows.len() == most {
+                while let Some(row) = result.next().await.map_err(row_error)? {
+                    if !each(cells(&row)) {
                         break;
                     }
-                    rows.push(texts(&row));
                 }
             }
             // What is left of a long answer goes with the connection.
             drop(conn);
-            Ok(rows)
+            Ok(())
         };
         within(limit, read).await
     }

@@ -91,7 +91,8 @@ async fn clusters_follow_their_inventory() {
     let status = is(&scene, "False", "Incomplete").await;
     assert_eq!(status["problems"], json!(["the inventory lists no cluster: none is removed"]));
     list(&inventory, &[&all[..], &[("", "192.0.2.3", 3306)]].concat()).await;
-    let mistaken = async || is(&scene, "False", "Incomplete").await["problems"][0] == " 192.0.2.3: it has no name";
+    let mistaken =
+        async || is(&scene, "False", "Incomplete").await["problems"][0] == "row 5 (? 192.0.2.3): the name is empty";
     scene.until("the mistake is told", mistaken).await;
 
     // One that is retired goes.
@@ -136,6 +137,16 @@ async fn an_inventory_may_be_a_web_server() {
     scene.kubernetes.apply("Secret", secret("right")).await.unwrap();
     assert_eq!(is(&scene, "True", "InStep").await["clusters"], 2);
     assert_eq!(scene.cluster("garden").await.data["spec"]["servers"], json!([{ "host": "192.0.2.1", "port": 3307 }]));
+
+    // A partial list changes and removes nothing, and an unknown column is named.
+    let moved = json!({ "name": "shop", "host": "192.0.2.9", "rack": 4 });
+    *says.lock().unwrap() = json!({ "count": 2, "data": [moved] }).to_string();
+    let status = is(&scene, "False", "Incomplete").await;
+    let text = |list: &str, index: usize| status[list][index].as_str().unwrap_or_default();
+    assert!(text("problems", 0).ends_with("1 of 2 rows were returned"), "{status}");
+    assert!(text("problems", 1).ends_with("none is removed"), "{status}");
+    assert!(text("warnings", 0).starts_with("ignored columns: rack"), "{status}");
+    assert_eq!(scene.cluster("shop").await.data["spec"]["servers"][0]["host"], "192.0.2.1");
 
     // What is no inventory removes nobody.
     *says.lock().unwrap() = "<html>be right back</html>".to_owned();

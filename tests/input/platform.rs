@@ -261,7 +261,7 @@ impl Stage {
 
     /// Failovers ask, too, from now on, and the primary dies while somebody is at work.
     async fn a_veto(&mut self) -> String {
-        let too = r#"[{"op": "add", "path": "/spec/template/hooks/0/on/-", "value": "PreFailover"}]"#;
+        let too = r#"[{"op": "add", "path": "/spec/template/hooks/0/events/-", "value": "PreFailover"}]"#;
         let patch = ["-n", self.scene.namespace(), "patch", "myfl", "retail", "--type", "json", "-p", too];
         run("kubectl", &patch).unwrap();
         let asks = async || {

@@ -17,7 +17,7 @@ spec:
       # Refuses while somebody is at work on the cluster, and writes the job row. With PreFailover it could refuse failovers,
       # too, which then depend on this database, and on a node that starts the hook's pod in time.
       - name: may-it-change
-        on: [PreSwitchover]
+        events: [PreSwitchover]
         failurePolicy: Abort
         timeout: 30s
         sql:
@@ -33,31 +33,31 @@ spec:
             - BATON_SWITCHOVER
             - BATON_RECORD
       - name: switchover-begins
-        on: [PreSwitchover]
+        events: [PreSwitchover]
         http:
           url: http://platform-messages:8080/chat
           body: '{"text": "$(BATON_TIME) Retail, $(BATON_DOMAIN): $(BATON_OLD_PRIMARY) hands over to $(BATON_NEW_PRIMARY). $(BATON_REQUESTED_BY): $(BATON_REASON)"}'
       # The job row of a failover says that it runs as soon as this hook's pod does. No failover waits for that.
       - name: job-row-begins
-        on: [PreFailover]
+        events: [PreFailover]
         wait: false
         sql:
           secretName: platform
           statement: CALL failover_begins(?, ?, ?, ?, ?)
           params: [BATON_CLUSTER_NAME, BATON_ANALYSIS, BATON_REASON, BATON_OLD_PRIMARY, BATON_RECORD]
       - name: failover-begins
-        on: [PreFailover]
+        events: [PreFailover]
         http:
           url: http://platform-messages:8080/chat
           body: '{"text": "$(BATON_TIME) Retail, $(BATON_DOMAIN): $(BATON_ANALYSIS), $(BATON_OLD_PRIMARY) is being replaced. $(BATON_REASON)"}'
       - name: monitoring
-        on: [PostPrimaryFailover]
+        events: [PostPrimaryFailover]
         http:
           url: http://platform-messages:8080/monitoring/$(BATON_CLUSTER_NAME)
           body: '{"primary": "$(BATON_NEW_PRIMARY)"}'
       # The job row gets its end, with every step, and backups another server.
       - name: job-row
-        on: [PostFailover, PostUnsuccessfulFailover]
+        events: [PostFailover, PostUnsuccessfulFailover]
         sql:
           secretName: platform
           statement: CALL change_ends(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
@@ -74,7 +74,7 @@ spec:
             - BATON_MESSAGE
             - BATON_LOG
       - name: it-is-over
-        on: [PostFailover, PostUnsuccessfulFailover]
+        events: [PostFailover, PostUnsuccessfulFailover]
         http:
           url: http://platform-messages:8080/chat
           body: '{"text": "$(BATON_DOMAIN): $(BATON_PHASE). $(BATON_NEW_PRIMARY) $(BATON_MESSAGE)"}'

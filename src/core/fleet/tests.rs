@@ -49,20 +49,54 @@ fn lines_of_one_name_are_one_cluster() {
 #[test]
 fn a_mistake_leaves_its_cluster_alone_and_no_other() {
     for (line, why) in [
-        ("host=10.0.0.9", "? 10.0.0.9: it has no name"),
-        ("name=shop", "shop ?: shop has no host"),
-        ("name=shop host=10.0.0.9 port=many", "shop 10.0.0.9: \"many\" is no port"),
-        ("name=shop host=a/b", "shop a/b: "),
-        ("name=SHOP host=10.0.0.9", "SHOP 10.0.0.9: shop and SHOP would have the same object, shop"),
-        ("name=shop host=10.0.0.9 domain=other.example", "shop 10.0.0.1: shop has two domains"),
-        ("name=crm host=10.0.0.1", "crm 10.0.0.1: 10.0.0.1:3306 is of shop, too"),
-        ("name=;drop host=10.0.0.9", ";drop 10.0.0.9: \";drop\" cannot be the name of a cluster"),
+        ("host=10.0.0.9", "row 3 has no column \"name\" (found: host)"),
+        ("name=shop ip=10.0.0.9", "row 3 has no column \"host\" (found: ip, name)"),
+        ("name= host=10.0.0.9", "row 3 (? 10.0.0.9): the name is empty"),
+        ("name=shop host=10.0.0.9 port=many", "row 3 (shop 10.0.0.9): port \"many\" is not a number"),
+        ("name=shop host=10.0.0.9:3307 port=3306", "row 3 (shop 10.0.0.9:3307): the host has port 3307, but"),
+        ("name=shop host=a/b", "row 3 (shop a/b): host is not"),
+        ("name=shop host=a promotion=never", "row 3 (shop a): promotion \"never\" is not one of Must,"),
+        ("name=shop host=a domain=a/b", "row 3 (shop a): domain \"a/b\" is not a DNS name"),
+        ("name=SHOP host=10.0.0.9", "row 3 (SHOP 10.0.0.9): shop and SHOP would have the same object, shop"),
+        ("name=shop host=10.0.0.9 domain=other.example", "row 3 (shop 10.0.0.9): shop has two domains"),
+        ("name=crm host=10.0.0.1", "row 3 (crm 10.0.0.1): 10.0.0.1:3306 is also listed for shop"),
+        ("name=;drop host=10.0.0.9", "row 3 (;drop 10.0.0.9): name \";drop\" is not a cluster name"),
     ] {
         let found = read(&format!("name=shop host=10.0.0.1 domain=shop.example\nname=hr host=10.0.0.2\n{line}"));
         assert!(found.problems.len() == 1 && found.problems[0].starts_with(why), "{line}: {:?}", found.problems);
         assert!(found.clusters.contains_key("hr"), "{line}");
         assert!(!found.clusters.contains_key("crm"), "{line}");
     }
+}
+
+#[test]
+fn a_host_may_carry_its_port() {
+    for (columns, addr) in [
+        ("host=db:3307", "db:3307"),
+        ("host=db:3307 port=3307", "db:3307"),
+        ("host=db port=3307.0", "db:3307"),
+        ("host=[2001:db8::1]:3307", "[2001:db8::1]:3307"),
+        ("host=[2001:db8::1]", "[2001:db8::1]:3306"),
+        ("host=2001:db8::1:3307", "[2001:db8::1:3307]:3306"),
+    ] {
+        assert_eq!(read(&format!("name=shop {columns}")).clusters["shop"].servers[0].addr.to_string(), addr);
+    }
+}
+
+#[test]
+fn two_rules_for_one_server_are_a_problem() {
+    let found = read("name=shop host=db promotion=MustNot\nname=shop host=DB:3306 promotion=prefer");
+    let problem = "row 2 (shop DB:3306): the server is listed twice, with promotion \"MustNot\" and \"Prefer\"";
+    assert_eq!((found.problems, found.clusters.len()), (vec![problem.to_owned()], 0));
+}
+
+#[test]
+fn problems_past_the_limit_are_counted() {
+    let mut problems = Problems::of(&read(&"a=1\n".repeat(100)));
+    problems.push("one more".to_owned());
+    assert_eq!(problems.count(), 101);
+    let lines = problems.into_lines();
+    assert_eq!((lines.len(), lines[19].as_str()), (20, "and 82 more problems"));
 }
 
 #[test]
@@ -110,6 +144,7 @@ fn a_broken_inventory_removes_nobody() {
         (Inventory::default(), 0, "the inventory lists no cluster"),
         (listing(3..10), 0, "3 of 10 are not listed, more than prune.maxShare (20 %)"),
         (listing(1..10), 1, "1 are not listed, but something else is wrong"),
+        (Inventory { partial: Some("9 of 10 rows".to_owned()), ..listing(1..10) }, 0, "1 are not listed, but"),
     ] {
         let found = farewell(&inventory, &all, &missing, mistakes, &PRUNE, at(99_999));
         assert!(found.held.as_ref().is_some_and(|held| held.starts_with(why)), "{found:?}");

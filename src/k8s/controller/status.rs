@@ -150,6 +150,9 @@ pub fn render(shown: &Shown, previous: &MysqlClusterStatus, now: Timestamp) -> M
         status.last_switchover = Some(last.clone());
     }
     status.conditions = conditions::render(&previous.conditions, &wanted(shown), shown.generation, now);
+    if warning(shown).is_none() {
+        status.conditions.retain(|condition| condition.type_ != SPEC_WARNING);
+    }
     status
 }
 
@@ -236,7 +239,18 @@ fn wanted(shown: &Shown) -> Vec<Wanted> {
         Some(problem) => Wanted::new("Stalled", Truth::True, &problem.category, &problem.message),
         None => Wanted::new("Stalled", Truth::False, "Served", ""),
     });
+    wanted.extend(warning(shown));
     wanted
+}
+
+/// Type of the condition that exists only while the spec has a warning.
+const SPEC_WARNING: &str = "SpecWarning";
+
+/// Returns the condition [`SPEC_WARNING`], with the reason of the first warning and the messages of all.
+fn warning(shown: &Shown) -> Option<Wanted> {
+    let warnings = &shown.view.as_ref()?.warnings;
+    let messages: Vec<_> = warnings.iter().map(|warning| warning.message.as_str()).collect();
+    Some(Wanted::new(SPEC_WARNING, Truth::True, warnings.first()?.reason, &messages.join(". ")))
 }
 
 fn of_view(view: &ClusterView) -> Vec<Wanted> {

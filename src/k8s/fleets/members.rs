@@ -1,6 +1,9 @@
 //! The `MysqlCluster` objects of one fleet: made from its template, and removed.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher, RandomState},
+};
 
 use kube::{
     Api, Client, ResourceExt,
@@ -45,8 +48,9 @@ pub struct Member {
 pub struct Members {
     api: Api<DynamicObject>,
     fleet: String,
-    /// What was applied last, and the generation that it made.
-    applied: BTreeMap<String, (Value, Option<i64>)>,
+    /// Hash of what was applied last, and the generation that it made. Copies would hold the template once per cluster.
+    applied: BTreeMap<String, (u64, Option<i64>)>,
+    hasher: RandomState,
 }
 
 impl Members {
@@ -55,7 +59,7 @@ impl Members {
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
         let kind = ApiResource::erase::<MysqlCluster>(&());
         let api = Api::namespaced_with(client.clone(), &key.namespace, &kind);
-        Self { api, fleet: key.name.clone(), applied: BTreeMap::new() }
+        Self { api, fleet: key.name.clone(), applied: BTreeMap::new(), hasher: RandomState::new() }
     }
 
     /// All objects of the namespace by name, whosever they are.
@@ -100,11 +104,10 @@ impl Members {
             "spec": spec(listed, template),
         });
         let generation = there.and_then(|there| there.generation);
-        let same = |(sent, made): &(Value, Option<i64>)| *sent == wanted && *made == generation;
-        if there.is_some() && self.applied.get(name).is_some_and(same) {
+        let sent = self.hasher.hash_one(&wanted);
+        if there.is_some() && self.applied.get(name) == Some(&(sent, generation)) {
             return Ok(false);
         }
-        let sent = wanted.clone();
         // What somebody made meanwhile is not taken over.
         let mut params = PatchParams::apply(MANAGER);
         params.force = there.is_some();
@@ -135,6 +138,18 @@ impl Members {
 /// What a template has that the inventory tells.
 pub fn twice(template: &Map<String, Value>) -> Option<&'static str> {
     TOLD.into_iter().find(|field| template.contains_key(*field))
+}
+
+/// Returns the problem of a template in which YAML 1.1 turned a word into a boolean. The API server does not check templates.
+pub(crate) fn misread(template: &Map<String, Value>) -> Option<&'static str> {
+    let mut hooks = template.get("hooks").and_then(Value::as_array).into_iter().flatten();
+    if hooks.any(|hook| hook.get("true").is_some()) {
+        return Some("template.hooks: YAML read an unquoted on as true; write events instead of on");
+    }
+    let canary = template.get("detection")?.get("writeCanary")?;
+    let problem =
+        "template.detection.writeCanary: YAML read an unquoted On or Off as a boolean; write Enabled or Disabled";
+    canary.is_boolean().then_some(problem)
 }
 
 fn spec(listed: &Listed, template: &Map<String, Value>) -> Value {
@@ -191,6 +206,14 @@ mod tests {
         let all = members.all().await.unwrap();
         members.remove("shop", &all["shop"]).await.unwrap();
         assert!(members.all().await.unwrap().is_empty());
+    }
+
+    #[test]
+    fn words_that_yaml_read_as_booleans_are_explained() {
+        let problem = |template: Value| misread(template.as_object().unwrap());
+        assert!(problem(json!({ "hooks": [{ "true": ["PostFailover"] }] })).unwrap().contains("write events"));
+        assert!(problem(json!({ "detection": { "writeCanary": false } })).unwrap().contains("Enabled or Disabled"));
+        assert_eq!(problem(json!({ "hooks": [{ "on": [] }], "detection": { "writeCanary": "On" } })), None);
     }
 
     #[test]

@@ -22,6 +22,7 @@ use super::{
 use crate::core::{
     id::ServerAddr,
     observation::{Facts, FailureKind},
+    query::{trim, unusable},
     time::Mono,
 };
 
@@ -151,26 +152,31 @@ impl Side {
             &mut facts;
         let mut priority = self.beside.borrow().facts.semi_sync_priority.map(|number| number.to_string());
         let texts = [
-            ("queries.clusterName", &queries.cluster_name, cluster_name),
-            ("queries.domain", &queries.domain, domain),
+            (Facts::CLUSTER_NAME, &queries.cluster_name, cluster_name),
+            (Facts::DOMAIN, &queries.domain, domain),
             (Facts::PROMOTION_RULE, &queries.promotion_rule, promotion_rule),
             (Facts::ZONE, &queries.zone, zone),
             (Facts::REGION, &queries.region, region),
             ("queries.environment", &queries.environment, environment),
             ("queries.serverAlias", &queries.server_alias, server_alias),
-            ("queries.semiSyncPriority", &queries.semi_sync_priority, &mut priority),
+            (Facts::SEMI_SYNC_PRIORITY, &queries.semi_sync_priority, &mut priority),
         ];
         for (name, query, fact) in texts.into_iter().filter(|_| all) {
             errors.remove(name);
             match self.value(options, asking, name, query.as_deref()).await {
-                Ok(value) => *fact = value,
+                Ok(value) => {
+                    // An unusable value is kept, so that a misspelt promotion rule does not exclude the server as a failed query would.
+                    *fact = value.map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty());
+                    errors
+                        .extend(fact.as_ref().and_then(|text| unusable(name, text)).map(|why| (name.to_owned(), why)));
+                }
                 Err(error) => drop(errors.insert(name.to_owned(), error)),
             }
         }
-        facts.semi_sync_priority = priority.and_then(|text| text.trim().parse().ok());
+        facts.semi_sync_priority = priority.and_then(|text| text.parse().ok());
         if self.pace.borrow().lag {
             let lag = self.value(options, asking, Facts::LAG, queries.lag.as_deref()).await.and_then(|text| {
-                let number = text.and_then(|text| text.trim().parse::<f64>().ok()).filter(|number| number.is_finite());
+                let number = text.and_then(|text| trim(&text).parse::<f64>().ok()).filter(|number| number.is_finite());
                 // The primary need not have a lag.
                 let expected = queries.lag.is_some() && !self.pace.borrow().held;
                 if expected && number.is_none() { Err("it returned no number".to_owned()) } else { Ok(number) }

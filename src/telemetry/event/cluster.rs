@@ -119,6 +119,7 @@ mod tests {
         let yes = || Answer::new(Some(true), "AsIs", "as it should be");
         ClusterView {
             name: None,
+            warnings: Vec::new(),
             domain: None,
             primary: Some("db-1:3306".parse().unwrap()),
             epoch: Epoch(3),

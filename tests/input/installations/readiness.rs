@@ -117,3 +117,31 @@ async fn a_missing_system_user_privilege_is_reported() {
     site.sql(0, "GRANT SYSTEM_USER ON *.* TO limited").await;
     site.failover_ready("True", "Ready").await;
 }
+
+#[tokio::test]
+async fn query_results_are_trimmed_and_failures_are_reported() {
+    let site = Site::start("queries", three(Series::Mysql57, &[])).await;
+    let queries =
+        json!({ "domain": "SELECT CONCAT('shop.db.example', CHAR(9))", "promotionRule": "SELECT 'candidate'" });
+    site.watch(json!({ "queries": queries })).await;
+    site.scene.until("showing the domain", async || site.status().await["domain"] == "shop.db.example").await;
+    let warning = site.scene.condition("shop", "SpecWarning", "True", "QueryFailed").await;
+    assert_mentions(&warning, &["queries.promotionRule", "must_not"]);
+    site.failover_ready("True", "Ready").await;
+
+    let promotion = json!({ "lagQuery": "SELECT seconds FROM no_such_db.heartbeat", "maxLag": "1m" });
+    site.watch(json!({ "promotion": promotion, "queries": { "promotionRule": "SELECT rule FROM no_such_db.rules" } }))
+        .await;
+    let errors = ["no_such_db.heartbeat", "no_such_db.rules"];
+    let names_both = async || {
+        let text =
+            crate::scene::condition(&site.scene.cluster("shop").await, "SpecWarning").unwrap_or_default().to_string();
+        errors.iter().all(|error| text.contains(error))
+    };
+    site.scene.until("naming both queries", names_both).await;
+    assert_mentions(&site.doctor(), &[&errors[..], &["QueryFailed"][..]].concat());
+
+    site.watch(json!({})).await;
+    let cleared = async || !site.status().await["conditions"].to_string().contains("SpecWarning");
+    site.scene.until("without the warning", cleared).await;
+}

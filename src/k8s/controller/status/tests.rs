@@ -67,6 +67,7 @@ pub(crate) fn view() -> ClusterView {
         ready: yes("Ready", ""),
         paused: Answer::new(Some(false), "Active", ""),
         recovering: None,
+        warnings: Vec::new(),
         writer: None,
         readers: None,
     }
@@ -150,6 +151,17 @@ fn a_problem_stalls_and_keeps_what_is_known() {
     assert_eq!(condition(&refused, "FailoverReady"), ("False", "SecretMissing"));
     assert_eq!(condition(&refused, "Writable"), ("Unknown", "NotServed"));
     assert_eq!(condition(&refused, "Reconciling"), ("False", "NotServed"));
+}
+
+#[test]
+fn a_warning_is_a_condition_until_its_cause_is_gone() {
+    let warnings = vec![Answer::new(Some(true), "PortNotApplied", "spec.port is 3307")];
+    let warned = Shown { view: Some(ClusterView { warnings, ..view() }), ..shown() };
+    let first = render(&warned, &MysqlClusterStatus::default(), at(1));
+    assert_eq!(condition(&first, "SpecWarning"), ("True", "PortNotApplied"));
+    assert_eq!(condition(&first, "Stalled"), ("False", "Served"));
+    assert_eq!(render(&warned, &first, at(2)), first);
+    assert_eq!(render(&shown(), &first, at(3)), render(&shown(), &MysqlClusterStatus::default(), at(1)));
 }
 
 #[test]
