@@ -1,6 +1,7 @@
 //! Wires the shells to the engine: one supervisor per cluster, one elector, the probe endpoints, and an
 //! orderly end.
 
+pub mod allowed_routes;
 mod checks;
 mod cluster;
 mod evictions;
@@ -39,8 +40,10 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    allowed_routes::AllowedRoutes,
     pictures::{Pictures, Served},
     reviews::Reviewer,
+    routes::RouteAccess,
     traces::Traces,
     world::Ending,
 };
@@ -103,6 +106,10 @@ pub struct Settings {
     pub timing: Timing,
     /// Where probes and metrics are served.
     pub listen: BTreeSet<SocketAddr>,
+    /// The only address of `listen` that serves `/metrics`. `None`: all of them do.
+    pub metrics: Option<SocketAddr>,
+    /// The proxies, DNS servers and key stores that each namespace may use.
+    pub allowed_routes: AllowedRoutes,
     /// Where the log level is changed; meant for this machine alone.
     pub admin: SocketAddr,
     /// Where the API is served, and to whom.
@@ -166,6 +173,7 @@ struct Shared {
     pictures: Pictures,
     traces: Traces,
     owners: Owners,
+    routes: RouteAccess,
     /// Set for the tasks that act on the servers of one cluster. They lead only while that cluster owns its topology.
     ownership: Option<watch::Receiver<Ownership>>,
 }
@@ -203,6 +211,10 @@ pub async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     Ok(())
 }
 
+fn lease_name(settings: &Settings) -> String {
+    format!("{}/{}", settings.lease_namespace, settings.lease_name)
+}
+
 fn lease_settings(settings: &Settings, identity: &str) -> lease::Settings {
     lease::Settings {
         namespace: settings.lease_namespace.clone(),
@@ -228,9 +240,8 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
     let (lease_client, client) = clients(settings.timing, &metrics, &clock).await?;
     let identity = lease::identity(&settings.pod_name);
-    let lease_name = format!("{}/{}", settings.lease_namespace, settings.lease_name);
     let (elector, leader) = Elector::new(lease_client, lease_settings(&settings, &identity), Arc::new(clock.clone()));
-    let telling = leading::tell(leader.clone(), identity.clone(), lease_name, Arc::clone(&metrics));
+    let telling = leading::tell(leader.clone(), identity.clone(), lease_name(&settings), Arc::clone(&metrics));
     let telling = AbortOnDrop(tokio::spawn(telling));
     let ((ready, is_ready), pictures, level) = (watch::channel(false), Pictures::default(), settings.level.clone());
     let switch = Switch::new(&client, &settings.lease_namespace, &settings.lease_name);
@@ -239,10 +250,9 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     let (sender, changes) = mpsc::channel(CHANGES);
     let controller =
         Controller::new(&client, scope(&settings), sender).with_nodes(settings.nodes).with_switch(acts.clone());
-    let synced = controller.synced();
     let served = Served {
         known: controller.known(),
-        synced: synced.clone(),
+        synced: controller.synced(),
         pictures: pictures.clone(),
         client: client.clone(),
         leader: leader.clone(),
@@ -274,11 +284,12 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
         pictures,
         traces,
         owners: controller.owners(),
+        routes: RouteAccess::new(controller.route_claims(), settings.allowed_routes.clone()),
         ownership: None,
     };
     let fleets = AbortOnDrop(tokio::spawn(fleets::run(shared.clone(), settings.namespaces.clone())));
     let release = CancellationToken::new();
-    let mut election = tokio::spawn(elect(elector, synced, release.clone()));
+    let mut election = tokio::spawn(elect(elector, controller.synced(), release.clone()));
     let ended = tokio::select! {
         () = supervisor::supervise(&shared, controller, changes, &ready, &stop) => None,
         () = leading::unwanted(&shared) => None,
@@ -357,7 +368,10 @@ async fn serve(
     stop: &CancellationToken,
 ) -> Result<JoinSet<()>, AppError> {
     let mut tasks = JoinSet::new();
-    let open = settings.listen.iter().map(|address| ("probes and metrics", *address, http::open(endpoints)));
+    let open = settings.listen.iter().map(|address| match settings.metrics {
+        Some(metrics) if metrics != *address => ("probes", *address, http::open(endpoints)),
+        _ => ("probes and metrics", *address, http::open_with_metrics(endpoints)),
+    });
     let admin = [("the log level", settings.admin, http::admin(endpoints))];
     for (what, address, router) in open.chain(admin) {
         let server = Server::bind(address, None).await;

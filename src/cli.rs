@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     api::crds,
-    app::{self, AppError, Settings, reload::Files},
+    app::{self, AppError, Settings, allowed_routes::AllowedRoutes, reload::Files},
     core::{election::Timing, printable},
     http::description,
     import::orchestrator::reload,
@@ -121,6 +121,10 @@ struct Operator {
     /// Whether it may read nodes: zone and region of servers that are pods come from them.
     #[arg(long, env = "BATON_NODES", default_value_t = true, action = clap::ArgAction::Set)]
     nodes: bool,
+    /// Proxies, DNS servers and Consul agents that a namespace may use in spec.routing, separated by commas. Each entry is
+    /// NAMESPACE=HOST:PORT or NAMESPACE=HOST:PORT/TARGET, for example shop=10.0.0.9:9999/shop/*. Default: no restriction.
+    #[arg(long, env = "BATON_ALLOWED_ROUTES", value_name = "ENTRIES")]
+    allowed_routes: Option<AllowedRoutes>,
     /// Name of the Lease that decides who acts.
     #[arg(long, env = "BATON_LEASE_NAME", default_value = "baton")]
     lease_name: String,
@@ -209,6 +213,8 @@ fn run(operator: Operator) -> ExitCode {
         lease_namespace: operator.lease_namespace,
         timing: operator.lease_tier.timing(),
         listen: [operator.health_address, operator.metrics_address].into(),
+        metrics: Some(operator.metrics_address),
+        allowed_routes: operator.allowed_routes.unwrap_or_default(),
         admin: operator.admin_address,
         api,
         level,

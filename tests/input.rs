@@ -60,5 +60,7 @@ mod restarted;
 mod routed;
 #[path = "input/scene.rs"]
 mod scene;
+#[path = "input/tenancy.rs"]
+mod tenancy;
 #[path = "input/unmade.rs"]
 mod unmade;

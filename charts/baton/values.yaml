@@ -25,6 +25,11 @@ crds:
 # Roles in these namespaces and no right in any other.
 namespaces: []
 
+# The proxies, DNS servers and Consul agents that each namespace may use in spec.routing, as HOST:PORT or
+# HOST:PORT/TARGET (docs/routing.md). Empty: any. Otherwise a namespace may use only what is listed for it, for example
+#   shop: ["10.0.0.9:9999/shop/*", "10.0.0.53:53/*.shop.example"]
+allowedRoutes: {}
+
 lease:
   # Empty: the release's full name.
   name: ""

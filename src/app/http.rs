@@ -26,7 +26,7 @@ pub(super) struct Endpoints {
     pub(super) served: Served,
 }
 
-/// For probes, scrapes and proxies: they only read.
+/// The read-only routes for probes, proxies and the plugin.
 pub(super) fn open(endpoints: &Endpoints) -> Router {
     let checks = Router::new()
         .route("/clusters/{namespace}/{name}/primary/{server}", get(checks::primary))
@@ -35,10 +35,14 @@ pub(super) fn open(endpoints: &Endpoints) -> Router {
     Router::new()
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
-        .route("/metrics", get(scrape))
         .with_state(endpoints.clone())
         .merge(checks)
         .merge(live::routes(endpoints.served.clone()))
+}
+
+/// The same routes with `/metrics`. Only the metrics port serves them, so that a NetworkPolicy can restrict scraping.
+pub(super) fn open_with_metrics(endpoints: &Endpoints) -> Router {
+    open(endpoints).merge(Router::new().route("/metrics", get(scrape)).with_state(endpoints.clone()))
 }
 
 /// For people on this machine: `GET` shows the log level, `PUT` changes it.
@@ -119,7 +123,11 @@ mod tests {
             "/readyz",
             "GET,HEAD",
         ];
-        assert_eq!(routes(&open(&endpoints)), allowed);
+        assert_eq!(routes(&open_with_metrics(&endpoints)), allowed);
+        assert_eq!(
+            routes(&open(&endpoints)),
+            allowed.into_iter().filter(|route| *route != "/metrics").collect::<Vec<_>>()
+        );
         assert_eq!(routes(&admin(&endpoints)), ["/log-level", "GET,HEAD,PUT"]);
     }
 }

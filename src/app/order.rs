@@ -6,9 +6,13 @@
 //! At most [`READS`] other reads are under way, because each needs a connection of its own. Whoever waits
 //! too long gives up by its own deadline; that failovers do not wait too long for each other is the work of
 //! [`crate::engine::turns`].
+//!
+//! A request first takes a permit of its namespace, so the backlog of one namespace never enters the common queues. At
+//! most [`PER_NAMESPACE`] writes are for one namespace, which leaves room for the failovers of the others.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
     task::{Context, Poll},
     time::Duration,
 };
@@ -23,9 +27,11 @@ use tokio::{
 use tower::{Layer, Service, ServiceExt, service_fn};
 
 /// Writes under way.
-const ALL: usize = 32;
+const ALL: usize = 40;
 /// Of those, writes that can wait.
 const CALM: usize = 8;
+/// Concurrent writes for one namespace.
+const PER_NAMESPACE: usize = 32;
 /// Background reads under way.
 const READS: usize = 16;
 /// Patience, when the server does not say how much, and at most.
@@ -78,6 +84,14 @@ impl Class {
     }
 }
 
+/// The permits of one namespace.
+#[derive(Debug)]
+struct Share {
+    writes: Semaphore,
+    calm: Semaphore,
+    reads: Semaphore,
+}
+
 /// Puts writes in order.
 #[derive(Debug, Clone)]
 pub(super) struct Order {
@@ -85,16 +99,32 @@ pub(super) struct Order {
     calm: Arc<Semaphore>,
     reads: Arc<Semaphore>,
     rest_until: Arc<Mutex<Option<Instant>>>,
+    /// The namespaces that have requests in flight.
+    shares: Arc<Mutex<BTreeMap<String, Weak<Share>>>>,
 }
 
 impl Default for Order {
     fn default() -> Self {
         let [all, calm, reads] = [ALL, CALM, READS].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { all, calm, reads, rest_until: Arc::default() }
+        Self { all, calm, reads, rest_until: Arc::default(), shares: Arc::default() }
     }
 }
 
 impl Order {
+    /// The permits of the namespace in a request path.
+    fn share(&self, path: &str) -> Arc<Share> {
+        let namespace = path.split('/').skip_while(|word| *word != "namespaces").nth(1).unwrap_or_default();
+        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(share) = shares.get(namespace).and_then(Weak::upgrade) {
+            return share;
+        }
+        shares.retain(|_, share| share.strong_count() > 0);
+        let [writes, calm, reads] = [PER_NAMESPACE, CALM, READS].map(Semaphore::new);
+        let share = Arc::new(Share { writes, calm, reads });
+        shares.insert(namespace.to_owned(), Arc::downgrade(&share));
+        share
+    }
+
     async fn rest(&self) {
         loop {
             let until = *self.rest_until.lock().unwrap_or_else(PoisonError::into_inner);
@@ -151,20 +181,22 @@ where
             return self.inner.call(request).boxed();
         }
         let (order, inner) = (self.order.clone(), self.inner.clone());
+        let share = order.share(request.uri().path());
         async move {
-            // Never closed: an error cannot be.
+            // The semaphores are never closed, so acquiring cannot fail.
             let _calm = match class {
                 Class::Calm => {
-                    let turn = order.calm.acquire().await.ok();
+                    let permits = (share.calm.acquire().await.ok(), order.calm.acquire().await.ok());
                     order.rest().await;
-                    turn
+                    Some(permits)
                 }
                 Class::Background => {
-                    let _turn = order.reads.acquire().await.ok();
+                    let _permits = (share.reads.acquire().await.ok(), order.reads.acquire().await.ok());
                     return inner.oneshot(request).await;
                 }
                 Class::Free | Class::Urgent => None,
             };
+            let _share = share.writes.acquire().await.ok();
             let _turn = order.all.acquire().await.ok();
             let response = inner.oneshot(request).await?;
             order.learn(&response);
@@ -255,6 +287,28 @@ mod tests {
         assert!(last < 30_000, "{last} ms");
         for event in events {
             assert!(event.await.unwrap() <= 61_000, "events come in the end");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_of_one_namespace_do_not_queue_behind_those_of_another() {
+        const SECRET: &str = "/api/v1/namespaces/prod/secrets/shop";
+        // Each request takes 100 ms. The last column is the time until the other namespace has its answer.
+        for (method, path, limit_ms) in
+            [(Method::PUT, RECORD, 100), (Method::POST, EVENT, 200), (Method::GET, SECRET, 200)]
+        {
+            let answer = |_: Request<()>| async {
+                sleep(Duration::from_millis(100)).await;
+                Ok::<_, Infallible>(Response::new(()))
+            };
+            let service = Order::default().layer(service_fn(answer));
+            let send = |path: &str| tokio::spawn(service.clone().oneshot(request(method.clone(), path)));
+            let flood: Vec<_> = (0..2000).map(|_| send(path)).collect();
+            sleep(Duration::from_millis(10)).await;
+            let started = Instant::now();
+            send(&path.replace("/prod/", "/other/")).await.unwrap().unwrap();
+            assert!(started.elapsed().as_millis() <= limit_ms, "{path}: {:?}", started.elapsed());
+            assert!(flood.iter().filter(|task| task.is_finished()).count() <= 2 * PER_NAMESPACE, "{path}");
         }
     }
 

@@ -1,14 +1,23 @@
-//! What people ask of clusters that do not exist, or that cannot be served: they are told
-//! so, by the leader, once it is sure.
+//! Refuses the failovers, switchovers and operations that name a cluster that does not exist or cannot be served.
+//!
+//! Only the leader refuses. It uses the low-priority API client, so that refusals never delay a failover.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
 use jiff::Timestamp;
 use kube::Api;
-use tokio::time::sleep;
+use tokio::{
+    sync::{Semaphore, watch},
+    time::sleep,
+};
 
 use super::{
-    Shared,
+    AbortOnDrop, Shared,
     feed::{self, Objects},
 };
 use crate::{
@@ -16,66 +25,139 @@ use crate::{
     core::{
         id::ClusterKey,
         operation::{Operation, Phase, Report},
-        switchover::Checked,
+        request::Request,
+        switchover::{Checked, Wish},
     },
     engine::{facts::History, ports::JournalError},
     k8s::{deadline::call, operations::Operations, records::Records, switchovers::Switchovers},
 };
 
-/// A cluster and what is asked of it may be applied together and seen in either order.
+/// A cluster and its requests may be applied together and seen in either order.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Pause before it is tried again, and between questions whether this process leads.
+/// Pause before a retry, and between checks whether this process leads.
 const RETRY: Duration = Duration::from_secs(1);
+/// Concurrent refusals for one cluster.
+const CONCURRENT_REFUSALS: usize = 8;
+/// Missing clusters of one namespace that are handled at the same time.
+const CONCURRENT_CLUSTERS: usize = 8;
 
-/// Refuses what is asked of a cluster that nobody has told us of.
-pub(super) async fn watch(shared: Shared, key: ClusterKey, objects: Objects) {
-    let clusters = Api::<MysqlCluster>::namespaced(shared.client.clone(), &key.namespace);
-    sleep(PATIENCE).await;
-    loop {
-        if shared.leads() {
-            match call("read the MysqlCluster", clusters.get_opt(&key.name)).await {
-                Ok(Some(_)) => return,
-                Ok(None) => {
-                    let reason = format!("there is no MysqlCluster {} in namespace {}", key.name, key.namespace);
-                    // Also what is to begin later: nobody looks here again then.
-                    if refuse(&shared, &key, &feed::history_at(&objects, &key, Timestamp::MAX), &reason).await {
-                        return;
-                    }
-                }
-                Err(error) => tracing::debug!("{error}"),
-            }
+/// One task for each missing cluster that some object names.
+#[derive(Default)]
+pub(super) struct Orphans(BTreeMap<String, Namespace>);
+
+struct Namespace {
+    permits: Arc<Semaphore>,
+    clusters: BTreeMap<String, (watch::Sender<Objects>, AbortOnDrop)>,
+}
+
+impl Orphans {
+    /// Passes the current objects of a missing cluster to its task. A running task is not restarted, because each of its
+    /// own refusals comes back as a change.
+    pub(super) fn update(&mut self, shared: &Shared, key: &ClusterKey, objects: Objects) {
+        let new = || Namespace { permits: Arc::new(Semaphore::new(CONCURRENT_CLUSTERS)), clusters: BTreeMap::new() };
+        let namespace = self.0.entry(key.namespace.clone()).or_insert_with(new);
+        if let Some((sender, _)) = namespace.clusters.get(&key.name) {
+            sender.send_replace(objects);
+            return;
         }
-        sleep(RETRY).await;
+        let (sender, objects) = watch::channel(objects);
+        let task = tokio::spawn(run(shared.clone(), key.clone(), objects, Arc::clone(&namespace.permits)));
+        namespace.clusters.insert(key.name.clone(), (sender, AbortOnDrop(task)));
+    }
+
+    /// Stops the task of a cluster that exists now, or that no object names any more.
+    pub(super) fn remove(&mut self, key: &ClusterKey) {
+        let Some(namespace) = self.0.get_mut(&key.namespace) else { return };
+        namespace.clusters.remove(&key.name);
+        if namespace.clusters.is_empty() {
+            self.0.remove(&key.namespace);
+        }
     }
 }
 
-/// Refuses everything that is asked of a cluster. True: it is done.
-pub(super) async fn refuse(shared: &Shared, key: &ClusterKey, asked_for: &History, reason: &str) -> bool {
-    let journal = Records::new(&shared.client, key.clone());
-    let asked = Switchovers::new(&shared.client, &key.namespace);
-    let mut done = true;
-    for request in &asked_for.requests {
-        let refused = match request.switchover {
-            Some(_) => asked.checked(request, &Checked::refused("ClusterServed", reason)).await,
-            None => journal.refuse(&request.record, reason).await,
-        };
-        if let Err(error) = refused {
-            tracing::warn!(cluster = %key, recovery = request.record, "{key}: {} is not refused yet: {error}", request.record);
-            done = false;
-        }
-    }
-    let operations = Operations::new(&shared.client, &key.namespace);
-    for Operation { name, uid, .. } in asked_for.operations.iter().flatten() {
-        let (name, uid) = (name.clone(), uid.clone());
-        let report =
-            Report { name, uid, phase: Phase::Refused, message: reason.to_owned(), steps: Vec::new(), kept: None };
-        match operations.report(&report).await {
-            Ok(()) | Err(JournalError::Lost(_)) => {}
-            Err(error) => {
-                tracing::warn!(cluster = %key, operation = report.name, "{key}: {} is not refused yet: {error}", report.name);
-                done = false;
+/// Refuses each request that is still open after [`PATIENCE`], once the API server confirms that the cluster is missing.
+async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objects>, permits: Arc<Semaphore>) {
+    let clusters = Api::<MysqlCluster>::namespaced(shared.client.clone(), &key.namespace);
+    let reason = format!("there is no MysqlCluster {} in namespace {}", key.name, key.namespace);
+    // Includes requests that are scheduled for later, because no timer would bring them up again.
+    let open = |objects: Objects| feed::history_at(&objects, &key, Timestamp::MAX);
+    loop {
+        let waiting = open_uids(&open(objects.borrow_and_update().clone()));
+        if waiting.is_empty() {
+            if objects.changed().await.is_err() {
+                return;
             }
+            continue;
+        }
+        sleep(PATIENCE).await;
+        while !shared.leads() {
+            sleep(RETRY).await;
+        }
+        let _permit = permits.acquire().await;
+        match call("read the MysqlCluster", clusters.get_metadata_opt(&key.name)).await {
+            // The supervisor stops this task when the cluster reaches it.
+            Ok(Some(_)) => {}
+            Ok(None) => {
+                let current = objects.borrow().clone();
+                let mut due = open(current);
+                due.requests.retain(|request| waiting.contains(&request.uid));
+                due.operations.iter_mut().for_each(|all| all.retain(|operation| waiting.contains(&operation.uid)));
+                refuse(&shared, &key, &due, &reason).await;
+            }
+            Err(error) => tracing::debug!("{error}"),
         }
     }
-    done
+}
+
+fn open_uids(history: &History) -> BTreeSet<String> {
+    let operations = history.operations.iter().flatten().map(|operation| operation.uid.clone());
+    history.requests.iter().map(|request| request.uid.clone()).chain(operations).collect()
+}
+
+/// Refuses all open requests and operations of a cluster. Returns false if some of them must be retried.
+pub(super) async fn refuse(shared: &Shared, key: &ClusterKey, open: &History, reason: &str) -> bool {
+    let mut refusals: Vec<BoxFuture<'_, bool>> = Vec::new();
+    for request in &open.requests {
+        refusals.push(refuse_request(shared, key, request, reason).boxed());
+    }
+    for operation in open.operations.iter().flatten() {
+        refusals.push(refuse_operation(shared, key, operation, reason).boxed());
+    }
+    let results: Vec<bool> = stream::iter(refusals).buffer_unordered(CONCURRENT_REFUSALS).collect().await;
+    !results.contains(&false)
+}
+
+async fn refuse_request(shared: &Shared, key: &ClusterKey, request: &Request, reason: &str) -> bool {
+    // Boxed, so that a refusal takes little memory until it starts.
+    let result = match request.switchover {
+        Some(wish) => {
+            // For a dry run, `checked` would list all switchovers of the namespace to estimate the write block.
+            let request = Request { switchover: Some(Wish { dry_run: false, ..wish }), ..request.clone() };
+            let checked = Checked::refused("ClusterServed", reason);
+            Box::pin(async { Switchovers::new(&shared.showing, &key.namespace).checked(&request, &checked).await })
+                .await
+        }
+        None => {
+            Box::pin(async { Records::new(&shared.showing, key.clone()).refuse(&request.record, reason).await }).await
+        }
+    };
+    is_done(key, &request.record, result)
+}
+
+async fn refuse_operation(shared: &Shared, key: &ClusterKey, operation: &Operation, reason: &str) -> bool {
+    let (name, uid) = (operation.name.clone(), operation.uid.clone());
+    let report = Report { name, uid, phase: Phase::Refused, message: reason.to_owned(), steps: Vec::new(), kept: None };
+    let result = Box::pin(async { Operations::new(&shared.showing, &key.namespace).report(&report).await }).await;
+    is_done(key, &operation.name, result)
+}
+
+/// Logs a refusal that failed. An object that has finished or is deleted needs no retry.
+fn is_done(cluster: &ClusterKey, request: &str, result: Result<(), JournalError>) -> bool {
+    match result {
+        Ok(()) | Err(JournalError::Lost(_)) => true,
+        Err(error) => {
+            tracing::warn!(%cluster, request, %error, "failed to refuse a request; retrying");
+            false
+        }
+    }
 }

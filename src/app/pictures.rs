@@ -214,6 +214,7 @@ impl Served {
     async fn ask_all(&self, doors: BTreeMap<ClusterKey, Door>, late: bool) -> Vec<Cluster> {
         let asked: FuturesUnordered<_> = doors.into_iter().map(|(key, door)| cluster(key, door, self, late)).collect();
         let mut clusters: Vec<_> = asked.filter_map(|cluster| async { cluster }).collect().await;
+        clusters.iter_mut().for_each(|cluster| self.drop_taken_alias(cluster));
         clusters.sort_by(|one, other| one.key.cmp(&other.key));
         clusters
     }

@@ -1,18 +1,22 @@
 //! Leads clients where no failover waits for it: a name in DNS, proxies, the Service for reading. Each of these has a
 //! task of its own, so that one which hangs keeps nobody else.
 
+mod access;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
 
+use futures::TryFutureExt;
 use secrecy::ExposeSecret;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 
+pub(super) use self::access::RouteAccess;
 use super::{AbortOnDrop, Shared};
 use crate::{
     core::{
@@ -20,7 +24,11 @@ use crate::{
         status::{ClusterView, Writer},
     },
     k8s::{
-        controller::{status::Problem, validate::Desired},
+        controller::{
+            route_claims::{Destination, Slot},
+            status::Problem,
+            validate::Desired,
+        },
         routing::{
             Wish, leftover,
             outside::{ConsulWish, DnsWish, HostgroupsWish, ProxyWish, RouteSecret},
@@ -58,6 +66,21 @@ enum Route {
     Hostgroups { wish: HostgroupsWish, groups: Vec<proxysql::Group> },
     Keys { wish: ConsulWish, to: ServerAddr, epoch: Epoch },
     Readers { wish: Wish, to: BTreeSet<ServerAddr>, leaving: BTreeSet<ServerAddr> },
+}
+
+impl Route {
+    /// What the route changes in an external system, each with the servers to which it is to point.
+    fn slots(&self) -> Vec<(Slot, BTreeSet<ServerAddr>)> {
+        match self {
+            Self::Dns { wish, to, .. } => vec![(Slot::dns(wish), [to.clone()].into())],
+            Self::Proxy { wish, to } => vec![(Slot::haproxy(wish), [to.clone()].into())],
+            Self::Hostgroups { wish, groups } => {
+                groups.iter().map(|group| (Slot::proxysql(wish, group.id), group.members.all())).collect()
+            }
+            Self::Keys { wish, to, .. } => vec![(Slot::consul(wish), [to.clone()].into())],
+            Self::Readers { .. } => Vec::new(),
+        }
+    }
 }
 
 /// Why routes lead elsewhere, by the name of each.
@@ -239,7 +262,18 @@ impl Keeper {
         limit.min(self.means.shared.leads_for())
     }
 
+    /// Updates a route if the cluster may. Returns whether anything changed.
     async fn lead(&mut self, route: &Route) -> Result<bool, Problem> {
+        let (access, key, slots) = (self.means.shared.routes.clone(), self.means.key.clone(), route.slots());
+        slots.iter().try_for_each(|(slot, _)| access.check_allowed(&key, slot))?;
+        let changed = Box::pin(self.update(route, &access, &key)).await?;
+        for (slot, servers) in slots {
+            access.routed(&key, &slot, servers);
+        }
+        Ok(changed)
+    }
+
+    async fn update(&mut self, route: &Route, access: &RouteAccess, cluster: &ClusterKey) -> Result<bool, Problem> {
         match route {
             Route::Dns { wish, to, epoch } => {
                 let key = match &wish.secret {
@@ -248,12 +282,19 @@ impl Keeper {
                 };
                 let DnsWish { server, zone, name, ttl_s, .. } = wish.clone();
                 let place = dns::Place { server, zone, name, ttl_s, key };
-                let led = place.lead_to(to.host(), epoch.0, self.within(LIMIT)).await;
-                led.map_err(|error| problem("DnsNotUpdated", &error))
+                let failed = |error: dns::DnsError| problem("DnsNotUpdated", &error);
+                let current = place.current(self.within(LIMIT)).map_err(failed);
+                let current = current.map_ok(|hosts| hosts.into_iter().map(|host| (host, None)).collect());
+                access.check_free(cluster, &Slot::dns(wish), current).await?;
+                place.lead_to(to.host(), epoch.0, self.within(LIMIT)).await.map_err(failed)
             }
             Route::Proxy { wish, to } => {
                 let place = haproxy::Place { address: wish.address.clone(), server: wish.server.clone() };
-                place.lead_to(to, self.within(LIMIT)).await.map_err(|error| problem("ProxyNotUpdated", &error))
+                let failed = |error: haproxy::HaProxyError| problem("ProxyNotUpdated", &error);
+                let current = place.current(self.within(LIMIT)).map_err(failed);
+                let current = current.map_ok(|at| at.iter().map(|(ip, port)| (ip.to_string(), Some(*port))).collect());
+                access.check_free(cluster, &Slot::haproxy(wish), current).await?;
+                place.lead_to(to, self.within(LIMIT)).await.map_err(failed)
             }
             Route::Hostgroups { wish, groups } => {
                 let place = |loaded: &Loaded| {
@@ -262,7 +303,12 @@ impl Keeper {
                     Ok(proxysql::Place { address: wish.address.clone(), user, password })
                 };
                 let place = self.secret(&wish.secret, place).await?;
-                place.lead_to(groups, self.within(LIMIT)).await.map_err(|error| problem("ProxyNotUpdated", &error))
+                let failed = |error: proxysql::ProxySqlError| problem("ProxyNotUpdated", &error);
+                for group in groups {
+                    let current = place.current(group.id, self.within(LIMIT)).map_err(failed).map_ok(destinations);
+                    access.check_free(cluster, &Slot::proxysql(wish, group.id), current).await?;
+                }
+                place.lead_to(groups, self.within(LIMIT)).await.map_err(failed)
             }
             Route::Keys { wish, to, epoch } => {
                 let parts = |loaded: &Loaded| Ok((loaded.text_opt("token")?, loaded.bytes("ca.crt").ok()));
@@ -272,8 +318,10 @@ impl Keeper {
                 };
                 let ConsulWish { url, key, datacenter, .. } = wish.clone();
                 let place = consul::Place { url, datacenter, key, token, ca };
-                let led = place.lead_to(to, epoch.0, self.within(LIMIT)).await;
-                led.map_err(|error| problem("KeysNotUpdated", &error))
+                let failed = |error: consul::ConsulError| problem("KeysNotUpdated", &error);
+                let current = place.current(self.within(LIMIT)).map_err(failed).map_ok(destinations);
+                access.check_free(cluster, &Slot::consul(wish), current).await?;
+                place.lead_to(to, epoch.0, self.within(LIMIT)).await.map_err(failed)
             }
             Route::Readers { wish, to, leaving } => {
                 match timeout(self.within(SERVICE), self.readers.lead(wish, to, leaving)).await {
@@ -325,6 +373,10 @@ impl Keeper {
             shared.events.cluster(key, &uid, &event);
         }
     }
+}
+
+fn destinations(servers: impl IntoIterator<Item = ServerAddr>) -> Vec<Destination> {
+    servers.into_iter().map(|server| (server.host().to_owned(), Some(server.port()))).collect()
 }
 
 fn joined(servers: &BTreeSet<ServerAddr>) -> String {

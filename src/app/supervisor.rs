@@ -8,7 +8,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     AbortOnDrop, Shared, cluster,
     feed::{Objects, Wanted},
-    leading, orphans,
+    leading,
+    orphans::Orphans,
 };
 use crate::{
     core::id::ClusterKey,
@@ -41,7 +42,7 @@ struct Supervisor<'a> {
     clusters: BTreeMap<ClusterKey, Known>,
     objects: BTreeMap<ClusterKey, Objects>,
     /// Who answers what is asked of clusters that are not known.
-    orphans: BTreeMap<ClusterKey, AbortOnDrop>,
+    orphans: Orphans,
     /// Records were read: whoever starts now knows of unfinished recoveries.
     open: bool,
 }
@@ -78,7 +79,7 @@ pub(super) async fn follow(
         shared,
         clusters: BTreeMap::new(),
         objects: BTreeMap::new(),
-        orphans: BTreeMap::new(),
+        orphans: Orphans::default(),
         open: false,
     };
     let ended = async {
@@ -115,11 +116,11 @@ impl Supervisor<'_> {
 
     /// Somebody has to answer what is asked of a cluster that is not known.
     fn adopt(&mut self, key: &ClusterKey) {
-        self.orphans.remove(key);
-        let Some(objects) = self.objects.get(key).filter(|objects| !objects.is_empty()) else { return };
-        if self.open && !self.clusters.contains_key(key) {
-            let task = orphans::watch(self.shared.clone(), key.clone(), objects.clone());
-            self.orphans.insert(key.clone(), AbortOnDrop(tokio::spawn(task)));
+        match self.objects.get(key) {
+            Some(objects) if self.open && !self.clusters.contains_key(key) => {
+                self.orphans.update(self.shared, key, objects.clone());
+            }
+            _ => self.orphans.remove(key),
         }
     }
 
@@ -175,6 +176,9 @@ impl Supervisor<'_> {
         change(objects);
         if let Some(known) = self.clusters.get(key) {
             known.wanted.send_modify(|wanted| wanted.objects = objects.clone());
+        }
+        if objects.is_empty() {
+            self.objects.remove(key);
         }
         self.adopt(key);
     }

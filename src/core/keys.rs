@@ -21,3 +21,8 @@ pub fn told(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, String); 5]
         ("/ipv6", least(IpAddr::is_ipv6)),
     ]
 }
+
+/// The key of which `key` would be a part, such as `KEY` for `KEY/port`; otherwise `key` itself.
+pub(crate) fn parent(key: &str) -> &str {
+    ["/hostname", "/port", "/ipv4", "/ipv6"].iter().find_map(|part| key.strip_suffix(part)).unwrap_or(key)
+}

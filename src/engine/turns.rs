@@ -2,6 +2,9 @@
 //! some at a time, in the order in which they asked, those first that matter most to their owners. Who has begun gets through quickly and whoever comes later
 //! waits before it has done anything, instead of all of them waiting for each other's writes until none of them
 //! comes in time.
+//!
+//! Namespaces share the permits evenly, and priorities count only within a namespace. A namespace without a running recovery
+//! can use a reserve, so that it does not wait for the recoveries of another.
 
 use std::{
     cmp::Reverse,
@@ -14,6 +17,8 @@ use crate::core::{id::ClusterKey, time::Mono};
 /// Recoveries that have begun and whose clients cannot write yet. Each has a write to the API server under way, nearly
 /// always, and waits two seconds for it at most: with so many, 16 writes in a second are enough.
 pub const AT_ONCE: usize = 16;
+/// Additional permits, each for the first recovery of a namespace.
+const RESERVE: usize = 8;
 /// Who has not asked for this long wants no turn any more, in milliseconds.
 const STALE_MS: u64 = 2000;
 /// Who has waited for so long comes before all priorities, in milliseconds.
@@ -26,6 +31,8 @@ pub struct Turns(Arc<Mutex<Queue>>);
 #[derive(Debug, Default)]
 struct Queue {
     taken: usize,
+    /// The permits in use, by namespace.
+    taken_by: BTreeMap<String, usize>,
     next: u64,
     /// At most one per cluster.
     waiting: BTreeMap<ClusterKey, Waiting>,
@@ -48,9 +55,32 @@ impl Waiting {
     }
 }
 
+impl Queue {
+    /// Whether a waiting cluster gets a permit now. A cluster's round is the number of recoveries of its namespace that run
+    /// or come before it. Lower rounds come first, and within a round the cluster that asked first.
+    fn admits(&self, cluster: &ClusterKey, now: Mono) -> bool {
+        let taken_by = |namespace: &str| self.taken_by.get(namespace).copied().unwrap_or_default();
+        let limit = |round: usize| if round == 0 { AT_ONCE + RESERVE } else { AT_ONCE };
+        if self.taken >= limit(taken_by(&cluster.namespace)) {
+            return false;
+        }
+        let mut waiting: Vec<_> = self.waiting.iter().collect();
+        waiting.sort_by_key(|&(key, waiting)| (&key.namespace, waiting.rank(now)));
+        let mut order = Vec::new();
+        for namespace in waiting.chunk_by(|(one, _), (other, _)| one.namespace == other.namespace) {
+            for (index, &(key, waiting)) in namespace.iter().enumerate() {
+                order.push((taken_by(&key.namespace) + index, waiting.number, key));
+            }
+        }
+        order.sort_unstable();
+        let own = order.iter().enumerate().find(|(_, (.., key))| *key == cluster);
+        own.is_some_and(|(before, (round, ..))| self.taken + before < limit(*round))
+    }
+}
+
 /// A turn; it is over when this is dropped.
 #[derive(Debug)]
-pub struct Turn(Option<Turns>);
+pub struct Turn(Option<(Turns, String)>);
 
 impl Turn {
     /// One that nobody waits for.
@@ -62,9 +92,12 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        if let Some(turns) = &self.0 {
+        if let Some((turns, namespace)) = self.0.take() {
             let mut queue = turns.queue();
             queue.taken = queue.taken.saturating_sub(1);
+            if let Some(taken) = queue.taken_by.remove(&namespace).filter(|taken| *taken > 1) {
+                queue.taken_by.insert(namespace, taken - 1);
+            }
         }
     }
 }
@@ -89,19 +122,16 @@ impl Turns {
         let new = Waiting { number: queue.next, priority, since: now, asked: now };
         let own = queue.waiting.entry(cluster.clone()).or_insert(new);
         (own.asked, own.priority) = (now, priority);
-        let (number, rank) = (own.number, own.rank(now));
+        let number = own.number;
         queue.next += u64::from(number == queue.next);
-        if queue.taken >= AT_ONCE {
-            return None;
-        }
-        let before = queue.waiting.values().filter(|other| other.rank(now) < rank).count();
-        if queue.taken.saturating_add(before) >= AT_ONCE {
+        if !queue.admits(cluster, now) {
             return None;
         }
         queue.waiting.remove(cluster);
         queue.taken += 1;
+        *queue.taken_by.entry(cluster.namespace.clone()).or_default() += 1;
         drop(queue);
-        Some(Turn(Some(self.clone())))
+        Some(Turn(Some((self.clone(), cluster.namespace.clone()))))
     }
 }
 
@@ -172,6 +202,33 @@ mod tests {
         held.pop();
         assert!(turns.ask(&key(100), 0, Mono(later)).is_none(), "the other one matters more");
         assert!(turns.ask(&key(101), 7, Mono(later)).is_some());
+    }
+
+    fn key_in(namespace: &str, number: usize) -> ClusterKey {
+        ClusterKey { namespace: namespace.to_owned(), ..key(number) }
+    }
+
+    #[test]
+    fn namespace_does_not_wait_for_the_recoveries_or_priorities_of_another() {
+        let turns = Turns::default();
+        let mut held: Vec<_> = (0..200).filter_map(|number| turns.ask(&key(number), 1000, Mono(0))).collect();
+        assert_eq!(held.len(), AT_ONCE);
+        let first = turns.ask(&key_in("b", 0), 0, Mono(1));
+        assert!(first.is_some(), "its first recovery starts at once");
+        assert!(turns.ask(&key_in("b", 1), 0, Mono(1)).is_none());
+        held.truncate(AT_ONCE - 2);
+        assert!(turns.ask(&key(AT_ONCE), 1000, Mono(2)).is_none(), "the free permit is for the other namespace");
+        assert!(turns.ask(&key_in("b", 1), 0, Mono(2)).is_some());
+    }
+
+    #[test]
+    fn recoveries_of_many_namespaces_are_limited() {
+        let turns = Turns::default();
+        let ask = |number: usize| turns.ask(&key_in(&format!("team-{number}"), 0), 0, Mono(0));
+        let held: Vec<_> = (0..100).filter_map(ask).collect();
+        assert_eq!(held.len(), AT_ONCE + RESERVE);
+        drop(held);
+        assert!(turns.queue().taken_by.is_empty());
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 mod kinds;
 mod metadata;
+mod parse;
 
 use std::{borrow::Cow, fmt::Debug};
 
@@ -16,7 +17,11 @@ use kube::{
     core::{DynamicResourceScope, ObjectMeta},
     runtime::watcher::{self, Event},
 };
-use serde::{Deserialize, Deserializer, de::DeserializeOwned};
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeOwned, Error},
+};
+use serde_json::value::RawValue;
 
 pub(super) use self::metadata::{excess, lacks_finalizers};
 use super::{
@@ -42,7 +47,8 @@ struct Trimmed<K>(K);
 
 impl<'de, K: Trim> Deserialize<'de> for Trimmed<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut object = K::deserialize(deserializer)?;
+        let text = Box::<RawValue>::deserialize(deserializer)?;
+        let mut object: K = parse::parse(text.get()).map_err(D::Error::custom)?;
         object.trim();
         Ok(Self(object))
     }

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, ResourceExt, api::PostParams};
+use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Map, Value};
 
@@ -222,7 +222,7 @@ pub struct Found {
 /// All fleets of some namespaces.
 #[derive(Clone)]
 pub struct Fleets {
-    apis: Vec<Api<MysqlFleet>>,
+    apis: Vec<Api<DeserializeGuard<MysqlFleet>>>,
     client: Client,
 }
 
@@ -251,7 +251,7 @@ impl Fleets {
         let (mut all, mut closed) = (Vec::new(), Vec::new());
         for api in &self.apis {
             match cache::list(api, "list the MysqlFleets").await {
-                Ok(found) => all.extend(found.into_iter().map(|object| Fleet { object })),
+                Ok(found) => all.extend(found.into_iter().filter_map(readable)),
                 Err(error) if error.is_forbidden() || error.is_not_found() => closed.push(error),
                 Err(error) => return Err(error),
             }
@@ -303,6 +303,15 @@ fn status(found: Option<&Found>, before: &MysqlFleetStatus, generation: Option<i
         warnings: found.warnings.iter().map(short).collect(),
         conditions: render([condition("Ready", well), condition("Reconciling", passes), condition("Stalled", stalled)]),
     }
+}
+
+/// Skips a fleet that cannot be parsed, so that it does not stop the fleets of other namespaces.
+fn readable(guard: DeserializeGuard<MysqlFleet>) -> Option<Fleet> {
+    let object = guard.0.inspect_err(|invalid| {
+        let (namespace, name) = (invalid.metadata.namespace.as_deref(), invalid.metadata.name.as_deref());
+        tracing::warn!(namespace, name, error = invalid.error, "ignoring a MysqlFleet that cannot be parsed");
+    });
+    object.ok().map(|object| Fleet { object })
 }
 
 #[cfg(test)]

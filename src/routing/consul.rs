@@ -97,6 +97,18 @@ impl Place {
         timeout(limit, work).await.unwrap_or_else(|_| Err(ConsulError::Late(self.url.clone())))
     }
 
+    /// Reads the server that the key currently names. If the key is a part of another one, such as `KEY/port`, that
+    /// other key counts.
+    pub(crate) async fn current(&self, limit: Duration) -> Result<Option<ServerAddr>, ConsulError> {
+        let parent = Self { key: keys::parent(&self.key).to_owned(), ..self.clone() };
+        let known = timeout(limit, parent.read(limit)).await.map_err(|_| ConsulError::Late(self.url.clone()))??;
+        let server = |key: &String| {
+            let value = BASE64.decode(known.get(key)?.value.as_ref()?.as_bytes()).ok()?;
+            String::from_utf8(value).ok()?.parse::<ServerAddr>().ok()
+        };
+        Ok(server(&parent.key).or_else(|| server(&self.key)))
+    }
+
     /// Each key with its value in Base64.
     async fn wanted(&self, to: &ServerAddr) -> Result<BTreeMap<String, String>, ConsulError> {
         let found = lookup_host((to.host(), to.port())).await;

@@ -142,6 +142,19 @@ impl Place {
         };
         timeout(limit, work).await.unwrap_or_else(|_| Err(DnsError::Late(self.server.clone())))
     }
+
+    /// Reads the addresses or the alias that the name currently has.
+    pub(crate) async fn current(&self, limit: Duration) -> Result<Vec<String>, DnsError> {
+        let work = async {
+            let (name, session) = (parsed(&self.name)?, Session::open(self, limit).await?);
+            let mut found = Vec::new();
+            for kind in [RecordType::A, RecordType::AAAA] {
+                found.extend(session.answers(&name, kind).await?.iter().map(|record| record.data.to_string()));
+            }
+            Ok(found)
+        };
+        timeout(limit, work).await.unwrap_or_else(|_| Err(DnsError::Late(self.server.clone())))
+    }
 }
 
 /// A name as it is meant in a zone: from the root on.

@@ -82,6 +82,11 @@ impl Place {
         timeout(limit, work).await.unwrap_or_else(|_| Err(HaProxyError::Late(self.address.clone())))
     }
 
+    /// Reads the address to which the server currently points.
+    pub(crate) async fn current(&self, limit: Duration) -> Result<Option<(IpAddr, u16)>, HaProxyError> {
+        timeout(limit, self.leads()).await.unwrap_or_else(|_| Err(HaProxyError::Late(self.address.clone())))
+    }
+
     /// Checks whether this HAProxy applies an address change after its reply. Assumes so for an unknown version.
     async fn defers_changes(&self) -> Result<bool, HaProxyError> {
         let info = self.ask("show info").await?;

@@ -8,7 +8,10 @@ use secrecy::{ExposeSecret, SecretString};
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::core::id::{AddrError, ServerAddr};
+use crate::core::{
+    discovery::SERVERS_MAX,
+    id::{AddrError, ServerAddr},
+};
 
 /// What makes changed rows count, after a restart and now: what counts now is not looked at again.
 const LOAD: [&str; 2] = ["SAVE MYSQL SERVERS TO DISK", "LOAD MYSQL SERVERS TO RUNTIME"];
@@ -71,13 +74,8 @@ impl Place {
     /// [`ProxySqlError`]; the members may be there nevertheless when the answer was lost.
     pub async fn lead_to(&self, groups: &[Group], limit: Duration) -> Result<bool, ProxySqlError> {
         let failed = |error| ProxySqlError::Failed(self.address.clone(), error);
-        let at: ServerAddr = self.address.parse()?;
         let work = async {
-            // With these the driver does not ask for variables, which only a server has.
-            let options = OptsBuilder::default().max_allowed_packet(Some(1 << 20)).wait_timeout(Some(60));
-            let options = options.ip_or_hostname(at.host()).tcp_port(at.port()).prefer_socket(false);
-            let options = options.user(Some(&self.user)).pass(Some(self.password.expose_secret()));
-            let mut conn = Conn::new(options).await.map_err(failed)?;
+            let mut conn = self.connect().await?;
             let mut wrong = Vec::new();
             for group in groups {
                 if !group.is_led(&mut conn).await.map_err(failed)? {
@@ -103,6 +101,42 @@ impl Place {
         };
         timeout(limit, work).await.unwrap_or_else(|_| Err(ProxySqlError::Late(self.address.clone())))
     }
+
+    /// Reads the servers that are currently in a hostgroup.
+    pub(crate) async fn current(&self, hostgroup: u32, limit: Duration) -> Result<Vec<ServerAddr>, ProxySqlError> {
+        let failed = |error| ProxySqlError::Failed(self.address.clone(), error);
+        let work = async {
+            let mut conn = self.connect().await?;
+            let collect = |mut servers: Vec<ServerAddr>, row: Row| {
+                let row = from_row_opt::<(String, u16, String)>(row).ok().filter(|_| servers.len() < SERVERS_MAX);
+                servers.extend(row.and_then(|(host, port, _)| ServerAddr::new(&host, port).ok()));
+                servers
+            };
+            let servers = conn.query_fold(runtime_query(hostgroup), Vec::new(), collect).await.map_err(failed)?;
+            conn.disconnect().await.map_err(failed)?;
+            Ok(servers)
+        };
+        timeout(limit, work).await.unwrap_or_else(|_| Err(ProxySqlError::Late(self.address.clone())))
+    }
+
+    async fn connect(&self) -> Result<Conn, ProxySqlError> {
+        let at: ServerAddr = self.address.parse()?;
+        // With these the driver does not ask for variables, which only a server has.
+        let options = OptsBuilder::default().max_allowed_packet(Some(1 << 20)).wait_timeout(Some(60));
+        let options = options.ip_or_hostname(at.host()).tcp_port(at.port()).prefer_socket(false);
+        let options = options.user(Some(&self.user)).pass(Some(self.password.expose_secret()));
+        Conn::new(options).await.map_err(|error| ProxySqlError::Failed(self.address.clone(), error))
+    }
+}
+
+/// Returns the query for the host name, port and status of each server in a hostgroup.
+fn runtime_query(hostgroup: u32) -> String {
+    // One that was taken out is OFFLINE_HARD until its connections have ended. ProxySQL itself shuns one that does not
+    // answer, and takes it back.
+    format!(
+        "SELECT hostname, port, status FROM runtime_mysql_servers \
+         WHERE hostgroup_id = {hostgroup} AND status <> 'OFFLINE_HARD'"
+    )
 }
 
 /// Returns the setting columns of `mysql_servers`, each quoted and preceded by a comma. They differ between ProxySQL
@@ -117,13 +151,6 @@ async fn setting_columns(conn: &mut Conn) -> Result<String, mysql_async::Error> 
 impl Group {
     /// Whether clients of this hostgroup are led to its members and nobody else.
     async fn is_led(&self, conn: &mut Conn) -> Result<bool, mysql_async::Error> {
-        // One that was taken out is OFFLINE_HARD until its connections have ended. ProxySQL itself shuns one that does not
-        // answer, and takes it back.
-        let query = format!(
-            "SELECT hostname, port, status FROM runtime_mysql_servers \
-             WHERE hostgroup_id = {} AND status <> 'OFFLINE_HARD'",
-            self.id
-        );
         // Rows are compared as they arrive, so a result of any size costs no memory.
         let mut missing = self.members.all();
         let is_member = |only_members: bool, row: Row| {
@@ -131,7 +158,7 @@ impl Group {
             let server = usable.and_then(|(host, port, _)| ServerAddr::new(&host, port).ok());
             only_members && server.is_some_and(|server| missing.remove(&server))
         };
-        let only_members = conn.query_fold(query, true, is_member).await?;
+        let only_members = conn.query_fold(runtime_query(self.id), true, is_member).await?;
         Ok(only_members && missing.is_empty())
     }
 

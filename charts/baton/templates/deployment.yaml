@@ -98,6 +98,16 @@ spec:
             - name: BATON_NODES
               value: "false"
             {{- end }}
+            {{- with .Values.allowedRoutes }}
+            {{- $entries := list }}
+            {{- range $namespace, $routes := . }}
+            {{- range $routes | default (list "") }}
+            {{- $entries = append $entries (printf "%s=%s" $namespace .) }}
+            {{- end }}
+            {{- end }}
+            - name: BATON_ALLOWED_ROUTES
+              value: {{ join "," $entries | quote }}
+            {{- end }}
             - name: BATON_LEASE_NAME
               value: {{ include "baton.leaseName" . | quote }}
             - name: BATON_LEASE_TIER

@@ -155,8 +155,8 @@ pub struct Failover {
     #[serde(default = "block_period")]
     pub block_period: Duration,
 
-    /// When more clusters need a failover at the same moment than the operator carries out at once, those with a higher
-    /// priority begin first; of those with the same, who needed it first. Who has waited for 10 s comes before all of them.
+    /// Order among the clusters of this namespace when more of them need a failover than the operator runs at once. A
+    /// higher priority starts first, and a cluster that has waited for 10 s precedes all priorities. Default: 0.
     #[serde(default)]
     #[schemars(range(min = 0, max = 1000))]
     pub priority: u32,

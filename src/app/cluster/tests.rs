@@ -56,6 +56,7 @@ fn shared() -> Shared {
         pictures: Default::default(),
         traces: Default::default(),
         owners: Default::default(),
+        routes: Default::default(),
         ownership: None,
     }
 }

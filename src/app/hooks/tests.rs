@@ -76,6 +76,7 @@ impl Stage {
             pictures: Default::default(),
             traces: Default::default(),
             owners: Default::default(),
+            routes: Default::default(),
             ownership: None,
         };
         let on = ["OnFailureDetection", "PreFailover", "PostPrimaryFailover", "PostUnsuccessfulFailover"];

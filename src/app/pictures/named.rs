@@ -1,14 +1,14 @@
 //! Which clusters a whole name means, by what is known of them before anybody is asked: so those are found, too, that do not
 //! answer now or cannot be served, and no other one is taken for them.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::Served;
 use crate::{
     core::id::{ClusterKey, ServerAddr},
     http::orchestrator::{
         Clusters,
-        cluster::{By, Cluster},
+        cluster::{By, Cluster, ambiguous},
     },
     k8s::controller::validate::{cluster_name, told},
 };
@@ -21,6 +21,9 @@ impl Served {
         let (unserved, served): (Vec<_>, Vec<_>) =
             meant.into_iter().partition(|key| self.pictures.refused(key).is_some());
         if let Some(key) = unserved.iter().find(|key| served.is_empty() || !self.yields(key, by, name, &served)) {
+            if served.iter().any(|other| other.namespace != key.namespace) {
+                return Err(ambiguous(name, served.iter().chain([key])));
+            }
             return Err(format!("the MysqlCluster {key} is not served: its conditions tell why"));
         }
         let doors = served.iter().filter_map(|key| Some((key.clone(), self.pictures.door(key)?))).collect();
@@ -51,11 +54,29 @@ impl Served {
         // Of a resource that cannot be read nothing else is known.
         let unreadable = self.unserved().into_iter().map(|(key, ..)| key);
         let unreadable = unreadable.filter(|key| key.name == name && !known.contains_key(key));
-        let mut found = BTreeMap::<By, Vec<ClusterKey>>::new();
-        for (by, key) in named.chain(unreadable.map(|key| (By::Name, key))) {
-            found.entry(by).or_default().push(key);
+        let mut found: Vec<_> = named.chain(unreadable.map(|key| (By::Name, key))).collect();
+        // An object that has never been served takes no name from a cluster of another namespace. One that has been served
+        // keeps the name ambiguous, or its scripts would suddenly act on the other cluster.
+        let has_run = |key: &ClusterKey| {
+            known.get(key).is_some_and(|it| it.status.as_ref().is_some_and(|it| it.primary.is_some()))
+        };
+        let is_served = |key: &ClusterKey| self.pictures.refused(key).is_none();
+        let served: Vec<_> =
+            found.iter().filter(|(_, key)| is_served(key)).map(|(_, key)| key.namespace.clone()).collect();
+        found.retain(|(_, key)| is_served(key) || has_run(key) || served.iter().all(|it| *it == key.namespace));
+        let best = found.iter().map(|(by, _)| *by).min()?;
+        Some((best, found.into_iter().filter(|(by, _)| *by == best).map(|(_, key)| key).collect()))
+    }
+
+    /// Removes the alias of a cluster if it is the name of another cluster that is served, so that lists do not show it.
+    pub(super) fn drop_taken_alias(&self, cluster: &mut Cluster) {
+        let Some(alias) = cluster.registered.alias.as_deref() else { return };
+        let taken = self.known.borrow().iter().any(|(key, object)| {
+            *key != cluster.key && cluster_name(object) == alias && self.pictures.refused(key).is_none()
+        });
+        if taken {
+            Arc::make_mut(&mut cluster.registered).alias = None;
         }
-        found.pop_first()
     }
 
     /// `called` and `told`: whether its resource calls it so, and the servers that the resource tells of.
@@ -67,17 +88,15 @@ impl Served {
         name: &str,
     ) -> Option<By> {
         let door = self.pictures.door(key);
-        let known = door.as_ref().is_some_and(|door| {
-            door.wanted.borrow().desired.as_ref().is_some_and(|desired| {
-                desired.policy.cluster_name == name || desired.registered.alias.as_deref() == Some(name)
-            })
-        });
+        let desired = door.as_ref().and_then(|door| door.wanted.borrow().desired.clone());
+        let called = called || desired.as_ref().is_some_and(|desired| desired.policy.cluster_name == name);
+        let names = (key, desired.as_ref().and_then(|desired| desired.registered.alias.as_deref()));
         let view = door.as_ref().map(|door| door.view.borrow());
         match view.as_deref() {
             Some(Some(view)) => {
-                By::of(name, called || known, view.servers.iter().map(|one| &one.addr).chain(&view.primary))
+                By::of_cluster(name, names, called, view.servers.iter().map(|one| &one.addr).chain(&view.primary))
             }
-            _ => By::of(name, called || known, &told()),
+            _ => By::of_cluster(name, names, called, &told()),
         }
     }
 }

@@ -154,6 +154,24 @@ async fn a_cluster_that_is_refused_for_its_name_is_not_in_the_way_of_the_older_o
 }
 
 #[tokio::test]
+async fn unserved_object_of_another_namespace_contests_a_name_only_if_it_has_been_served() {
+    let ambiguous = "shop means several clusters: prod/shop, a/old; select one as NAMESPACE:NAME";
+    for (status, expected) in [(Value::Null, Ok(1)), (json!({ "primary": "db-9:3306" }), Err(ambiguous.to_owned()))] {
+        let server = with_shop();
+        let old = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "status": status,
+            "metadata": { "name": "old", "namespace": "a", "creationTimestamp": "2000-01-01T00:00:00Z" },
+            "spec": { "clusterName": "shop", "credentials": { "secretName": "none" } } });
+        server.put("mysqlclusters", &old);
+        let served = served(&server).await;
+        let (_shown, asked) = open(&served, "shop", Wanted::default());
+        answer(asked, picture(served.clock.now()));
+        served.pictures.refuse(&ClusterKey { namespace: "a".to_owned(), ..key("old") }, Some(Wanted::default()));
+        assert_eq!(served.about("shop").await.map(|found| found.len()), expected);
+        assert_eq!(served.about("prod:shop").await.unwrap()[0].key, key("shop"));
+    }
+}
+
+#[tokio::test]
 async fn there_is_no_list_before_the_clusters_are_read() {
     let mut served = served(&ApiServer::new()).await;
     assert_eq!(served.complete().await.unwrap().len(), 0, "there is none");

@@ -71,15 +71,35 @@ impl From<Option<&ServerAddr>> for Key {
 /// How a whole name means a cluster, the surest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum By {
+    /// It is `namespace:name` or `namespace/name` of the MysqlCluster, which no other cluster can have.
+    Key,
     /// It is its own.
     Name,
     /// One of its servers has this host and port. A host alone means the usual port, as in orchestrator.
     Server,
     /// One of its servers has this host, with another port. Those of other clusters may have it, too.
     Host,
+    /// It is the alias in its MysqlRegistration. An alias never displaces another name.
+    Alias,
 }
 
 impl By {
+    /// Like [`Self::of`], but also for the key and the registered alias of the cluster.
+    pub(crate) fn of_cluster<'a>(
+        name: &str,
+        (key, alias): (&ClusterKey, Option<&str>),
+        called: bool,
+        servers: impl IntoIterator<Item = &'a ServerAddr>,
+    ) -> Option<Self> {
+        // An address is never a key, or the object `3306` in the namespace `db-1` would displace a server.
+        let qualified =
+            name.split_once('/').or_else(|| name.split_once(':').filter(|(_, it)| it.parse::<u16>().is_err()));
+        if qualified == Some((key.namespace.as_str(), key.name.as_str())) {
+            return Some(Self::Key);
+        }
+        Self::of(name, called, servers).or_else(|| (alias == Some(name)).then_some(Self::Alias))
+    }
+
     /// How a whole name means a cluster that has these servers, and is called so or not; `None`: it does not.
     #[must_use]
     pub fn of<'a>(name: &str, called: bool, servers: impl IntoIterator<Item = &'a ServerAddr>) -> Option<Self> {
@@ -188,7 +208,18 @@ impl Cluster {
 
     /// How a whole name means it; `None`: it does not.
     pub(super) fn named_by(&self, name: &str) -> Option<By> {
-        By::of(name, self.is_called(name) || self.name().eq_ignore_ascii_case(name), self.servers())
+        let by_head = self.head().is_some_and(|head| head.to_string().eq_ignore_ascii_case(name));
+        let called = self.picture.policy.cluster_name == name;
+        let by = By::of_cluster(name, (&self.key, self.registered.alias.as_deref()), called, self.servers());
+        by.into_iter().chain(by_head.then_some(By::Server)).min()
+    }
+
+    /// Ranks the clusters that list one server, best first. A cluster of any namespace can list any address, so the one
+    /// whose probes have succeeded there comes first.
+    fn standing(&self, is_server: impl Fn(&ServerAddr) -> bool) -> (bool, bool) {
+        let snapshot = &self.picture.snapshot;
+        let probed = snapshot.servers.iter().any(|(addr, state)| state.last.is_some() && is_server(addr));
+        (!probed, !snapshot.primary.as_ref().is_some_and(is_server))
     }
 }
 
@@ -197,8 +228,12 @@ impl Cluster {
 /// # Errors
 /// There are several.
 pub(super) fn named<'a>(clusters: &'a [Cluster], name: &str) -> Result<Option<&'a Cluster>, String> {
-    let surest = clusters.iter().filter_map(|cluster| cluster.named_by(name)).min();
-    let found = clusters.iter().filter(|cluster| surest.is_some() && cluster.named_by(name) == surest);
+    let rank = |cluster: &Cluster| {
+        let by = cluster.named_by(name)?;
+        Some((by, cluster.standing(|addr| by == By::Server && By::of(name, false, [addr]) == Some(by))))
+    };
+    let best = clusters.iter().filter_map(rank).min();
+    let found = clusters.iter().filter(|cluster| best.is_some() && rank(cluster) == best);
     only(&found.collect::<Vec<_>>(), name)
 }
 
@@ -220,10 +255,15 @@ pub(super) fn with_part<'a>(clusters: &'a [Cluster], part: &str) -> Option<&'a C
 /// There are several.
 pub(super) fn only<'a>(found: &[&'a Cluster], name: &str) -> Result<Option<&'a Cluster>, String> {
     if found.len() > 1 {
-        let keys: Vec<_> = found.iter().map(|cluster| cluster.key.to_string()).collect();
-        return Err(format!("{name} means several clusters: {}", keys.join(", ")));
+        return Err(ambiguous(name, found.iter().map(|cluster| &cluster.key)));
     }
     Ok(found.first().copied())
+}
+
+/// The error for a name that several clusters have, with the choices.
+pub(crate) fn ambiguous<'a>(name: &str, clusters: impl Iterator<Item = &'a ClusterKey>) -> String {
+    let keys: Vec<_> = clusters.map(ToString::to_string).collect();
+    format!("{name} means several clusters: {}; select one as NAMESPACE:NAME", keys.join(", "))
 }
 
 fn is_ip(addr: &ServerAddr) -> bool {
@@ -280,7 +320,8 @@ pub(super) fn one_of<'a>(
 /// The cluster of a server, by its address; a host name without port means the usual one.
 #[must_use]
 pub fn of_server<'a>(clusters: &'a [Cluster], server: &ServerAddr) -> Option<&'a Cluster> {
-    clusters.iter().find(|cluster| cluster.picture.snapshot.servers.contains_key(server))
+    let listing = clusters.iter().filter(|cluster| cluster.picture.snapshot.servers.contains_key(server));
+    listing.min_by_key(|cluster| cluster.standing(|addr| addr == server))
 }
 
 /// Whether a replica is so far behind that it is a problem.

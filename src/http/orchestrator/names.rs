@@ -125,7 +125,12 @@ pub(super) async fn exactly(world: &World, name: &str) -> Result<Cluster, String
     }
     // That list is a moment old: it tells why there is none, and chooses none.
     all_for(world, name).await?;
-    Err(format!("no cluster and no server is called {name:?}: a change wants a whole name"))
+    Err(format!("{} (a call that changes a cluster needs its full name)", unknown_cluster(name)))
+}
+
+/// orchestrator's message for an unknown cluster. Percona's and bitpoke's operators match its text.
+fn unknown_cluster(hint: &str) -> String {
+    format!("Unable to determine cluster name. clusterHint={hint}")
 }
 
 /// The cluster that a call reads: by a whole name, by a part of the name of one server, or by a name that leads to some of its
@@ -136,7 +141,7 @@ pub(in crate::http) async fn find(world: &World, hint: &str) -> Result<Cluster, 
     if let Some(found) = cluster::named(&clusters, hint)?.or_else(|| cluster::with_part(&clusters, hint)) {
         return Ok(found.clone());
     }
-    let unknown = format!("no cluster answers to {hint:?}");
+    let unknown = unknown_cluster(hint);
     let name = hint.parse().or_else(|_| ServerAddr::new(hint, MYSQL_PORT));
     let Ok(name) = name else { return Err(unknown) };
     let found = leads_to(world, &clusters, &name).await?;

@@ -94,6 +94,15 @@ impl Trim for MysqlFleet {
     }
 }
 
+impl Trim for DeserializeGuard<MysqlFleet> {
+    fn trim(&mut self) {
+        match &mut self.0 {
+            Ok(fleet) => fleet.trim(),
+            Err(invalid) => metadata::trim(&mut invalid.metadata),
+        }
+    }
+}
+
 /// Keeps what [`crate::k8s::controller::dereference::servers_of`] reads.
 impl Trim for Pod {
     fn trim(&mut self) {

@@ -1,7 +1,10 @@
-//! Which object may have a cluster name, a server, or what leads clients, when several want it: the older one.
+//! Decides which `MysqlCluster` of a namespace gets a cluster name, a server address or a route that several specs list.
 //!
-//! The younger one is not served at all: two policies acting on one server would undo each other. An
-//! object that is not served claims nothing.
+//! The object that holds a claim keeps it. Among objects that are not served yet, the oldest wins. The loser is not served
+//! at all, because two policies on one server would undo each other, and it claims nothing.
+//!
+//! Claims never cross namespaces, because anyone can write anything into a spec. Between namespaces, [`super::ownership`]
+//! and `route_claims` decide from what the servers and the proxies report.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,15 +27,15 @@ pub struct Claimant {
     pub cluster_name: String,
     /// Its servers: named, selected or found.
     pub servers: BTreeSet<ServerAddr>,
-    /// What leads clients to it, by names that are unique for the operator.
+    /// Its routes, by names that are unique in the namespace.
     pub routes: BTreeSet<String>,
 }
 
-/// What an older object has already.
+/// A claim that another object of the namespace holds.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Duplicate {
     /// The name.
-    #[error("cluster name {name} belongs to {owner}, which is older: give this cluster another name")]
+    #[error("cluster name {name} already belongs to {owner}: give this cluster another name")]
     Name {
         /// The name.
         name: String,
@@ -40,7 +43,7 @@ pub enum Duplicate {
         owner: ClusterKey,
     },
     /// A server.
-    #[error("server {server} belongs to {owner}, which is older: a server can be in one cluster only")]
+    #[error("server {server} already belongs to {owner}: a server can be in one cluster only")]
     Server {
         /// The server.
         server: ServerAddr,
@@ -48,7 +51,7 @@ pub enum Duplicate {
         owner: ClusterKey,
     },
     /// What leads clients to it.
-    #[error("{route} belongs to {owner}, which is older: choose another one")]
+    #[error("{route} already belongs to {owner}: choose another one")]
     Route {
         /// Its name.
         route: String,
@@ -69,16 +72,21 @@ impl Duplicate {
     }
 }
 
-/// The objects that must not be served, with the reason.
+/// The objects that must not be served, with the reason, if none of them holds a claim yet.
 #[must_use]
 pub fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterKey, Duplicate> {
     let mut by_age: Vec<_> = claimants.iter().collect();
-    by_age.sort_by_key(|(_, claimant)| (claimant.created, &claimant.uid));
+    by_age.sort_by_key(|(key, claimant)| (&key.namespace, claimant.created, &claimant.uid));
+    by_age.chunk_by(|(one, _), (other, _)| one.namespace == other.namespace).flat_map(grant_in_order).collect()
+}
+
+/// Grants the claims of the objects of one namespace in the given order. Returns the objects that are refused.
+fn grant_in_order(claimants: &[(&ClusterKey, &Claimant)]) -> BTreeMap<ClusterKey, Duplicate> {
     let mut names: BTreeMap<&String, &ClusterKey> = BTreeMap::new();
     let mut servers: BTreeMap<&ServerAddr, &ClusterKey> = BTreeMap::new();
     let mut routes: BTreeMap<&String, &ClusterKey> = BTreeMap::new();
     let mut refused = BTreeMap::new();
-    for (key, claimant) in by_age {
+    for &(key, claimant) in claimants {
         let name = names.get(&claimant.cluster_name);
         let name = name.map(|owner| Duplicate::Name { name: claimant.cluster_name.clone(), owner: (*owner).clone() });
         let server = || {
@@ -100,57 +108,107 @@ pub fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterK
     refused
 }
 
-/// The claims of all objects that the operator serves. Clones are the same claims.
+/// The claims of all objects that the operator serves. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Claims {
-    held: Arc<Mutex<Held>>,
+    namespaces: Arc<Mutex<BTreeMap<String, Namespace>>>,
     version: watch::Sender<u64>,
 }
 
+/// The claims in one namespace.
 #[derive(Debug, Default)]
-struct Held {
+struct Namespace {
     claimants: BTreeMap<ClusterKey, Claimant>,
-    /// Their [`verdicts`]. Every object claims the same again every few seconds, all at the same moment: to work them out each
-    /// time would hold up a thread that watches servers.
+    /// The objects that are served according to their status. The status carries a claim across an operator restart, and
+    /// makes all operator replicas agree.
+    served: BTreeSet<ClusterKey>,
+    /// Cached, because every object repeats its claim every few seconds.
     refused: BTreeMap<ClusterKey, Duplicate>,
+}
+
+/// The order in which claims are granted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Precedence {
+    /// Served, and holds what it claims.
+    Holder,
+    /// Served, and has just changed its claims.
+    ChangedHolder,
+    /// Served according to its status, but holds nothing in this process.
+    Recorded,
+    /// Not served.
+    Applicant,
+}
+
+impl Namespace {
+    /// Grants all claims again and returns the refusals. `precedence` applies to the object `changed`, if it is served.
+    fn grant(&self, changed: &ClusterKey, precedence: Precedence) -> BTreeMap<ClusterKey, Duplicate> {
+        let precedence_of = |key: &ClusterKey| match () {
+            () if !self.served.contains(key) => Precedence::Applicant,
+            () if self.refused.contains_key(key) => Precedence::Recorded,
+            () if key == changed => precedence,
+            () => Precedence::Holder,
+        };
+        let mut ordered: Vec<_> = self.claimants.iter().collect();
+        ordered.sort_by_cached_key(|&(key, claimant)| (precedence_of(key), claimant.created, &claimant.uid));
+        grant_in_order(&ordered)
+    }
 }
 
 impl Default for Claims {
     fn default() -> Self {
-        Self { held: Arc::default(), version: watch::Sender::new(0) }
+        Self { namespaces: Arc::default(), version: watch::Sender::new(0) }
     }
 }
 
 impl Claims {
-    fn lock(&self) -> MutexGuard<'_, Held> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Namespace>> {
+        self.namespaces.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes what an object wants, and answers why it cannot have it.
+    /// Records what an object wants. Returns the reason if the object cannot have it.
     #[must_use]
     pub fn claim(&self, key: &ClusterKey, wanted: Claimant) -> Option<Duplicate> {
-        let mut held = self.lock();
-        if held.claimants.get(key) != Some(&wanted) {
-            held.claimants.insert(key.clone(), wanted);
-            self.changed(&mut held);
+        let mut namespaces = self.lock();
+        let namespace = namespaces.entry(key.namespace.clone()).or_default();
+        if namespace.claimants.get(key) != Some(&wanted) {
+            let before = namespace.claimants.insert(key.clone(), wanted);
+            self.grant(namespace, key, if before.is_some() { Precedence::ChangedHolder } else { Precedence::Recorded });
         }
-        held.refused.get(key).cloned()
+        namespace.refused.get(key).cloned()
     }
 
-    fn changed(&self, held: &mut Held) {
-        held.refused = verdicts(&held.claimants);
-        self.version.send_modify(|version| *version += 1);
+    /// Records whether the status of an object shows it as served.
+    pub(super) fn set_served(&self, key: &ClusterKey, served: bool) {
+        let mut namespaces = self.lock();
+        let namespace = namespaces.entry(key.namespace.clone()).or_default();
+        let changed = if served { namespace.served.insert(key.clone()) } else { namespace.served.remove(key) };
+        if changed {
+            self.grant(namespace, key, Precedence::Holder);
+        }
     }
 
-    /// The object is gone.
+    fn grant(&self, namespace: &mut Namespace, changed: &ClusterKey, precedence: Precedence) {
+        let refused = namespace.grant(changed, precedence);
+        if refused != namespace.refused {
+            namespace.refused = refused;
+            self.version.send_modify(|version| *version += 1);
+        }
+    }
+
+    /// Releases the claims of an object that is deleted or cannot be served.
     pub fn release(&self, key: &ClusterKey) {
-        let mut held = self.lock();
-        if held.claimants.remove(key).is_some() {
-            self.changed(&mut held);
+        let mut namespaces = self.lock();
+        let Some(namespace) = namespaces.get_mut(&key.namespace) else { return };
+        namespace.served.remove(key);
+        if namespace.claimants.remove(key).is_some() {
+            self.grant(namespace, key, Precedence::Holder);
+        }
+        if namespace.claimants.is_empty() && namespace.served.is_empty() {
+            namespaces.remove(&key.namespace);
         }
     }
 
-    /// Tells when any claim changes.
+    /// Changes whenever an object gains or loses a refusal.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
@@ -214,6 +272,36 @@ mod tests {
         let b = claimant(2, "b", &["db-1:3307"], Some("Service b/shop"));
         let other = ClusterKey { namespace: "other".to_owned(), name: "b".to_owned() };
         assert_eq!(verdicts(&[(key("a"), a), (other, b)].into()), BTreeMap::new());
+    }
+
+    #[test]
+    fn claims_do_not_cross_namespaces() {
+        let same = |created| claimant(created, "shop", &["db-1:3306"], Some("the name shop.example"));
+        let other = ClusterKey { namespace: "other".to_owned(), name: "b".to_owned() };
+        assert_eq!(verdicts(&[(key("a"), same(1)), (other.clone(), same(2))].into()), BTreeMap::new());
+        let claims = Claims::default();
+        assert_eq!((claims.claim(&key("a"), same(1)), claims.claim(&other, same(2))), (None, None));
+    }
+
+    #[test]
+    fn holder_keeps_its_claims_when_an_older_object_asks_for_them() {
+        let (claims, held) = (Claims::default(), claimant(2, "shop", &["db-2:3306"], None));
+        for (name, wanted) in [("old", claimant(1, "crm", &[], None)), ("young", held.clone())] {
+            claims.set_served(&key(name), true);
+            assert_eq!(claims.claim(&key(name), wanted), None);
+        }
+        assert!(claims.claim(&key("old"), claimant(1, "shop", &[], None)).is_some());
+        assert_eq!(claims.claim(&key("young"), held), None);
+        assert_eq!(claims.claim(&key("young"), claimant(2, "shop", &["db-3:3306"], None)), None, "after an edit");
+    }
+
+    #[test]
+    fn holder_is_known_from_its_status_after_a_restart() {
+        let (claims, older) = (Claims::default(), claimant(1, "shop", &[], None));
+        assert_eq!(claims.claim(&key("old"), older.clone()), None);
+        claims.set_served(&key("young"), true);
+        assert_eq!(claims.claim(&key("young"), claimant(2, "shop", &[], None)), None);
+        assert!(claims.claim(&key("old"), older).is_some());
     }
 
     #[test]

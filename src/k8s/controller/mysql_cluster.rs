@@ -22,8 +22,10 @@ use super::{
     claims::Claims,
     dereference::{Place, Places, key_of},
     finalizers::Finalizers,
+    grouped::Grouped,
     ownership::Owners,
     reconcile::{Inputs, Reconciler},
+    route_claims::RouteClaims,
     status::Problem,
     watches::Watches,
 };
@@ -55,6 +57,7 @@ pub struct Controller {
     changes: mpsc::Sender<ClusterChange>,
     claims: Claims,
     owners: Owners,
+    routes: RouteClaims,
     finalizers: Finalizers,
     reread: broadcast::Sender<ClusterKey>,
     synced: watch::Sender<bool>,
@@ -88,9 +91,10 @@ struct Running {
     tasks: BTreeMap<ClusterKey, Task>,
     ending: BTreeMap<ClusterKey, JoinHandle<()>>,
     unreadable: BTreeMap<ClusterKey, String>,
-    records: ByCluster<MysqlFailover>,
-    switchovers: ByCluster<MysqlSwitchover>,
-    operations: ByCluster<MysqlOperation>,
+    records: Grouped,
+    switchovers: Grouped,
+    operations: Grouped,
+    registrations: Grouped,
     registered: BTreeMap<ClusterKey, Arc<MysqlRegistrationSpec>>,
 }
 
@@ -101,8 +105,8 @@ impl Controller {
         let reread = broadcast::Sender::new(REREADS_MAX);
         let (synced, known) = (watch::Sender::new(false), watch::Sender::new(Known::new()));
         let (client, acts) = (Handle(client.clone()), watch::Sender::new(Some(Recoveries::Enabled)).subscribe());
-        let (claims, owners, finalizers) = Default::default();
-        Self { client, scope, nodes: true, acts, changes, claims, owners, finalizers, reread, synced, known }
+        let (claims, owners, routes, finalizers) = Default::default();
+        Self { client, scope, nodes: true, acts, changes, claims, owners, routes, finalizers, reread, synced, known }
     }
 
     /// Whether nodes may be read. Without them pods have no zone and no region.
@@ -133,6 +137,11 @@ impl Controller {
     #[must_use]
     pub fn owners(&self) -> Owners {
         self.owners.clone()
+    }
+
+    /// The routes that all objects list in external systems.
+    pub(crate) fn route_claims(&self) -> RouteClaims {
+        self.routes.clone()
     }
 
     /// The finalizers of all objects and records, as the watches report them.
@@ -173,9 +182,10 @@ impl Controller {
             tasks: BTreeMap::new(),
             ending: BTreeMap::new(),
             unreadable: BTreeMap::new(),
-            records: ByCluster::new(),
-            switchovers: ByCluster::new(),
-            operations: ByCluster::new(),
+            records: Grouped::default(),
+            switchovers: Grouped::default(),
+            operations: Grouped::default(),
+            registrations: Grouped::default(),
             registered: BTreeMap::new(),
         };
         // What is to be left alone is so from the first look on.
@@ -196,6 +206,9 @@ impl Controller {
                 () = switchovers.changed("switchovers") => running.take_switchovers(switchovers.objects()).await,
                 () = operations.changed("operations") => running.take_operations(operations.objects()).await,
                 () = registrations.changed("registrations") => running.take_registrations(registrations.objects()),
+                () = running.records.due() => running.take_records(records.objects()).await,
+                () = running.switchovers.due() => running.take_switchovers(switchovers.objects()).await,
+                () = running.operations.due() => running.take_operations(operations.objects()).await,
                 () = nodes.changed("nodes") => running.take_nodes(nodes.objects()),
             }
             let synced = clusters.complete_with(&records);
@@ -241,6 +254,7 @@ impl Running {
                 // Its sender goes with `task`, and the reconciler with its sender.
                 self.controller.known.send_modify(|known| drop(known.remove(&key)));
                 self.controller.owners.remove(&key);
+                self.controller.routes.remove(&key);
                 self.ending.insert(key, task.handle);
             }
         }
@@ -303,39 +317,39 @@ impl Running {
 
     fn know(&self, key: &ClusterKey, object: &Arc<MysqlCluster>) {
         self.controller.owners.register(key, object);
+        self.controller.routes.register(key, object);
         self.controller.known.send_modify(|known| drop(known.insert(key.clone(), Arc::clone(object))));
     }
 
     async fn take_records(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlFailover>>) {
         let found: Vec<_> = found.collect();
         self.controller.finalizers.track_records(&found);
-        let now = by_cluster(found.into_iter(), |record| record.spec.cluster_name.clone());
-        for (key, now) in changed(&mut self.records, now) {
+        for (key, now) in self.records.changes(found.into_iter(), |record| &record.spec.cluster_name) {
             self.tell(key, Change::Records(now)).await;
         }
     }
 
     async fn take_switchovers(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlSwitchover>>) {
-        let now = by_cluster(found, |asked| asked.spec.cluster_name.clone());
-        for (key, now) in changed(&mut self.switchovers, now) {
+        for (key, now) in self.switchovers.changes(found, |asked| &asked.spec.cluster_name) {
             self.tell(key, Change::Switchovers(now)).await;
         }
     }
 
     async fn take_operations(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlOperation>>) {
-        let now = by_cluster(found, |asked| asked.spec.cluster_name.clone());
-        for (key, now) in changed(&mut self.operations, now) {
+        for (key, now) in self.operations.changes(found, |asked| &asked.spec.cluster_name) {
             self.tell(key, Change::Operations(now)).await;
         }
     }
 
     fn take_registrations<'a>(&mut self, found: impl Iterator<Item = &'a DeserializeGuard<MysqlRegistration>>) {
-        // One is named as its cluster.
-        let now = by_cluster(found, ResourceExt::name_any);
-        self.registered =
-            now.into_iter().filter_map(|(key, all)| Some((key, Arc::new(all.into_iter().next()?.spec)))).collect();
-        for (key, task) in &self.tasks {
-            let now = self.registered.get(key).cloned().unwrap_or_default();
+        // A registration has the name of its cluster.
+        for (key, group) in self.registrations.changes(found, |one| one.metadata.name.as_deref().unwrap_or_default()) {
+            match group.into_iter().next() {
+                Some(one) => drop(self.registered.insert(key.clone(), Arc::new(one.spec))),
+                None => drop(self.registered.remove(&key)),
+            }
+            let Some(task) = self.tasks.get(&key) else { continue };
+            let now = self.registered.get(&key).cloned().unwrap_or_default();
             task.registered.send_if_modified(|old| std::mem::replace(old, Arc::clone(&now)) != now);
         }
     }
@@ -348,35 +362,6 @@ impl Running {
             new
         });
     }
-}
-
-/// Objects by the cluster that they name.
-type ByCluster<K> = BTreeMap<ClusterKey, Vec<K>>;
-
-fn by_cluster<'a, K: ResourceExt + Clone + 'a>(
-    found: impl Iterator<Item = &'a DeserializeGuard<K>>,
-    cluster: impl Fn(&K) -> String,
-) -> ByCluster<K> {
-    let mut all = ByCluster::<K>::new();
-    for guard in found {
-        match &guard.0 {
-            Ok(object) => {
-                let key = ClusterKey { namespace: object.namespace().unwrap_or_default(), name: cluster(object) };
-                all.entry(key).or_default().push(object.clone());
-            }
-            Err(invalid) => tracing::warn!("{} cannot be read: {}", guard.name_any(), invalid.error),
-        }
-    }
-    all
-}
-
-/// What is new since `known`, which it becomes; a cluster that has none any more is told with none.
-fn changed<K: PartialEq + Clone>(known: &mut ByCluster<K>, now: ByCluster<K>) -> Vec<(ClusterKey, Vec<K>)> {
-    let emptied = known.keys().filter(|key| !now.contains_key(*key)).map(|key| (key.clone(), Vec::new()));
-    let other = now.iter().filter(|(key, now)| known.get(*key) != Some(*now));
-    let told = other.map(|(key, now)| (key.clone(), now.clone())).chain(emptied).collect();
-    *known = now;
-    told
 }
 
 #[cfg(test)]

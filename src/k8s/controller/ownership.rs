@@ -1,8 +1,10 @@
 //! Decides which `MysqlCluster` owns a replication topology when several objects reach the same servers.
 //!
-//! [`super::claims`] compares the addresses in the specs before any server is probed. This module compares server
-//! identities from probes, discovered servers included. The oldest object is the owner. The others only probe, as a standby
-//! does, so that one of them can take over at once. Every operator replica computes the same result from its own probes.
+//! [`super::claims`] compares the addresses in the specs of one namespace before any server is probed. This module compares
+//! server identities from probes, discovered servers included, so an object that cannot log in owns nothing. Within a
+//! namespace the oldest object is the owner. An owner never loses its topology to an object of another namespace that
+//! reaches it later. The other objects only probe, as a standby does, so that one of them can take over at once. Every
+//! operator replica computes the same result from its own probes.
 
 mod footprint;
 #[cfg(test)]
@@ -20,7 +22,7 @@ use tokio::{sync::watch, time::Instant};
 
 pub use self::footprint::Footprint;
 use self::footprint::{Evidence, Identity};
-use super::status::Problem;
+use super::status::{Problem, probed_servers};
 use crate::{
     api::MysqlCluster,
     core::id::{ClusterKey, ServerAddr},
@@ -103,6 +105,9 @@ struct Entry {
     ownership: watch::Sender<Ownership>,
     /// The registry version of the last decision.
     decided_at: u64,
+    /// The registry version at which the object first reached each of its servers. It is 0 for a server that the object
+    /// owned before this process started.
+    reached_at: BTreeMap<Identity, u64>,
 }
 
 #[derive(Debug)]
@@ -111,6 +116,8 @@ struct Object {
     registered: Instant,
     /// The status reported a conflict when this process first read the object.
     had_conflict: bool,
+    /// The servers that the object owned according to that status, and that have not answered this process yet.
+    recorded: BTreeSet<ServerAddr>,
 }
 
 /// The precedence of an object: the smallest rank owns the topology.
@@ -125,7 +132,8 @@ struct Rank {
 
 impl Default for Entry {
     fn default() -> Self {
-        Self { object: None, observed: None, ownership: watch::Sender::new(Ownership::Pending), decided_at: 0 }
+        let ownership = watch::Sender::new(Ownership::Pending);
+        Self { object: None, observed: None, ownership, decided_at: 0, reached_at: BTreeMap::new() }
     }
 }
 
@@ -149,6 +157,27 @@ impl Entry {
         };
         let older = self.object.as_ref().zip(other.object.as_ref()).is_some_and(|(own, its)| own.rank < its.rank);
         protected(self, other) || older && !protected(other, self)
+    }
+
+    /// Whether this object has precedence over an object of another namespace. An owner comes first. Of two owners, the
+    /// one that reached the common servers first comes first.
+    fn precedes_foreign(&self, other: &Self) -> bool {
+        let rank = |one: &Self, rival: &Self| {
+            let common = one.reached_at.iter().filter(|(identity, _)| rival.reached_at.contains_key(*identity));
+            let reached_at = common.map(|(_, version)| *version).min().filter(|_| one.is_owner());
+            (!one.is_owner(), reached_at, one.object.as_ref().map(|object| object.rank.clone()))
+        };
+        rank(self, other) < rank(other, self)
+    }
+
+    /// Updates `reached_at` for a new footprint.
+    fn note_reached(&mut self, observed: Option<&Observed>, version: u64) {
+        let before = std::mem::take(&mut self.reached_at);
+        for (addr, identity) in observed.iter().flat_map(|now| now.footprint.servers()) {
+            let recorded = self.object.as_mut().is_some_and(|object| object.recorded.remove(addr));
+            let at = if recorded { 0 } else { before.get(identity).copied().unwrap_or(version) };
+            self.reached_at.entry(identity.clone()).or_insert(at);
+        }
     }
 }
 
@@ -180,7 +209,9 @@ impl Owners {
             None => {
                 let had_conflict = status.is_some_and(|status| status.conditions.iter().any(|it| it.reason == REASON));
                 let ownership = if rank.unserved || had_conflict { Ownership::Pending } else { Ownership::Owner };
-                entry.object = Some(Object { rank, registered: Instant::now(), had_conflict });
+                let owned = status.filter(|_| ownership == Ownership::Owner);
+                let recorded = owned.map(probed_servers).unwrap_or_default();
+                entry.object = Some(Object { rank, registered: Instant::now(), had_conflict, recorded });
                 registry.store(key, None);
                 registry.set(key, ownership);
             }
@@ -229,8 +260,9 @@ impl Registry {
         for identity in observed.iter().flat_map(|now| now.footprint.identities()) {
             self.by_identity.entry(identity.clone()).or_default().insert(key.clone());
         }
-        entry.observed = observed.cloned();
         self.version += 1;
+        entry.note_reached(observed, self.version);
+        entry.observed = observed.cloned();
     }
 
     fn set(&mut self, key: &ClusterKey, ownership: Ownership) {
@@ -249,11 +281,17 @@ impl Registry {
     /// The conflict that `owner` causes for `key`. An object that is in conflict itself causes none.
     fn conflict(&self, key: &ClusterKey, owner: &ClusterKey) -> Option<Conflict> {
         let (own, other) = (self.entries.get(key)?, self.entries.get(owner)?);
-        if other.conflict_owner().is_some() || !other.precedes(own) {
+        let foreign = key.namespace != owner.namespace;
+        let precedes = if foreign { other.precedes_foreign(own) } else { other.precedes(own) };
+        if other.conflict_owner().is_some() || !precedes {
             return None;
         }
         let known = own.conflict_owner().as_ref() == Some(owner);
-        let evidence = if known { Evidence::Identity } else { Evidence::Confirmed };
+        let evidence = match () {
+            () if known => Evidence::Identity,
+            () if foreign && own.is_owner() => Evidence::Unguessable,
+            () => Evidence::Confirmed,
+        };
         let (server, uuid) = own.observed.as_ref()?.footprint.overlap(&other.observed.as_ref()?.footprint, evidence)?;
         Some(Conflict { owner: owner.clone(), server: server.clone(), uuid: uuid.to_owned() })
     }
@@ -304,11 +342,12 @@ impl Registry {
         }
     }
 
-    /// Whether an older object may still turn out to have the same servers.
+    /// Whether an object with precedence may still turn out to have the same servers.
     fn awaits_older(&self, object: &Object) -> bool {
         let limit = if object.had_conflict { FIRST_PROBES_AFTER_CONFLICT } else { FIRST_PROBES };
         self.entries.values().any(|entry| {
-            let starting = |other: &Object| other.rank < object.rank && other.registered.elapsed() < limit;
+            let precedes = |other: &Object| other.rank < object.rank || object.had_conflict && entry.is_owner();
+            let starting = |other: &Object| precedes(other) && other.registered.elapsed() < limit;
             let settled = entry.observed.as_ref().is_some_and(|observed| observed.footprint.is_settled());
             !settled && entry.object.as_ref().is_some_and(starting)
         })

@@ -1,4 +1,4 @@
-//! One task per `MysqlCluster`: dereference, claim, validate, tell the engine. It never touches MySQL
+//! One task per `MysqlCluster`: dereference, validate, claim, tell the engine. It never touches MySQL
 //! and never writes.
 //!
 //! It looks again when the object, its pods, their nodes or somebody's claims change, and every few
@@ -31,8 +31,8 @@ use tokio::{
 use super::{
     change::{Change, ClusterChange, Refusal},
     claims::{Claimant, Claims, Duplicate},
-    dereference::{Places, PodServer, Secrets, key_of, servers_of},
-    status::Problem,
+    dereference::{Places, PodServer, Secrets, servers_of},
+    status::{Problem, is_served},
     validate::{Account, Desired, Invalid, account, cluster_name, routes, servers, under_maintenance, validate},
 };
 use crate::{
@@ -105,7 +105,6 @@ struct Basis {
     maintenance: BTreeSet<ServerAddr>,
     registered: MysqlRegistrationSpec,
     recoveries: Recoveries,
-    duplicate: Option<Duplicate>,
     problem: Option<String>,
 }
 
@@ -120,6 +119,12 @@ pub struct Reconciler {
     account_before: Option<Account>,
     pods: Option<Result<Pods, String>>,
     told: Option<Basis>,
+    /// The last validation succeeded. Only a valid object claims anything.
+    valid: bool,
+    /// The engine works by this or an earlier version of the object.
+    in_force: bool,
+    /// The reason why the last claim was refused.
+    duplicate: Option<Duplicate>,
 }
 
 impl std::fmt::Debug for Reconciler {
@@ -142,6 +147,9 @@ impl Reconciler {
             account_before: None,
             pods: None,
             told: None,
+            valid: false,
+            in_force: false,
+            duplicate: None,
         }
     }
 
@@ -244,19 +252,24 @@ impl Reconciler {
     async fn tell(&mut self, cluster: &MysqlCluster) -> Result<(), ()> {
         let Some(pods) = self.pods(cluster.spec.port) else { return Ok(()) };
         let now = Timestamp::now();
-        let (pods, outcome) = match pods {
-            Ok(pods) => {
-                let outcome = self.claim(cluster, &pods, now);
-                (pods, outcome)
+        let (spec, selected) = (&cluster.spec, pods.as_ref().ok().cloned().unwrap_or_default());
+        let (listed, maintenance) = match pods.and_then(|pods| servers(spec, &pods)) {
+            Ok(servers) => {
+                let maintenance = under_maintenance(&spec.maintenance, &servers, spec.port, now);
+                (servers.into_keys().collect(), maintenance)
             }
-            Err(error) => (BTreeMap::new(), Err(error)),
+            Err(error) => (BTreeSet::new(), Err(error)),
         };
         let registered = MysqlRegistrationSpec::clone(&self.inputs.registered.borrow()).at(now);
-        let basis = self.basis(cluster, &pods, &outcome, registered);
-        if self.told.as_ref() == Some(&basis) {
+        let basis = self.basis(cluster, &selected, &maintenance, registered);
+        if self.told.as_ref() == Some(&basis) && self.claim(cluster, &listed) == self.duplicate {
             return Ok(());
         }
-        let what = match outcome.and_then(|_| self.desired(cluster, &pods, now)) {
+        let validated = maintenance.and_then(|_| self.desired(cluster, &selected, now));
+        self.valid = validated.is_ok();
+        self.duplicate = self.claim(cluster, &listed);
+        self.in_force = self.duplicate.is_none() && (self.valid || self.in_force);
+        let what = match self.duplicate.clone().map_or(validated, |duplicate| Err(duplicate.into())) {
             Ok(desired) => Change::Desired(Box::new(honouring(desired, &basis.registered, &basis.recoveries))),
             Err(error) => Change::Invalid(Refusal {
                 generation: cluster.metadata.generation,
@@ -270,27 +283,27 @@ impl Reconciler {
         self.inputs.changes.send(ClusterChange { key: self.key.clone(), what }).await.map_err(drop)
     }
 
-    /// Claims what the object wants. Answers with the servers under maintenance now.
-    fn claim(
-        &self,
-        cluster: &MysqlCluster,
-        pods: &BTreeMap<ServerAddr, PodServer>,
-        now: Timestamp,
-    ) -> Result<BTreeSet<ServerAddr>, Invalid> {
-        let spec = &cluster.spec;
-        let servers = servers(spec, pods).inspect_err(|_| self.inputs.claims.release(&self.key))?;
-        let maintenance = under_maintenance(&spec.maintenance, &servers, spec.port, now);
+    /// Claims the name, the `listed` servers and the routes of a valid object, and returns the reason for a refusal. An
+    /// invalid object keeps the claims of the version that is still in force, and otherwise has none.
+    fn claim(&self, cluster: &MysqlCluster, listed: &BTreeSet<ServerAddr>) -> Option<Duplicate> {
+        let claims = &self.inputs.claims;
+        if !self.valid {
+            if !self.in_force {
+                claims.release(&self.key);
+            }
+            return None;
+        }
+        if let Some(served) = is_served(cluster) {
+            claims.set_served(&self.key, served);
+        }
         let wanted = Claimant {
             created: cluster.creation_timestamp().map_or(Timestamp::MAX, |time| time.0),
             uid: cluster.uid().unwrap_or_default(),
             cluster_name: cluster_name(cluster),
-            servers: servers.into_keys().filter(|server| !is_known_replica(cluster, server)).collect(),
-            routes: routes(&self.key, spec),
+            servers: listed.iter().filter(|server| !is_known_replica(cluster, server)).cloned().collect(),
+            routes: routes(&self.key, &cluster.spec),
         };
-        match self.inputs.claims.claim(&key_of(cluster), wanted) {
-            Some(duplicate) => Err(duplicate.into()),
-            None => maintenance,
-        }
+        claims.claim(&self.key, wanted)
     }
 
     fn desired(
@@ -337,10 +350,6 @@ impl Reconciler {
             maintenance: outcome.as_ref().ok().cloned().unwrap_or_default(),
             registered,
             recoveries: self.inputs.acts.borrow().clone().unwrap_or_default(),
-            duplicate: match outcome {
-                Err(Invalid::Duplicate(duplicate)) => Some(duplicate.clone()),
-                _ => None,
-            },
             problem: outcome.as_ref().err().map(ToString::to_string),
         }
     }

@@ -5,14 +5,14 @@
 mod quarantine;
 pub(super) mod workload;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::{
-        MysqlClusterStatus,
+        MysqlCluster, MysqlClusterStatus,
         common::Truth,
         mysql_cluster::{AnalysisStatus, FailoverSummary, ServerStatus},
     },
@@ -26,6 +26,8 @@ use crate::{
 
 /// Analyses shown; the most urgent are the first.
 const ANALYSES_MAX: usize = 32;
+/// The reason of the conditions of an object that has no engine, or whose topology belongs to another object.
+const NOT_SERVED: &str = "NotServed";
 
 /// Why a cluster is not served as its object says, or not at all.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,6 +126,21 @@ impl Shown {
 
 fn ended(last: &FailoverSummary) -> bool {
     ["Succeeded", "Failed", "Refused"].contains(&last.phase.as_str())
+}
+
+/// Whether the status shows the object as served. `None` if the status is about an earlier generation.
+pub(super) fn is_served(cluster: &MysqlCluster) -> Option<bool> {
+    let Some(status) = cluster.status.as_ref().filter(|status| !status.conditions.is_empty()) else {
+        return Some(false);
+    };
+    let current = status.observed_generation == cluster.metadata.generation;
+    current.then(|| status.conditions.iter().all(|condition| condition.reason != NOT_SERVED))
+}
+
+/// The servers in the status that have answered a probe. Listing an address in the spec is not enough for that.
+pub(super) fn probed_servers(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
+    let probed = status.servers.iter().filter(|server| server.version.is_some());
+    probed.filter_map(|server| server.address.parse().ok()).collect()
 }
 
 /// The status that shows `shown`, where `previous` is the one that is stored.
@@ -285,7 +302,7 @@ fn of_nothing(looking: bool) -> Vec<Wanted> {
     let (reason, message) = if looking {
         ("Starting", "the servers are being looked at")
     } else {
-        ("NotServed", "see the condition Stalled")
+        (NOT_SERVED, "see the condition Stalled")
     };
     let unknown = |type_| Wanted::new(type_, Truth::Unknown, reason, message);
     let mut wanted: Vec<_> =

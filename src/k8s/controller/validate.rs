@@ -43,6 +43,7 @@ use crate::{
     },
 };
 
+pub(super) use self::routing::wishes;
 pub use self::{
     routing::{routes, wish},
     servers::{servers, told, under_maintenance},
@@ -93,7 +94,7 @@ pub enum Invalid {
         /// The reason.
         message: String,
     },
-    /// An older object has it already.
+    /// Another object of the namespace holds a claim that this one needs.
     #[error(transparent)]
     Duplicate(#[from] Duplicate),
 }

@@ -2,21 +2,28 @@
 
 use std::collections::BTreeSet;
 
-use futures::{StreamExt, stream::BoxStream, stream::SelectAll};
+use futures::StreamExt;
 use kube::{
     Api, ResourceExt,
     core::Status,
     runtime::watcher::{self, Event},
 };
+use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::k8s::{
     cache::{self, Trim},
     mirror::Mirror,
 };
 
+/// Events that can wait for the controller. It applies all waiting events at once, so that a burst in one namespace does
+/// not build up a backlog in front of the events of another.
+const BACKLOG: usize = 128;
+
 /// A watch over the scope: one stream and one mirror per namespace.
 pub(super) struct Watches<K> {
-    streams: SelectAll<BoxStream<'static, (usize, watcher::Result<Event<K>>)>>,
+    /// The events of all streams, each with the index of its mirror.
+    events: mpsc::Receiver<(usize, watcher::Result<Event<K>>)>,
+    _streams: JoinSet<()>,
     mirrors: Vec<Mirror<K>>,
     /// Those that nobody may list.
     refused: BTreeSet<usize>,
@@ -28,37 +35,50 @@ impl<K: Trim> Watches<K> {
     pub(super) fn new(apis: Vec<Api<K>>) -> Self {
         let mirrors = apis.iter().map(|_| Mirror::default()).collect();
         let refused = BTreeSet::new();
-        let streams = apis
-            .into_iter()
-            .enumerate()
-            .map(|(index, api)| cache::watch(api, watcher::Config::default()).map(move |event| (index, event)).boxed());
-        Self { streams: streams.collect(), mirrors, refused, failing: false }
+        let ((sender, events), mut streams) = (mpsc::channel(BACKLOG), JoinSet::new());
+        for (index, api) in apis.into_iter().enumerate() {
+            let (sender, mut stream) = (sender.clone(), cache::watch(api, watcher::Config::default()));
+            streams.spawn(async move {
+                while let Some(event) = stream.next().await {
+                    if sender.send((index, event)).await.is_err() {
+                        return;
+                    }
+                }
+            });
+        }
+        Self { events, _streams: streams, mirrors, refused, failing: false }
     }
 
-    /// Waits for the next change.
+    /// Waits for the next changes.
     pub(super) async fn changed(&mut self, what: &'static str) {
-        loop {
-            match self.streams.next().await {
-                Some((index, Ok(event))) => {
-                    self.failing = false;
-                    self.refused.remove(&index);
-                    if self.mirrors.get_mut(index).is_some_and(|mirror| mirror.apply(event)) {
-                        return;
-                    }
+        let (mut batch, mut changed) = (Vec::new(), false);
+        while !changed {
+            if self.events.recv_many(&mut batch, BACKLOG).await == 0 {
+                std::future::pending::<()>().await;
+            }
+            for (index, event) in batch.drain(..) {
+                changed |= self.apply(what, index, event);
+            }
+        }
+    }
+
+    /// Applies one event. Returns whether the objects, or the right to list them, may have changed.
+    fn apply(&mut self, what: &'static str, index: usize, event: watcher::Result<Event<K>>) -> bool {
+        match event {
+            Ok(event) => {
+                self.failing = false;
+                self.refused.remove(&index);
+                self.mirrors.get_mut(index).is_some_and(|mirror| mirror.apply(event))
+            }
+            Err(error) => {
+                match std::mem::replace(&mut self.failing, true) {
+                    true => tracing::debug!("{what} still cannot be watched: {error}"),
+                    false => tracing::warn!("{what} cannot be watched now: {error}"),
                 }
-                Some((index, Err(error))) => {
-                    match std::mem::replace(&mut self.failing, true) {
-                        true => tracing::debug!("{what} still cannot be watched: {error}"),
-                        false => tracing::warn!("{what} cannot be watched now: {error}"),
-                    }
-                    let forbidden = |status: &Status| status.code == 403;
-                    let refused =
-                        matches!(&error, watcher::Error::InitialListFailed(kube::Error::Api(it)) if forbidden(it));
-                    if refused && self.refused.insert(index) {
-                        return;
-                    }
-                }
-                None => std::future::pending().await,
+                let forbidden = |status: &Status| status.code == 403;
+                let refused =
+                    matches!(&error, watcher::Error::InitialListFailed(kube::Error::Api(it)) if forbidden(it));
+                refused && self.refused.insert(index)
             }
         }
     }
@@ -66,7 +86,7 @@ impl<K: Trim> Watches<K> {
     /// Waits for the first list. A kind that is not there, or that may not be read, has none.
     pub(super) async fn listed(&mut self, what: &'static str) {
         while !self.complete() {
-            match self.streams.next().await {
+            match self.events.recv().await {
                 Some((index, Ok(event))) => drop(self.mirrors.get_mut(index).map(|mirror| mirror.apply(event))),
                 Some((_, Err(watcher::Error::InitialListFailed(kube::Error::Api(status))))) if status.code < 429 => {
                     tracing::warn!("{what} cannot be read, and none counts until they can: {}", status.message);

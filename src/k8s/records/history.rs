@@ -1,6 +1,8 @@
 //! What the records of a cluster say together: what is unfinished, what holds back the next automatic
 //! failover, what a person asks for, what may go.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Api, ResourceExt, api::PostParams};
@@ -121,7 +123,8 @@ pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Opti
 /// Those recoveries that were not over when the records were as `before`, and how they ended.
 pub fn ended<'a>(before: &[MysqlFailover], now: &'a [MysqlFailover]) -> Vec<(Phase, &'a MysqlFailover)> {
     let over = |record: &MysqlFailover| phase(record).filter(|phase| phase.finished());
-    let known = |record: &MysqlFailover| before.iter().any(|old| old.uid() == record.uid() && over(old).is_some());
+    let were_over: BTreeSet<_> = before.iter().filter(|old| over(old).is_some()).map(|old| &old.metadata.uid).collect();
+    let known = |record: &MysqlFailover| were_over.contains(&record.metadata.uid);
     now.iter().filter(|record| !known(record)).filter_map(|record| Some((over(record)?, record))).collect()
 }
 

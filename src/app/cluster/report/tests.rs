@@ -42,6 +42,7 @@ fn report(server: &ApiServer) -> Report {
             pictures: Default::default(),
             traces: Default::default(),
             owners: Default::default(),
+            routes: Default::default(),
             ownership: None,
         },
         key(),

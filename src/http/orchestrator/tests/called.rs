@@ -41,7 +41,7 @@ async fn calls_that_read_find_a_server_by_any_name_that_leads_to_it() {
         ("instance/readers.example/3306", "readers.example:3306 means several servers: r1:3306, r2:3306"),
         ("instance/writer.example/3307", "Cannot read instance: writer.example:3307"),
         ("instance/far.example/3306", "Cannot read instance: far.example:3306"),
-        ("topology/far.example", "no cluster answers to \"far.example\""),
+        ("topology/far.example", "Unable to determine cluster name. clusterHint=far.example"),
         ("instance/slow.example/3306", "ask again"),
         ("topology/slow.example", "ask again"),
     ] {
@@ -55,7 +55,10 @@ async fn a_name_that_leads_to_several_clusters_means_none_of_them() {
     other.add("c1");
     let known = Known::new(vec![shop(), cluster("crm", &mut other)]);
     let found = told(&known, "cluster/all.example").await;
-    assert_eq!(found["Message"], "all.example means several clusters: prod/shop, prod/crm");
+    assert_eq!(
+        found["Message"],
+        "all.example means several clusters: prod/shop, prod/crm; select one as NAMESPACE:NAME"
+    );
     assert_eq!(keys(&told(&known, "cluster/writer.example").await).len(), 4, "the shop alone");
 }
 

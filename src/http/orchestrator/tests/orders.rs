@@ -54,7 +54,7 @@ async fn a_part_of_one_servers_name_is_enough_to_read_and_a_whole_one_comes_firs
         assert_eq!(told(&known, &format!("cluster-info/{hint}")).await["ClusterAlias"], cluster, "{hint}");
     }
     for hint in ["db-7", "db-", "z-db", "10.0.0.1", "10.0.0.1:3306"] {
-        let message = format!("no cluster answers to {hint:?}");
+        let message = format!("Unable to determine cluster name. clusterHint={hint}");
         assert_eq!(told(&known, &format!("cluster-info/{hint}")).await["Message"], message);
     }
 }
@@ -88,7 +88,9 @@ async fn a_cluster_is_changed_by_whole_names_alone() {
     let known = Known::new(vec![chain("shop-eu", &["web-db-1", "web-db-2", "10.0.0.15"])]);
     for call in CHANGES {
         for hint in ["shop", "db-1:3306", "web-db", "10.0.0.1", "web-db-1:33"] {
-            let message = format!("no cluster and no server is called {hint:?}: a change wants a whole name");
+            let message = format!(
+                "Unable to determine cluster name. clusterHint={hint} (a call that changes a cluster needs its full name)"
+            );
             assert_eq!(told(&known, &call.replace("HINT", hint)).await["Message"], message, "{call}");
         }
         assert_eq!(known.wishes(), Vec::<String>::new(), "{call}");
@@ -98,10 +100,50 @@ async fn a_cluster_is_changed_by_whole_names_alone() {
         }
     }
     let told_apart = told(&known, "force-master-failover/db-1/3306").await;
-    assert!(told_apart["Message"].as_str().unwrap().contains("\"db-1:3306\""), "{told_apart}");
+    assert!(told_apart["Message"].as_str().unwrap().contains("=db-1:3306 "), "{told_apart}");
     known.0.lock().unwrap().push(chain("crm", &["web-db-1"]));
-    let several = "web-db-1 means several clusters: prod/shop-eu, prod/crm";
+    let several = "web-db-1 means several clusters: prod/shop-eu, prod/crm; select one as NAMESPACE:NAME";
     assert_eq!(told(&known, "force-master-failover/web-db-1").await["Message"], several);
+}
+
+fn in_namespace(namespace: &str, mut cluster: Cluster) -> Cluster {
+    namespace.clone_into(&mut cluster.key.namespace);
+    cluster
+}
+
+#[tokio::test]
+async fn name_of_clusters_in_two_namespaces_is_refused_with_the_choices() {
+    let shops = [("a", "a-db"), ("b", "b-db")].map(|(namespace, host)| in_namespace(namespace, chain("shop", &[host])));
+    let known = Known::new(shops.into());
+    for call in CHANGES.into_iter().chain(["master/HINT"]) {
+        let message = "shop means several clusters: a/shop, b/shop; select one as NAMESPACE:NAME";
+        assert_eq!(told(&known, &call.replace("HINT", "shop")).await["Message"], message, "{call}");
+    }
+    assert_eq!(known.wishes(), Vec::<String>::new());
+    for hint in ["b:shop", "b%2Fshop", "b-db:3306"] {
+        assert_eq!(told(&known, &format!("master/{hint}")).await["Key"]["Hostname"], "b-db", "{hint}");
+    }
+}
+
+#[tokio::test]
+async fn alias_displaces_no_name_of_another_cluster() {
+    for (alias, host) in
+        [("shop", "b-db"), ("b-db:3306", "b-db"), ("b-db", "b-db"), ("b:shop", "b-db"), ("web", "a-db")]
+    {
+        let mut other = in_namespace("a", chain("crm", &["a-db"]));
+        Arc::make_mut(&mut other.registered).alias = Some(alias.to_owned());
+        let known = Known::new(vec![other, in_namespace("b", chain("shop", &["b-db"]))]);
+        assert_eq!(told(&known, &format!("master/{alias}")).await["Key"]["Hostname"], host, "{alias}");
+    }
+}
+
+#[tokio::test]
+async fn address_means_the_cluster_that_can_log_in_there() {
+    let mut other = in_namespace("a", chain("crm", &["b-db"]));
+    Arc::make_mut(&mut other.picture).snapshot.servers.values_mut().for_each(|state| state.last = None);
+    let known = Known::new(vec![other, in_namespace("b", chain("shop", &["b-db"]))]);
+    assert_eq!(told(&known, "cluster-info/b-db:3306").await["ClusterAlias"], "shop");
+    assert_eq!(told(&known, "instance/b-db/3306").await["SuggestedClusterAlias"], "shop");
 }
 
 /// So orchestrator takes it, and its client adds no port to the name of a cluster.
@@ -123,7 +165,7 @@ async fn a_host_alone_means_its_server_with_the_usual_port() {
         assert!(wish.contains(&format!("cluster_name: {cluster:?}")), "{host}: {wish}");
     }
     known.0.lock().unwrap().push(at("web", "db-2", 3308));
-    let several = "db-2 means several clusters: prod/garden, prod/web";
+    let several = "db-2 means several clusters: prod/garden, prod/web; select one as NAMESPACE:NAME";
     assert_eq!(told(&known, "force-master-failover/db-2").await["Message"], several);
 }
 

@@ -209,6 +209,39 @@ async fn of_two_that_claim_one_server_the_older_is_served() {
 }
 
 #[tokio::test]
+async fn older_object_without_a_secret_claims_nothing() {
+    let server = ApiServer::new();
+    put_secret(&server, "YQ==");
+    let spec =
+        json!({ "clusterName": "shop", "servers": [{ "host": "db-1" }], "credentials": { "secretName": "none" } });
+    put_cluster(&server, "old", 1, &spec);
+    let mut fixture = Fixture::start(&server);
+    assert_eq!(fixture.refused("old").await.category, "SecretMissing");
+    put_cluster(&server, "shop", 2, &servers("db-1"));
+    assert_eq!(addresses(&fixture.desired("shop").await), ["db-1:3306"]);
+    fixture.silence().await;
+}
+
+#[tokio::test]
+async fn served_cluster_keeps_its_name_when_an_older_object_is_renamed() {
+    let server = ApiServer::new();
+    put_secret(&server, "YQ==");
+    put_cluster(&server, "shop", 2, &servers("db-1"));
+    let mut shop = server.object("mysqlclusters", "default", "shop").unwrap();
+    let served = json!({ "type": "Stalled", "status": "False", "reason": "Served", "message": "",
+        "lastTransitionTime": "2026-01-01T00:00:00Z" });
+    shop["status"] = json!({ "observedGeneration": shop["metadata"]["generation"], "conditions": [served] });
+    server.put("mysqlclusters", &shop);
+    let mut fixture = Fixture::start(&server);
+    fixture.desired("shop").await;
+    put_cluster(&server, "old", 1, &servers("db-2"));
+    fixture.desired("old").await;
+    put_cluster(&server, "old", 1, &json!({ "clusterName": "shop", "servers": [{ "host": "db-2" }] }));
+    assert_eq!(fixture.refused("old").await.category, "DuplicateClusterName");
+    fixture.silence().await;
+}
+
+#[tokio::test]
 async fn an_object_that_cannot_be_read_disturbs_no_other() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");

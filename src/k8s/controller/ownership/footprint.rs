@@ -44,6 +44,9 @@ struct Member {
 /// The evidence that is required to treat two members as one server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Evidence {
+    /// Like `Confirmed`, but a server without a `server_uuid` must have the same address. Required to stop an owner in
+    /// another namespace, because any server can be configured with the `server_id` and host name of another.
+    Unguessable,
     /// The same identity, and the same address or connected replicas. Required to start a conflict.
     Confirmed,
     /// The same identity. Sufficient to keep a conflict, because replicas disconnect during a failover.
@@ -100,6 +103,10 @@ impl Footprint {
         self.members.values().map(|member| &member.identity)
     }
 
+    pub(super) fn servers(&self) -> impl Iterator<Item = (&ServerAddr, &Identity)> {
+        self.members.iter().map(|(addr, member)| (addr, &member.identity))
+    }
+
     pub(super) const fn has_primary(&self) -> bool {
         self.primary.is_some()
     }
@@ -126,7 +133,8 @@ impl Footprint {
         (other_addr, other): (&ServerAddr, &Member),
         evidence: Evidence,
     ) -> bool {
-        let same_replicas = !own.replica_hosts.is_disjoint(&other.replica_hosts)
+        let same_replicas = (own.has_uuid || evidence != Evidence::Unguessable)
+            && !own.replica_hosts.is_disjoint(&other.replica_hosts)
             && (addr.port() == other_addr.port() || !own.aliases.is_disjoint(&other.aliases));
         let same = evidence == Evidence::Identity || addr == other_addr || same_replicas;
         if self.primary.as_ref() == Some(addr) || owner.primary.as_ref() == Some(other_addr) {

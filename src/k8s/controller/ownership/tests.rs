@@ -7,12 +7,15 @@ use crate::{
     core::{
         observation::{Downstream, FailureKind},
         snapshot::Snapshot,
+        version::Flavor,
     },
     testing::snapshot::{Cluster, addr, policy},
 };
 
+/// The key of `namespace/name`, or of a name in the namespace `default`.
 fn key(name: &str) -> ClusterKey {
-    ClusterKey { namespace: "default".to_owned(), name: name.to_owned() }
+    let (namespace, name) = name.split_once('/').unwrap_or(("default", name));
+    ClusterKey { namespace: namespace.to_owned(), name: name.to_owned() }
 }
 
 fn register(owners: &Owners, name: &str, second: u32, status: &Value) {
@@ -169,4 +172,62 @@ fn former_owner_with_a_recorded_conflict_does_not_act_after_a_restart() {
     let owners = Owners::default();
     register(&owners, "young", 2, &json!({ "primary": "p:3306", "conditions": [stalled] }));
     assert_eq!(state(&owners, "young"), "Pending");
+}
+
+/// The status of an object that has probed the primary `p`.
+fn working() -> Value {
+    let server = json!({ "address": "p:3306", "role": "Primary", "state": "Answering", "writable": true,
+        "version": "8.4.0" });
+    json!({ "primary": "p:3306", "servers": [server] })
+}
+
+#[test]
+fn older_object_that_cannot_log_in_does_not_block_another_namespace() {
+    let (owners, servers) = (Owners::default(), topology("10.0.0.2"));
+    register(&owners, "a/old", 1, &Value::Null);
+    register(&owners, "b/young", 2, &Value::Null);
+    let mut denied = Cluster::primary_and_replicas(1);
+    for name in ["p", "r1"] {
+        denied.fail(name, FailureKind::Refused);
+    }
+    report(&owners, "a/old", &Snapshot { primary: None, ..denied.look() });
+    assert_eq!(report(&owners, "b/young", &servers), "Owner");
+    assert_eq!(report(&owners, "a/old", &servers), "owned by young", "also after its Secret is corrected");
+    assert_eq!(report(&owners, "b/young", &servers), "Owner");
+}
+
+#[test]
+fn older_owner_that_is_pointed_at_the_servers_of_another_namespace_loses() {
+    // After a restart, either object can be the first to report.
+    for order in [["a/old", "b/young"], ["b/young", "a/old"]] {
+        let (owners, servers) = (Owners::default(), topology("10.0.0.2"));
+        register(&owners, "a/old", 1, &json!({ "primary": "elsewhere:3306" }));
+        register(&owners, "b/young", 2, &working());
+        for name in order {
+            report(&owners, name, &servers);
+        }
+        assert_eq!([state(&owners, "a/old"), state(&owners, "b/young")], ["owned by young", "Owner"], "{order:?}");
+    }
+}
+
+#[test]
+fn imitated_mariadb_identity_does_not_stop_an_owner_in_another_namespace() {
+    let (owners, mut servers) = (Owners::default(), topology("10.0.0.2"));
+    for seen in servers.servers.values_mut().filter_map(|state| state.last.as_mut()) {
+        seen.identity.version.flavor = Flavor::MariaDb;
+    }
+    register(&owners, "a/old", 1, &working());
+    register(&owners, "b/young", 2, &working());
+    report(&owners, "a/old", &servers);
+    assert_eq!(report(&owners, "b/young", &readdressed(servers, 3306)), "Owner");
+}
+
+#[test]
+fn older_object_with_a_recorded_conflict_waits_for_the_owner_after_a_restart() {
+    let stalled = json!({ "type": "Stalled", "status": "True", "reason": REASON, "message": "",
+        "lastTransitionTime": "2026-01-01T00:00:00Z" });
+    let owners = Owners::default();
+    register(&owners, "a/old", 1, &json!({ "conditions": [stalled] }));
+    register(&owners, "b/young", 2, &working());
+    assert_eq!(report(&owners, "a/old", &topology("10.0.0.2")), "Pending");
 }

@@ -30,7 +30,7 @@ pub fn wish(spec: &MysqlClusterSpec) -> Option<Wish> {
 }
 
 /// What else is to lead clients to the servers of the object named `cluster`.
-pub(super) fn wishes(cluster: &str, spec: &MysqlClusterSpec) -> Wishes {
+pub(in crate::k8s::controller) fn wishes(cluster: &str, spec: &MysqlClusterSpec) -> Wishes {
     let routing = spec.routing.clone().unwrap_or_default();
     let name = routing.dns.as_ref().and_then(|zone| zone.name.clone().or_else(|| spec.domain.clone()));
     let dns = routing.dns.zip(name).map(|(zone, name)| DnsWish {
