@@ -1570,6 +1570,60 @@ spec:
               primary:
                 description: Address of the primary.
                 type: string
+              primaryWorkload:
+                description: |-
+                  Outside feeds and scheduled events that run on the primary. An operator that starts during a failover or switchover reads them
+                  here, and moves them to the new primary.
+                properties:
+                  disabledEvents:
+                    description: Events with status DISABLED; at most 500.
+                    items:
+                      description: A scheduled event of MySQL.
+                      properties:
+                        name:
+                          description: Name of the event.
+                          type: string
+                        schema:
+                          description: Schema that contains the event.
+                          type: string
+                      required:
+                      - name
+                      - schema
+                      type: object
+                    type: array
+                  enabledEvents:
+                    description: Events with status ENABLED; at most 500.
+                    items:
+                      description: A scheduled event of MySQL.
+                      properties:
+                        name:
+                          description: Name of the event.
+                          type: string
+                        schema:
+                          description: Schema that contains the event.
+                          type: string
+                      required:
+                      - name
+                      - schema
+                      type: object
+                    type: array
+                  epoch:
+                    description: >-
+                      Epoch in which they were last seen on a writable primary. While it is below
+                      status.epoch, they are being moved.
+                    format: int64
+                    type: integer
+                  eventScheduler:
+                    description: Whether event_scheduler is ON.
+                    type: boolean
+                  feeds:
+                    description: Sources of the outside feeds, as host:port.
+                    items:
+                      type: string
+                    type: array
+                required:
+                - epoch
+                type: object
               quarantined:
                 description: |-
                   Servers with transactions that the primary lacks: an old primary that is back, or a replica that somebody wrote

@@ -18,7 +18,9 @@ spec:
     readOnlyPrimary: DetectOnly
     stalledPrimary: DetectOnly
   hooks:
-  - job:
+  - events:
+    - OnFailureDetection
+    job:
       command:
       - bash
       - -c
@@ -27,9 +29,9 @@ spec:
         '"${ORC_COUNT_REPLICAS}"' replicas'
       image: registry.example/scripts:1
     name: on-failure-detection-1
-    "on":
-    - OnFailureDetection
-  - job:
+  - events:
+    - PreSwitchover
+    job:
       command:
       - bash
       - -c
@@ -38,10 +40,11 @@ spec:
         "${ORC_SUCCESSOR_HOST}"
       image: registry.example/scripts:1
     name: pre-switchover-1
-    "on":
-    - PreSwitchover
     wait: false
-  - failurePolicy: Abort
+  - events:
+    - PreFailover
+    - PreSwitchover
+    failurePolicy: Abort
     job:
       command:
       - bash
@@ -49,10 +52,9 @@ spec:
       - /scripts/may-fail-over "${ORC_FAILURE_CLUSTER_ALIAS}"
       image: registry.example/scripts:1
     name: pre-failover-1
-    "on":
-    - PreFailover
-    - PreSwitchover
-  - job:
+  - events:
+    - PostPrimaryFailover
+    job:
       command:
       - bash
       - -c
@@ -62,9 +64,9 @@ spec:
         /scripts/swapped $1 $2
       image: registry.example/scripts:1
     name: post-take-master-1
-    "on":
+  - events:
     - PostPrimaryFailover
-  - job:
+    job:
       command:
       - bash
       - -c
@@ -73,24 +75,25 @@ spec:
         "${ORC_SUCCESSOR_HOST}":"${ORC_SUCCESSOR_PORT}"
       image: registry.example/scripts:1
     name: post-primary-failover-1
-    "on":
-    - PostPrimaryFailover
-  - job:
+  - events:
+    - PostFailover
+    job:
       command:
       - bash
       - -c
       - ssh monitor 'reload '"${ORC_FAILURE_CLUSTER_ALIAS}"''
       image: registry.example/scripts:1
     name: post-failover-1
-    "on":
-    - PostFailover
   port: 3307
   promotion:
     lagQuery: SELECT TIMESTAMPDIFF(SECOND, beat, NOW()) FROM platform.heartbeat
     maxLag: 5m
     rules:
     - match:
-        host: backup-*
+        hostPattern: ^backup-
+      rule: MustNot
+    - match:
+        hostPattern: -(report|stage)[.]
       rule: MustNot
     within: Zone
   queries:
@@ -124,7 +127,9 @@ spec:
     readOnlyPrimary: DetectOnly
     stalledPrimary: DetectOnly
   hooks:
-  - job:
+  - events:
+    - OnFailureDetection
+    job:
       command:
       - bash
       - -c
@@ -133,9 +138,9 @@ spec:
         '"${ORC_COUNT_REPLICAS}"' replicas'
       image: registry.example/scripts:1
     name: on-failure-detection-1
-    "on":
-    - OnFailureDetection
-  - job:
+  - events:
+    - PreSwitchover
+    job:
       command:
       - bash
       - -c
@@ -144,10 +149,11 @@ spec:
         "${ORC_SUCCESSOR_HOST}"
       image: registry.example/scripts:1
     name: pre-switchover-1
-    "on":
-    - PreSwitchover
     wait: false
-  - failurePolicy: Abort
+  - events:
+    - PreFailover
+    - PreSwitchover
+    failurePolicy: Abort
     job:
       command:
       - bash
@@ -155,10 +161,9 @@ spec:
       - /scripts/may-fail-over "${ORC_FAILURE_CLUSTER_ALIAS}"
       image: registry.example/scripts:1
     name: pre-failover-1
-    "on":
-    - PreFailover
-    - PreSwitchover
-  - job:
+  - events:
+    - PostPrimaryFailover
+    job:
       command:
       - bash
       - -c
@@ -168,9 +173,9 @@ spec:
         /scripts/swapped $1 $2
       image: registry.example/scripts:1
     name: post-take-master-1
-    "on":
+  - events:
     - PostPrimaryFailover
-  - job:
+    job:
       command:
       - bash
       - -c
@@ -179,23 +184,24 @@ spec:
         "${ORC_SUCCESSOR_HOST}":"${ORC_SUCCESSOR_PORT}"
       image: registry.example/scripts:1
     name: post-primary-failover-1
-    "on":
-    - PostPrimaryFailover
-  - job:
+  - events:
+    - PostFailover
+    job:
       command:
       - bash
       - -c
       - ssh monitor 'reload '"${ORC_FAILURE_CLUSTER_ALIAS}"''
       image: registry.example/scripts:1
     name: post-failover-1
-    "on":
-    - PostFailover
   promotion:
     lagQuery: SELECT TIMESTAMPDIFF(SECOND, beat, NOW()) FROM platform.heartbeat
     maxLag: 5m
     rules:
     - match:
-        host: backup-*
+        hostPattern: ^backup-
+      rule: MustNot
+    - match:
+        hostPattern: -(report|stage)[.]
       rule: MustNot
     within: Zone
   queries:
@@ -226,7 +232,9 @@ spec:
     readOnlyPrimary: Automatic
     stalledPrimary: DetectOnly
   hooks:
-  - job:
+  - events:
+    - OnFailureDetection
+    job:
       command:
       - bash
       - -c
@@ -235,9 +243,9 @@ spec:
         '"${ORC_COUNT_REPLICAS}"' replicas'
       image: registry.example/scripts:1
     name: on-failure-detection-1
-    "on":
-    - OnFailureDetection
-  - job:
+  - events:
+    - PreSwitchover
+    job:
       command:
       - bash
       - -c
@@ -246,10 +254,11 @@ spec:
         "${ORC_SUCCESSOR_HOST}"
       image: registry.example/scripts:1
     name: pre-switchover-1
-    "on":
-    - PreSwitchover
     wait: false
-  - failurePolicy: Abort
+  - events:
+    - PreFailover
+    - PreSwitchover
+    failurePolicy: Abort
     job:
       command:
       - bash
@@ -257,10 +266,9 @@ spec:
       - /scripts/may-fail-over "${ORC_FAILURE_CLUSTER_ALIAS}"
       image: registry.example/scripts:1
     name: pre-failover-1
-    "on":
-    - PreFailover
-    - PreSwitchover
-  - job:
+  - events:
+    - PostPrimaryFailover
+    job:
       command:
       - bash
       - -c
@@ -270,9 +278,9 @@ spec:
         /scripts/swapped $1 $2
       image: registry.example/scripts:1
     name: post-take-master-1
-    "on":
+  - events:
     - PostPrimaryFailover
-  - job:
+    job:
       command:
       - bash
       - -c
@@ -281,26 +289,24 @@ spec:
         "${ORC_SUCCESSOR_HOST}":"${ORC_SUCCESSOR_PORT}"
       image: registry.example/scripts:1
     name: post-primary-failover-1
-    "on":
-    - PostPrimaryFailover
-  - job:
+  - events:
+    - PostFailover
+    job:
       command:
       - bash
       - -c
       - ssh monitor 'reload '"${ORC_FAILURE_CLUSTER_ALIAS}"''
       image: registry.example/scripts:1
     name: post-failover-1
-    "on":
-    - PostFailover
   promotion:
     lagQuery: SELECT TIMESTAMPDIFF(SECOND, beat, NOW()) FROM platform.heartbeat
     maxLag: 5m
     rules:
     - match:
-        host: backup-*
+        hostPattern: ^backup-
       rule: MustNot
     - match:
-        host: db-shop-report.ams1.example.com
+        hostPattern: -(report|stage)[.]
       rule: MustNot
     within: Zone
   queries:
@@ -334,15 +340,15 @@ spec:
       readOnlyPrimary: DetectOnly
       stalledPrimary: DetectOnly
     hooks:
-    - job:
+    - events:
+      - PostFailover
+      job:
         command:
         - sh
         - -c
         - /scripts/after "${ORC_FAILED_HOST}"
         image: registry.example/scripts:1
       name: post-failover-1
-      "on":
-      - PostFailover
     promotion:
       lagQuery: SELECT lag FROM platform.lag
       relayLog: Refuse
@@ -367,54 +373,118 @@ spec:
     readOnlyPrimary: DetectOnly
     stalledPrimary: DetectOnly
   hooks:
-  - failurePolicy: Abort
+  - events:
+    - PreFailover
+    failurePolicy: Abort
     job:
       command:
       - bash
       - -c
       - |-
         [ -z "$ORC_COMMAND" ] && [ "$ORC_INSTANCE_TYPE" != intermediate-master ] || exit 0
-        /usr/local/bin/power_manager --command=stop --host="$ORC_FAILED_HOST" --ip="$ORC_FAILED_HOST" --port="$ORC_FAILED_PORT"
+        case "$ORC_FAILED_HOST:$ORC_FAILED_PORT" in
+          10.0.0.1:3306) old=(--host=db-1.example --ssh_user=root) ;;
+          10.0.0.2:3306) old=(--host=db-2.example --ssh_user=root) ;;
+          *) old=(--host="$ORC_FAILED_HOST" --ssh_user=root) ;;
+        esac
+        /usr/local/bin/power_manager --command=stop --ip="$ORC_FAILED_HOST" --port="$ORC_FAILED_PORT" "${old[@]}"
         code=$?; [ $code = 10 ] || exit $code
       image: registry.example/scripts:1
     name: shutdown
-    "on":
-    - PreFailover
-  - job:
+  - events:
+    - PostPrimaryFailover
+    job:
       command:
       - bash
       - -c
       - |-
         [ -z "$BATON_SWITCHOVER" ] && [ "$ORC_INSTANCE_TYPE" != intermediate-master ] || exit 0
-        /usr/local/bin/master_ip_failover --command=start --orig_master_host="$ORC_FAILED_HOST" --orig_master_ip="$ORC_FAILED_HOST" --orig_master_port="$ORC_FAILED_PORT" --new_master_host="$ORC_SUCCESSOR_HOST" --new_master_ip="$ORC_SUCCESSOR_HOST" --new_master_port="$ORC_SUCCESSOR_PORT"
+        case "$ORC_FAILED_HOST:$ORC_FAILED_PORT" in
+          10.0.0.1:3306) old=(--orig_master_host=db-1.example) ;;
+          10.0.0.2:3306) old=(--orig_master_host=db-2.example) ;;
+          *) old=(--orig_master_host="$ORC_FAILED_HOST") ;;
+        esac
+        case "$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT" in
+          10.0.0.1:3306) new=(--new_master_host=db-1.example --ssh_user=root) ;;
+          10.0.0.2:3306) new=(--new_master_host=db-2.example --ssh_user=root) ;;
+          *) new=(--new_master_host="$ORC_SUCCESSOR_HOST" --ssh_user=root) ;;
+        esac
+        /usr/local/bin/master_ip_failover --command=start --orig_master_ip="$ORC_FAILED_HOST" --orig_master_port="$ORC_FAILED_PORT" "${old[@]}" --new_master_ip="$ORC_SUCCESSOR_HOST" --new_master_port="$ORC_SUCCESSOR_PORT" "${new[@]}" --new_master_user="$MHA_USER" --new_master_password="$MHA_PASSWORD"
         code=$?; [ $code = 10 ] || exit $code
+      env:
+      - name: MHA_USER
+        valueFrom:
+          secretKeyRef:
+            key: username
+            name: shop-mysql
+      - name: MHA_PASSWORD
+        valueFrom:
+          secretKeyRef:
+            key: password
+            name: shop-mysql
       image: registry.example/scripts:1
     name: master-ip-failover
-    "on":
-    - PostPrimaryFailover
-  - job:
+  - events:
+    - PostSwitchover
+    job:
       command:
       - bash
       - -c
       - |-
-        /usr/local/bin/master_ip_online_change --command=start --orig_master_host="$ORC_FAILED_HOST" --orig_master_ip="$ORC_FAILED_HOST" --orig_master_port="$ORC_FAILED_PORT" --new_master_host="$ORC_SUCCESSOR_HOST" --new_master_ip="$ORC_SUCCESSOR_HOST" --new_master_port="$ORC_SUCCESSOR_PORT" --orig_master_is_new_slave
+        case "$ORC_FAILED_HOST:$ORC_FAILED_PORT" in
+          10.0.0.1:3306) old=(--orig_master_host=db-1.example --orig_master_ssh_user=root) ;;
+          10.0.0.2:3306) old=(--orig_master_host=db-2.example --orig_master_ssh_user=root) ;;
+          *) old=(--orig_master_host="$ORC_FAILED_HOST" --orig_master_ssh_user=root) ;;
+        esac
+        case "$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT" in
+          10.0.0.1:3306) new=(--new_master_host=db-1.example --new_master_ssh_user=root) ;;
+          10.0.0.2:3306) new=(--new_master_host=db-2.example --new_master_ssh_user=root) ;;
+          *) new=(--new_master_host="$ORC_SUCCESSOR_HOST" --new_master_ssh_user=root) ;;
+        esac
+        /usr/local/bin/master_ip_online_change --command=start --orig_master_ip="$ORC_FAILED_HOST" --orig_master_port="$ORC_FAILED_PORT" "${old[@]}" --orig_master_user="$MHA_USER" --orig_master_password="$MHA_PASSWORD" --new_master_ip="$ORC_SUCCESSOR_HOST" --new_master_port="$ORC_SUCCESSOR_PORT" "${new[@]}" --new_master_user="$MHA_USER" --new_master_password="$MHA_PASSWORD" --orig_master_is_new_slave
         code=$?; [ $code = 10 ] || exit $code
+      env:
+      - name: MHA_USER
+        valueFrom:
+          secretKeyRef:
+            key: username
+            name: shop-mysql
+      - name: MHA_PASSWORD
+        valueFrom:
+          secretKeyRef:
+            key: password
+            name: shop-mysql
       image: registry.example/scripts:1
     name: master-ip-online-change
-    "on":
-    - PostSwitchover
-  - job:
+  - events:
+    - PostFailover
+    - PostUnsuccessfulFailover
+    job:
       command:
       - bash
       - -c
       - |-
+        BATON_MESSAGE=$(printf %s "$BATON_MESSAGE" | LC_ALL=C tr -c 'A-Za-z0-9\200-\377.,:/@+_-' ' ')
+        BATON_LOG=$(printf %s "$BATON_LOG" | LC_ALL=C tr -c 'A-Za-z0-9\200-\377.,:/@+_-' ' ')
         [ -z "$BATON_SWITCHOVER" ] && [ "$ORC_INSTANCE_TYPE" != intermediate-master ] || exit 0
-        /usr/local/bin/send_report --orig_master_host="$ORC_FAILED_HOST" --new_master_host="$ORC_SUCCESSOR_HOST" --new_slave_hosts="$ORC_REPLICA_HOSTS" --subject="$BATON_CLUSTER_NAME: failover of $ORC_FAILED_HOST: $BATON_PHASE" --body="$BATON_MESSAGE $BATON_LOG"
+        replicas=
+        for replica in ${ORC_REPLICA_HOSTS//,/ }; do
+          [[ ",$ORC_LOST_REPLICAS,$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT," = *",$replica,"* ]] || replicas+=,${replica%:*}
+        done
+        case "$ORC_FAILED_HOST:$ORC_FAILED_PORT" in
+          10.0.0.1:3306) old=(--orig_master_host=db-1.example) ;;
+          10.0.0.2:3306) old=(--orig_master_host=db-2.example) ;;
+          *) old=(--orig_master_host="$ORC_FAILED_HOST") ;;
+        esac
+        case "$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT" in
+          10.0.0.1:3306) new=(--new_master_host=db-1.example) ;;
+          10.0.0.2:3306) new=(--new_master_host=db-2.example) ;;
+          *) new=(--new_master_host="$ORC_SUCCESSOR_HOST") ;;
+        esac
+        [ -z "$ORC_SUCCESSOR_HOST" ] || promoted=("${new[@]}" --new_slave_hosts="${replicas#,}")
+        /usr/local/bin/send_report "${old[@]}" "${promoted[@]}" --conf=app1.cnf --subject="$BATON_CLUSTER_NAME: failover of $ORC_FAILED_HOST: $BATON_PHASE" --body="$BATON_MESSAGE $BATON_LOG"
       image: registry.example/scripts:1
     name: report
-    "on":
-    - PostFailover
-    - PostUnsuccessfulFailover
   servers:
   - host: "10.0.0.1"
     promotion: Prefer
