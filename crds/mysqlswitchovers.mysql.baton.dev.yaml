@@ -73,6 +73,11 @@ spec:
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                    24h
+                  rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
               notBefore:
                 description: Not begun before this time.
                 format: date-time

@@ -1843,7 +1843,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the primary of a cluster, whatever it is like
+      summary: Fails over to the best replica, whatever the state of the primary
       tags:
       - changes
   "/force-master-failover/{hint}/{to}/{to_port}":
@@ -1868,7 +1868,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the primary of a cluster, whatever it is like
+      summary: "Refused: force-master-takeover takes a target"
       tags:
       - changes
   "/force-master-failover/{host}/{port}":
@@ -1892,7 +1892,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the primary of a cluster, whatever it is like
+      summary: Fails over to the best replica, whatever the state of the primary
       tags:
       - changes
   "/force-master-failover/{host}/{port}/{to}/{to_port}":
@@ -1918,7 +1918,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the primary of a cluster, whatever it is like
+      summary: "Refused: force-master-takeover takes a target"
       tags:
       - changes
   "/force-master-takeover/{hint}":
@@ -1941,7 +1941,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the primary of a cluster, whatever it is like
+      summary: "Refused: force-master-failover chooses a target"
       tags:
       - changes
   "/force-master-takeover/{hint}/{to}/{to_port}":
@@ -1966,7 +1966,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the primary of a cluster, whatever it is like
+      summary: Fails over to a direct replica, whatever the state of the primary
       tags:
       - changes
   "/force-master-takeover/{host}/{port}":
@@ -1990,7 +1990,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the primary of a cluster, whatever it is like
+      summary: "Refused: force-master-failover chooses a target"
       tags:
       - changes
   "/force-master-takeover/{host}/{port}/{to}/{to_port}":
@@ -2016,7 +2016,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Replaces the primary of a cluster, whatever it is like
+      summary: Fails over to a direct replica, whatever the state of the primary
       tags:
       - changes
   "/forget-cluster/{hint}":
@@ -2101,7 +2101,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the healthy primary of a cluster hand over to a replica
+      summary: Switches over from a healthy primary to the best replica
       tags:
       - changes
   "/graceful-master-takeover-auto/{hint}/{to}/{to_port}":
@@ -2126,7 +2126,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the healthy primary of a cluster hand over to a replica
+      summary: Switches over from a healthy primary to a direct replica
       tags:
       - changes
   "/graceful-master-takeover-auto/{host}/{port}":
@@ -2150,7 +2150,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the healthy primary of a cluster hand over to a replica
+      summary: Switches over from a healthy primary to the best replica
       tags:
       - changes
   "/graceful-master-takeover-auto/{host}/{port}/{to}/{to_port}":
@@ -2176,7 +2176,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the healthy primary of a cluster hand over to a replica
+      summary: Switches over from a healthy primary to a direct replica
       tags:
       - changes
   "/graceful-master-takeover/{hint}":
@@ -2199,7 +2199,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the healthy primary of a cluster hand over to a replica
+      summary: Switches over from a healthy primary to its only replica
       tags:
       - changes
   "/graceful-master-takeover/{hint}/{to}/{to_port}":
@@ -2224,7 +2224,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the healthy primary of a cluster hand over to a replica
+      summary: Switches over from a healthy primary to a direct replica
       tags:
       - changes
   "/graceful-master-takeover/{host}/{port}":
@@ -2248,7 +2248,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the healthy primary of a cluster hand over to a replica
+      summary: Switches over from a healthy primary to its only replica
       tags:
       - changes
   "/graceful-master-takeover/{host}/{port}/{to}/{to_port}":
@@ -2274,7 +2274,7 @@ paths:
           description: Done
         default:
           $ref: "#/components/responses/Error"
-      summary: Has the healthy primary of a cluster hand over to a replica
+      summary: Switches over from a healthy primary to a direct replica
       tags:
       - changes
   "/gtid-errant-inject-empty/{host}/{port}":

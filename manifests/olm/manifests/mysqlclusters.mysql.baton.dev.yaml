@@ -97,6 +97,10 @@ spec:
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
                     x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                     - message: heartbeatInterval must be from 100ms to 60s
                       rule: >-
                         self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
@@ -118,6 +122,10 @@ spec:
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
                     x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                     - message: stallAfter must be from 2s to 10m
                       rule: >-
                         self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
@@ -133,11 +141,14 @@ spec:
                   writeCanary:
                     default: "Off"
                     description: |-
-                      On: Baton commits a row of its own (table baton.canary) on the primary every second, so that a stall is noticed
-                      while no client writes. One such commit is under way at most.
+                      Enabled: Baton commits a row of its own (table baton.canary) on the primary every second, so that a stall is noticed
+                      while no client writes. One such commit is under way at most. On and Off mean the same as Enabled and Disabled, but
+                      need quotes in YAML.
                     enum:
                     - "Off"
                     - "On"
+                    - Disabled
+                    - Enabled
                     type: string
                 type: object
               discovery:
@@ -248,6 +259,11 @@ spec:
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   dataLoss:
                     description: |-
                       A failover that may lose acknowledged transactions. Without a word about it, one that is known to lose some is refused
@@ -386,8 +402,8 @@ spec:
                   priority:
                     default: 0
                     description: |-
-                      When more clusters need a failover at the same moment than the operator carries out at once, those with a higher
-                      priority begin first; of those with the same, who needed it first. Who has waited for 10 s comes before all of them.
+                      Order among the clusters of this namespace when more of them need a failover than the operator runs at once. A
+                      higher priority starts first, and a cluster that has waited for 10 s precedes all priorities. Default: 0.
                     maximum: 1000.0
                     minimum: 0.0
                     type: integer
@@ -419,6 +435,10 @@ spec:
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
                     x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                     - message: failover.rebuildTimeout must be from 1m to 168h
                       rule: >-
                         self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >=
@@ -470,6 +490,11 @@ spec:
                               maxLength: 20
                               pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                               type: string
+                              x-kubernetes-validations:
+                              - message: >-
+                                  must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                                  24h
+                                rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                             zone:
                               description: Zone that is updated.
                               maxLength: 253
@@ -482,6 +507,23 @@ spec:
                       required:
                       - rfc2136
                       type: object
+                    events:
+                      description: Events that run the hook, for example PostFailover.
+                      items:
+                        description: What a hook is about.
+                        enum:
+                        - OnFailureDetection
+                        - PreSwitchover
+                        - PreFailover
+                        - PostPrimaryFailover
+                        - PostIntermediateFailover
+                        - PostFailover
+                        - PostUnsuccessfulFailover
+                        - PostSwitchover
+                        type: string
+                      maxItems: 8
+                      minItems: 1
+                      type: array
                     failurePolicy:
                       default: Ignore
                       description: "Abort: a failure of a Pre hook refuses the operation. Ignore: a failure is only reported."
@@ -713,7 +755,9 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     "on":
-                      description: Events that run it.
+                      description: >-
+                        Another name for events. It needs quotes in YAML ("on"), because kubectl and
+                        Helm read an unquoted on as true.
                       items:
                         description: What a hook is about.
                         enum:
@@ -775,19 +819,27 @@ spec:
                       maxLength: 20
                       pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                          24h
+                        rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                     wait:
                       default: true
                       description: Whether later hooks of the same event wait for this one.
                       type: boolean
                   required:
                   - name
-                  - "on"
                   type: object
                   x-kubernetes-validations:
                   - message: a hook must have exactly one of http, sql, dns, job and podTemplateName
                     rule: "[has(self.http), has(self.sql), has(self.dns), has(self.job), has(self.podTemplateName)].filter(given, given).size() == 1"
+                  - message: >-
+                      a hook needs exactly one of events and on; prefer events, because YAML reads an
+                      unquoted on as true
+                    rule: has(self.events) != has(self.on)
                   - message: "a hook with dns must have a name and be on PostPrimaryFailover or PostSwitchover: otherwise there is no new primary"
-                    rule: "!has(self.dns) || has(self.dns.rfc2136.name) && self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])"
+                    rule: "!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))"
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -912,6 +964,11 @@ spec:
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   relayLog:
                     default: Wait
                     description: "What happens when the chosen server has not applied everything it received: Wait until it has, or Refuse."
@@ -937,6 +994,13 @@ spec:
                                   match.host must be a host name or IP address in which * and ? may stand for
                                   other characters
                                 rule: self.matches('^[A-Za-z0-9._:*?-]+$')
+                            hostPattern:
+                              description: |-
+                                Regular expression that is searched for, ignoring case, in the server's address, its hostname variable and its
+                                report_host, each with and without the port. For example ^db-(backup|report).
+                              maxLength: 256
+                              minLength: 1
+                              type: string
                             labels:
                               additionalProperties:
                                 type: string
@@ -964,10 +1028,12 @@ spec:
                               type: string
                           type: object
                           x-kubernetes-validations:
-                          - message: match must name at least one of host, zone, region, labels and serverUuid
+                          - message: >-
+                              match must name at least one of host, hostPattern, zone, region, labels and
+                              serverUuid
                             rule: >-
-                              has(self.host) || has(self.zone) || has(self.region) || has(self.labels) ||
-                              has(self.serverUuid)
+                              has(self.host) || has(self.hostPattern) || has(self.zone) || has(self.region)
+                              || has(self.labels) || has(self.serverUuid)
                         rule:
                           description: Must, Prefer, Neutral, PreferNot or MustNot become primary.
                           enum:
@@ -1118,6 +1184,11 @@ spec:
                         maxLength: 20
                         pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                            24h
+                          rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                       zone:
                         description: Zone that is updated.
                         maxLength: 253
@@ -1134,6 +1205,11 @@ spec:
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   minReadable:
                     description: >-
                       When fewer replicas than this would be left, those that lag least stay.

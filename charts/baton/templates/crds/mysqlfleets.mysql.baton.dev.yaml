@@ -54,6 +54,11 @@ spec:
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                    24h
+                  rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
               prune:
                 default:
                   keepWhenDown: false
@@ -65,6 +70,11 @@ spec:
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   keepWhenDown:
                     default: false
                     description: Keep those whose cluster is not Ready.
@@ -92,6 +102,11 @@ spec:
                         maxLength: 253
                         minLength: 1
                         type: string
+                      singlePage:
+                        description: |-
+                          Reads only this URL and takes it for the complete inventory, even if the response announces further pages or rows. By default
+                          Baton follows links to the next page within the same scheme, host and port.
+                        type: boolean
                       url:
                         description: What is asked for, with GET.
                         maxLength: 2048
@@ -237,8 +252,15 @@ spec:
                 type: integer
               problems:
                 description: >-
-                  What is wrong with the inventory, and which objects are not as it says; the
-                  first 32.
+                  What is wrong with the inventory, and which objects are not as it says; at most
+                  20 entries.
+                items:
+                  type: string
+                type: array
+              warnings:
+                description: >-
+                  Parts of the inventory that were ignored or guessed, such as unknown columns.
+                  They do not affect Ready.
                 items:
                   type: string
                 type: array
