@@ -25,6 +25,8 @@ pub mod text;
 use manifest::Object;
 use report::Report;
 
+use crate::core::printable;
+
 /// Most errors that a refusal lists, and most warnings or notes of one kind in a report.
 const PROBLEMS_MAX: usize = 20;
 /// Most characters of a name or value that a message quotes.
@@ -68,7 +70,7 @@ impl From<String> for Refused {
 impl Refused {
     /// Keeps the first errors and makes them safe to print.
     fn bounded(self) -> Self {
-        Self(bounded(self.0).iter().map(String::as_str).map(printable).collect())
+        Self(bounded(self.0).iter().map(String::as_str).map(printable::line).collect())
     }
 }
 
@@ -86,11 +88,4 @@ fn bounded(mut messages: Vec<String>) -> Vec<String> {
 fn shortened(text: &str) -> String {
     let end = text.char_indices().nth(QUOTED_LEN_MAX).and_then(|(end, _)| text.get(..end));
     end.map_or_else(|| text.to_owned(), |start| format!("{start}..."))
-}
-
-/// Escapes control characters, which a terminal would obey.
-fn printable(text: &str) -> String {
-    let mut result = String::with_capacity(text.len());
-    text.chars().for_each(|c| if c.is_control() { result.extend(c.escape_default()) } else { result.push(c) });
-    result
 }

@@ -96,20 +96,25 @@ pub(super) fn run(import: Import) -> ExitCode {
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(errors) => errors.split("\nerror: ").fold(ExitCode::FAILURE, |_, error| fail(error, 1)),
+        Err(Refused(reasons)) => {
+            for reason in &reasons {
+                fail(reason, 1);
+            }
+            ExitCode::FAILURE
+        }
     }
 }
 
-fn of_orchestrator(given: Orchestrator) -> Result<(), String> {
+fn of_orchestrator(given: Orchestrator) -> Result<(), Refused> {
     let clusters = orchestrator::Clusters { named: given.cluster, fleet: given.fleet };
     let mut warnings = Vec::new();
     let text = load(&given.file, &mut warnings)?;
     print(orchestrator::import(&text, &clusters, &given.wishes.options()), warnings, &given.wishes)
 }
 
-fn of_mha(given: &Mha) -> Result<(), String> {
+fn of_mha(given: &Mha) -> Result<(), Refused> {
     let named = given.file.file_stem().map(|stem| stem.to_string_lossy().into_owned()).filter(|stem| stem != "-");
-    let name = given.name.clone().or(named).ok_or("standard input has no name: give --name")?;
+    let name = given.name.clone().or(named).ok_or_else(|| "standard input has no name: give --name".to_owned())?;
     let mut warnings = Vec::new();
     let global = given.global.as_deref().map(|path| load(path, &mut warnings)).transpose()?;
     let text = load(&given.file, &mut warnings)?;
@@ -142,8 +147,8 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     read.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, wishes: &Wishes) -> Result<(), String> {
-    let mut imported = outcome.map_err(|refused| refused.0.join("\nerror: "))?;
+fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, wishes: &Wishes) -> Result<(), Refused> {
+    let mut imported = outcome?;
     warnings.append(&mut imported.report.next);
     imported.report.next = warnings;
     let report = imported.report.to_string();
@@ -152,8 +157,8 @@ fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, wishes: 
         None => std::io::stderr().lock().write_all(report.as_bytes()).map_err(|error| error.to_string())?,
     }
     if imported.objects.is_empty() {
-        return Err("the file names no cluster: give --cluster NAME=HOST:PORT".to_owned());
+        return Err("the file names no cluster: give --cluster NAME=HOST:PORT".to_owned().into());
     }
     let manifests = manifest::yaml(&imported.objects).map_err(|error| error.to_string())?;
-    std::io::stdout().lock().write_all(manifests.as_bytes()).map_err(|error| error.to_string())
+    std::io::stdout().lock().write_all(manifests.as_bytes()).map_err(|error| error.to_string().into())
 }

@@ -9,10 +9,13 @@ use k8s_openapi::{
 use serde_json::{Map, Value, json};
 
 use super::{Options, Refused};
-use crate::api::{
-    MysqlCluster, MysqlClusterSpec, MysqlFleet, MysqlFleetSpec,
-    crds::{self, RenderError},
-    mysql_fleet::{INTERVAL, Prune, Seed, Source},
+use crate::{
+    api::{
+        MysqlCluster, MysqlClusterSpec, MysqlFleet, MysqlFleetSpec,
+        crds::{self, RenderError},
+        mysql_fleet::{INTERVAL, Prune, Seed, Source},
+    },
+    core::printable,
 };
 
 /// Name of the Secret with Baton's account. An import puts the name of its cluster or fleet in front.
@@ -180,5 +183,11 @@ pub fn values(objects: &[Object]) -> Result<Vec<Value>, RenderError> {
 /// # Errors
 /// [`RenderError`], a defect of this program.
 pub fn yaml(objects: &[Object]) -> Result<String, RenderError> {
-    values(objects)?.iter().map(|value| Ok(format!("---\n{}", crds::yaml(value)?))).collect()
+    let document = |value: &Value| {
+        let yaml = crds::yaml(value)?;
+        // The YAML writer leaves tabs and bidirectional controls as they are. JSON can escape them, and is valid YAML.
+        let json = || printable::json(&format!("{value:#}\n"));
+        Ok(format!("---\n{}", if printable::is_plain(&yaml) { yaml } else { json() }))
+    };
+    values(objects)?.iter().map(document).collect()
 }

@@ -8,10 +8,11 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    bounded, printable,
+    bounded,
     settings::{Becomes, Group, nearest},
     shortened,
 };
+use crate::core::printable;
 
 /// Longest value that is shown, in characters.
 const VALUE_LEN_MAX: usize = 80;
@@ -199,12 +200,15 @@ impl fmt::Display for Report {
         for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
             writeln!(f, "{title} ({})", lines.len())?;
             for line in *lines {
-                writeln!(f, "  {:width$}  {}", line.name, printable(&line.text))?;
-                line.notes.iter().try_for_each(|note| writeln!(f, "  {:width$}  - {}", "", printable(note)))?;
+                writeln!(f, "  {:width$}  {}", line.name, printable::line(&line.text))?;
+                line.notes.iter().try_for_each(|note| writeln!(f, "  {:width$}  - {}", "", printable::line(note)))?;
             }
             writeln!(f)?;
         }
         writeln!(f, "What to do")?;
-        self.next.iter().enumerate().try_for_each(|(index, step)| writeln!(f, "  {}. {}", index + 1, printable(step)))
+        self.next
+            .iter()
+            .enumerate()
+            .try_for_each(|(index, step)| writeln!(f, "  {}. {}", index + 1, printable::line(step)))
     }
 }

@@ -80,4 +80,4 @@ fn called(hook: &Called) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -65,3 +65,33 @@ fn files_are_decoded_and_read_only_up_to_the_size_limit() {
         assert_eq!((code, said.as_str()), (Some(1), "error: /dev/zero: the file is larger than the limit of 1 MiB\n"));
     }
 }
+
+#[test]
+fn values_of_the_file_reach_the_terminal_escaped() {
+    let hostile = "x\nFORGED\nerror: FORGED\r\x1b[2J\u{9b}\u{202e}";
+    let query = format!("SELECT '{hostile}'");
+    let accepted = serde_json::json!({
+        "MySQLTopologyUser": "orc", "DetectDataCenterQuery": query, "PostFailoverProcesses": [format!("echo '{hostile}'")],
+        "MySQLTopologySSLCAFile": hostile, "MySQLTopologyUseMutualTLS": true, hostile: 1,
+    });
+    let refused = serde_json::json!({ "InstancePollSeconds": hostile, "DataCenterPattern": format!("({hostile}") });
+    let mha = "[server default]\nmaster_ip_failover_script=/a\x1b[2J\nb\x1b[2J=1\n[server1]\nhostname=db-1\n";
+    let orchestrator = ["orchestrator", "-", "--cluster", "shop=db-1", "--hook-image", "tools"];
+    for (arguments, text, exit) in [
+        (&orchestrator[..], accepted.to_string(), Some(0)),
+        (&orchestrator[..], refused.to_string(), Some(1)),
+        (&["mha", "-", "--name", "a"][..], mha.to_owned(), None),
+        (&["mha", hostile, "--name", "a"][..], String::new(), Some(1)),
+    ] {
+        let (code, manifests, messages) = import(arguments, &text);
+        assert!(exit.is_none() || code == exit, "{messages}");
+        let special = |character: char| character != '\n' && character.is_control() || character == '\u{202e}';
+        assert!(!manifests.contains(special) && !messages.contains(special), "{manifests:?} {messages:?}");
+        let forged = |line: &str| line.trim_start_matches("error: ").trim_start().starts_with("FORGED");
+        assert!(!messages.lines().any(forged), "{messages}");
+        if exit == Some(0) {
+            let objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&manifests).unwrap();
+            assert!(objects.iter().any(|object| object["spec"]["queries"]["zone"] == query), "{manifests}");
+        }
+    }
+}

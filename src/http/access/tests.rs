@@ -202,7 +202,7 @@ async fn users_have_passwords_and_nobody_learns_who_is_one() {
         assert_eq!(house.status(TAKEOVER, &headers).await, changes, "{name}");
     }
     let wishes = house.known.wishes();
-    let by = "\"root at 10.0.0.1 through the orchestrator API\"";
+    let by = "asked for by root at 10.0.0.1 through the orchestrator API\"";
     assert!(wishes.len() == 1 && wishes[0].contains(by), "{wishes:?}");
 }
 

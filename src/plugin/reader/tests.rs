@@ -6,8 +6,8 @@ use serde_json::json;
 use super::*;
 use crate::{
     api::common::Duration,
-    core::{id::ServerAddr, prognosis::Told},
-    engine::{facts::History, foresee, picture::Picture},
+    core::prognosis::Told,
+    engine::foresee,
     plugin::{
         Session, Wait, ack, doctor, explain, failover, history,
         logs::{self, Operator, tests::spoken},
@@ -71,9 +71,7 @@ fn api_server() -> ApiServer {
     cluster["status"]["analyses"] = degraded()["status"]["analyses"].take();
     cluster["status"]["quarantined"] = quarantined()["status"]["quarantined"].take();
     record["spec"]["cause"]["reason"] = json!("");
-    let picture = snapshot::Cluster::primary_and_replicas(2).look();
-    let picture = Picture::new(picture, snapshot::policy(), History::default(), None);
-    let what = foresee::kill(&picture, &"p:3306".parse::<ServerAddr>().unwrap()).unwrap();
+    let what = foresee::kill(&simulate::tests::picture(|_| {}), &snapshot::addr("p")).unwrap();
     let mut prognosis = json!(Told { operator: "baton-a".to_owned(), version: String::new(), leads: true, what });
     [&mut cluster, &mut record, &mut prognosis].into_iter().for_each(spoil);
     server.put("mysqlclusters", &cluster);

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A primary, an intermediate one with a replica, and a server that cannot become the primary.
-fn picture(change: impl Fn(&mut Policy)) -> Picture {
+pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> Picture {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.add("r4");
     cluster.follow("r4", "r2");
