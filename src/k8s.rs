@@ -3,6 +3,7 @@
 
 pub mod apply;
 pub mod asked;
+mod audit;
 mod cache;
 pub mod changes;
 pub mod client;
@@ -16,6 +17,7 @@ pub mod hooks;
 pub mod jobs;
 pub mod lease;
 pub mod mirror;
+pub(crate) mod names;
 pub mod operations;
 pub mod past;
 pub mod records;

@@ -16,6 +16,7 @@ pub mod execute;
 pub mod login;
 pub mod look;
 pub mod options;
+mod passwords;
 pub mod rights;
 mod rows;
 pub mod session;

@@ -3,6 +3,8 @@
 //! them out, `make test` does not.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, unreachable_pub)]
 
+#[path = "cluster/admission.rs"]
+mod admission;
 #[path = "cluster/cel.rs"]
 mod cel;
 #[path = "cluster/setup.rs"]

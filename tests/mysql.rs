@@ -14,6 +14,8 @@ mod asked;
 mod checkup;
 #[path = "mysql/clone.rs"]
 mod clone;
+#[path = "mysql/discovery.rs"]
+mod discovery;
 #[path = "mysql/export.rs"]
 mod export;
 #[path = "mysql/export_s3.rs"]

@@ -10,6 +10,8 @@ mod import;
 mod krew;
 #[path = "program/name.rs"]
 mod name;
+#[path = "program/passwords.rs"]
+mod passwords;
 #[path = "program/plugin.rs"]
 mod plugin;
 #[path = "program/proxy.rs"]

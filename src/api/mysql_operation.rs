@@ -70,7 +70,7 @@ pub struct MysqlOperationSpec {
     #[schemars(length(max = 256))]
     pub reason: Option<String>,
 
-    /// Who wants it, for people.
+    /// Name of the requester. Free text, which the audit marks as unverified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub requested_by: Option<String>,

@@ -166,7 +166,7 @@ pub struct Deed {
     #[schemars(length(min = 3, max = 262))]
     pub server: Option<String>,
 
-    /// Who wanted it, and from where.
+    /// Author and client address. Not verified: any editor can write this field. The operator's log has the authenticated callers.
     #[schemars(length(max = 256))]
     pub by: String,
 

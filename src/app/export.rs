@@ -178,6 +178,7 @@ async fn write(order: &Order) -> Result<Manifest, SaveError> {
         tls: order.tls.clone(),
         queries: Queries::default(),
         read_replica_hosts: false,
+        networks: Default::default(),
         keeps_semi_sync: false,
         heartbeat_ms: 1000,
         connect_ms: 10_000,

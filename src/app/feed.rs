@@ -15,7 +15,7 @@ use crate::{
         },
         operations, records, switchovers,
     },
-    mysql::options::{Account, Options, Pem, Queries, Tls, TlsMode},
+    mysql::options::{Account, Networks, Options, Pem, Queries, Tls, TlsMode},
 };
 
 /// Longest wait for a connection to a MySQL server, in milliseconds.
@@ -118,6 +118,7 @@ pub(in crate::app) fn options(connect: &Connect) -> Options {
             connect.client.as_ref().map(|(certificate, key)| (pem(certificate), pem(key))),
             connect.tls_names.clone(),
         ),
+        networks: Networks { allowed: connect.networks.clone(), exempt_hosts: connect.exempt_hosts.clone() },
         queries: queries(connect),
         read_replica_hosts: connect.read_replica_hosts,
         keeps_semi_sync: connect.keeps_semi_sync,

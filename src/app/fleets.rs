@@ -150,16 +150,18 @@ impl Keeper {
         if let Some(problem) = misread(fleet.template()) {
             return failed("InvalidTemplate", problem.to_owned());
         }
-        let read = match fleet.source(&self.shared.client).await {
-            Ok(source) => source::read(source, fleet.single_page()).await,
+        let (secrets, read) = match fleet.source(&self.shared.client).await {
+            Ok(source) => (source.secrets(), source::read(source, fleet.single_page()).await),
             Err(error) => return failed(error.category(), error.to_string()),
         };
         let inventory = match read {
             Ok(inventory) => inventory,
-            Err(error) => return failed("SourceFailed", format!("the inventory cannot be read: {error}")),
+            Err(error) => {
+                return failed("SourceFailed", format!("the inventory cannot be read: {error}")).redacted(&secrets);
+            }
         };
         match self.members.all().await {
-            Ok(there) => self.settle(fleet, &inventory, &there, &missing).await,
+            Ok(there) => self.settle(fleet, &inventory, &there, &missing).await.redacted(&secrets),
             Err(error) => failed("ApiUnavailable", error.to_string()),
         }
     }

@@ -244,6 +244,7 @@ impl Keeper {
             let pause = if self.means.shared.leads() {
                 let began = Instant::now();
                 let result = self.lead(&wanted).await;
+                let result = result.map_err(|found| Problem { message: self.secret.redact(&found.message), ..found });
                 self.tell(&wanted, &result, began.elapsed());
                 if result.is_err() { RETRY } else { again(&wanted) }
             } else {

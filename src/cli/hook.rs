@@ -8,7 +8,11 @@ use secrecy::SecretString;
 
 use super::fail;
 use crate::{
-    core::{hook::variables::NAMES, id::ServerAddr},
+    core::{
+        hook::variables::NAMES,
+        id::ServerAddr,
+        redact::{header_secrets, redact, unlike_user},
+    },
     hooks::http::{self, Request},
     mysql::{
         error::SessionError,
@@ -155,7 +159,9 @@ async fn send(given: Http) -> Result<String, String> {
         body: given.body,
         timeout: Duration::from_secs(given.limit.timeout_seconds),
     };
-    let status = http::send(&request, &variables()).await?;
+    // An error page may quote the request's headers.
+    let secrets = request.secret_headers.values().flat_map(|value| header_secrets(value));
+    let status = http::send(&request, &variables()).await.map_err(|error| redact(&error, secrets))?;
     Ok(format!("answered with {status}"))
 }
 
@@ -221,7 +227,8 @@ async fn execute(given: Sql) -> Result<String, String> {
     let limit = Duration::from_secs(given.limit.timeout_seconds);
     // Whoever signals an error in a procedure has chosen the words.
     let words = |error: SessionError| error.to_string().trim_start_matches("error 1644: ").to_owned();
-    let changed = database.run(&given.statement, values, limit).await.map_err(words)?;
+    let redacted = |error| redact(&words(error), unlike_user(database.account.credentials()));
+    let changed = database.run(&given.statement, values, limit).await.map_err(redacted)?;
     Ok(format!("{changed} rows changed"))
 }
 

@@ -3,6 +3,8 @@
 //! Names are data: what is no address is left out, nothing is ever resolved, and how many servers a
 //! cluster can grow to is bounded, so that a hostile or broken server cannot flood the operator.
 
+pub(crate) mod readers;
+
 use std::collections::BTreeSet;
 
 use super::{
@@ -43,7 +45,31 @@ pub fn remembered<'a>(
     policy: &Policy,
 ) -> impl Iterator<Item = &'a ServerAddr> {
     let follow = policy.discovery.follow;
-    known.into_iter().filter(move |addr| follow && !policy.discovery.ignores(addr)).take(SERVERS_MAX)
+    known.into_iter().filter(move |addr| follow && admitted(policy, addr)).take(SERVERS_MAX)
+}
+
+/// Whether discovery may add the address.
+fn admitted(policy: &Policy, addr: &ServerAddr) -> bool {
+    !policy.discovery.ignores(addr) && !policy.discovery.is_outside(addr)
+}
+
+/// The source and the replicas of a server that are not probed because they are outside `discovery.networks`.
+pub(crate) fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> BTreeSet<ServerAddr> {
+    let limited = policy.discovery.follow && !policy.discovery.networks.is_empty();
+    let Some(seen) = snapshot.last(addr).filter(|_| limited) else { return BTreeSet::new() };
+    let named = sources(snapshot, policy, seen).into_iter().chain(replicas(snapshot, policy, addr, seen));
+    named.filter(|addr| policy.discovery.is_outside(addr) && !policy.discovery.ignores(addr)).collect()
+}
+
+/// Whether discovery added the address before `discovery.networks` excluded it, and no server has answered there. Its probes would go on
+/// sending the password to that address.
+fn is_excluded_stranger(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
+    let stranger = snapshot.servers.get(addr).is_some_and(|state| !state.named && state.last.is_none());
+    stranger
+        && policy.discovery.is_outside(addr)
+        && snapshot.primary.as_ref() != Some(addr)
+        && !snapshot.ledger.ackers().contains(addr)
+        && snapshot.replicas_of(addr).is_empty()
 }
 
 /// Servers that leave: the owner named them and does so no longer (a pod that is gone), or only other
@@ -53,10 +79,12 @@ pub fn remembered<'a>(
 #[must_use]
 pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     let again = |addr: &ServerAddr| same_server(snapshot, policy, addr).is_some();
+    let excluded = |addr: &ServerAddr| is_excluded_stranger(snapshot, policy, addr);
     // Most that were found stay for good, and the topology is not worked out for them.
     let may_leave = |(addr, state): &(&ServerAddr, &ServerState)| {
         let mute = state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
-        !policy.servers.contains_key(*addr) && (state.named || mute || state.is_binlog_reader() || again(addr))
+        !policy.servers.contains_key(*addr)
+            && (state.named || mute || state.is_binlog_reader() || again(addr) || excluded(addr))
     };
     let mut candidates = snapshot.servers.iter().filter(may_leave).map(|(addr, _)| addr).peekable();
     if candidates.peek().is_none() {
@@ -64,8 +92,9 @@ pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     }
     let topology = Topology::of(snapshot);
     let mentioned = mentioned(snapshot, policy);
-    let leaves =
-        |addr: &&ServerAddr| again(addr) || !mentioned.contains(*addr) && vanished(snapshot, policy, &topology, addr);
+    let leaves = |addr: &&ServerAddr| {
+        again(addr) || excluded(addr) || !mentioned.contains(*addr) && vanished(snapshot, policy, &topology, addr)
+    };
     let mut gone: Vec<_> = candidates.filter(leaves).cloned().collect();
     let acked =
         |addr: &ServerAddr| snapshot.last(addr).is_none_or(|seen| seen.semi_sync.acknowledges()) && !again(addr);
@@ -166,7 +195,7 @@ fn neighbours(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     let named = answering.flat_map(|(addr, seen)| {
         sources(snapshot, policy, seen).into_iter().chain(replicas(snapshot, policy, addr, seen))
     });
-    named.filter(|addr| !policy.discovery.ignores(addr)).collect()
+    named.filter(|addr| admitted(policy, addr)).collect()
 }
 
 /// The unknown source of a server. Of several channels only one can be this cluster's, so none is followed while that is ambiguous.
@@ -188,7 +217,10 @@ fn replicas(snapshot: &Snapshot, policy: &Policy, source: &ServerAddr, seen: &Ob
     // Without port and UUID (MySQL 5.6, MariaDB) a connection from the host of a known replica is taken for
     // that one: it may listen on any port.
     let unclear = |below: &&Downstream| below.port.is_none() && below.uuid.is_none();
-    let named = listed.filter(|below| !(unclear(below) && follower_at(snapshot, source, &below.host)));
+    let is_new = |host: &str| {
+        !follower_at(snapshot, source, host) && readers::may_be_new_replica(snapshot, (source, seen), host)
+    };
+    let named = listed.filter(|below| !unclear(below) || is_new(&below.host));
     let named = named.filter_map(|below| Some((below, address(policy, below)?)));
     named.filter(|(below, addr)| !known(snapshot, below, addr)).map(|(_, addr)| addr).collect()
 }

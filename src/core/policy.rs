@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use super::{hook::wanted::Wanted, id::ServerAddr, observation::Identity, version::Version};
+use super::{hook::wanted::Wanted, id::ServerAddr, network::Network, observation::Identity, version::Version};
 
 /// Everything that a cluster's owner decided.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -46,6 +46,23 @@ pub struct Policy {
     pub hooks: Vec<Wanted>,
     /// Which replicas clients read from.
     pub reading: Reading,
+    /// How Baton's connections check the servers' certificates.
+    #[serde(default)]
+    pub verification: Verification,
+}
+
+/// What `spec.tls` means for the servers' certificates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum Verification {
+    /// TLS is disabled.
+    NoTls,
+    /// Any certificate is accepted.
+    #[default]
+    Unverified,
+    /// Any certificate is accepted, although the spec names a CA.
+    CaNotUsed,
+    /// The certificate must be signed by the CA.
+    Verified,
 }
 
 impl Policy {
@@ -104,11 +121,20 @@ pub struct Discovery {
     /// Addresses (`host:port`) never to be followed.
     #[serde(with = "patterns")]
     pub ignore: Vec<Regex>,
+    /// Networks that discovered servers must be in. Empty: any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub networks: Vec<Network>,
     /// Port of replicas whose source does not tell.
     pub port: u16,
 }
 
 impl Discovery {
+    /// Whether the host is an IP address outside `discovery.networks`. A host name is checked when a session resolves it.
+    pub(crate) fn is_outside(&self, addr: &ServerAddr) -> bool {
+        let outside = |ip| !self.networks.iter().any(|network| network.contains(ip));
+        !self.networks.is_empty() && addr.host().parse().is_ok_and(outside)
+    }
+
     /// Whether an address matches `discovery.ignore`.
     #[must_use]
     pub fn ignores(&self, addr: &ServerAddr) -> bool {

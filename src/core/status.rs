@@ -186,6 +186,8 @@ pub struct ClusterView {
     pub ready: Answer,
     /// No automatic action.
     pub paused: Answer,
+    /// Baton's connections are encrypted, and the servers' certificates are checked.
+    pub tls_verified: Answer,
     /// The recovery that is under way, by epoch.
     pub recovering: Option<Epoch>,
     /// Where writing clients belong; `None`: nobody accepts writes.

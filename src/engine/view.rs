@@ -2,13 +2,14 @@
 //! Nothing in it ticks, so that an idle cluster costs no write.
 
 mod clients;
+mod security;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::Facts;
 use crate::core::{
     analysis::{Analysis, Code},
-    candidate,
+    candidate, discovery,
     durability::Durability,
     id::{self, ServerAddr},
     observation::{Channel, Failure, Observation, Receiver},
@@ -65,6 +66,7 @@ pub(super) fn view(
         durable: semi_sync::durable(snapshot, policy).unwrap_or_else(|| durable(snapshot, primary.as_ref())),
         ready: ready(snapshot, &writable, analyses),
         paused: paused(policy),
+        tls_verified: security::tls_verified(snapshot, policy),
         recovering: facts.recovering.map(|record| record.epoch).or(left_open),
         writer: clients::writer(snapshot, facts, primary.as_ref()),
         readers: clients::readers(snapshot, facts, topology, &quarantined),
@@ -88,9 +90,10 @@ fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&ServerAddr, &ServerSta
 
 fn binlog_readers(snapshot: &Snapshot) -> BTreeSet<String> {
     let probed = snapshot.servers.iter().filter(|(_, state)| state.is_binlog_reader());
-    let listed =
-        snapshot.servers.values().filter_map(ServerState::answering).flat_map(|seen| &seen.setup.binlog_readers);
-    probed.map(|(addr, _)| addr.host().to_owned()).chain(listed.cloned()).collect()
+    let answering = || snapshot.servers.values().filter_map(ServerState::answering);
+    let listed = answering().flat_map(|seen| &seen.setup.binlog_readers);
+    let unregistered = answering().flat_map(|seen| discovery::readers::unregistered(snapshot, seen));
+    probed.map(|(addr, _)| addr.host().to_owned()).chain(listed.cloned()).chain(unregistered).collect()
 }
 
 /// Adds why a server is left as it is.
@@ -154,6 +157,7 @@ fn server(
     );
     problems.extend(quarantined.iter().filter(|one| one.server == *addr).map(quarantine));
     problems.extend(is_empty(snapshot, addr, state).then(|| candidate::EMPTY.to_owned()));
+    problems.extend(security::outside_networks(snapshot, policy, addr));
     problems.truncate(PROBLEMS_MAX);
     ServerView {
         addr: addr.clone(),

@@ -312,7 +312,7 @@ fn tell(parts: &Parts, caller: &Caller) {
     let user = caller.name.as_deref().unwrap_or("somebody");
     let from = parts.extensions.get::<Peer>().map(|peer| peer.address.to_string()).unwrap_or_default();
     let call = parts.uri.path();
-    tracing::info!(user, from, call, "{user} at {from} asks for {call:.200}");
+    tracing::info!(target: "baton::audit", user, verified = caller.name.is_some(), from, call, "{user} at {from} asks for {call:.200}");
 }
 
 #[cfg(test)]

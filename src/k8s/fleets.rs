@@ -25,6 +25,7 @@ use crate::{
     core::{
         fleet::{PROBLEMS_MAX, Prune, Row},
         id::ClusterKey,
+        redact::{header_secrets, redact, unlike_user},
     },
 };
 
@@ -70,6 +71,21 @@ pub enum Source {
     },
     /// The lines themselves.
     Rows(Vec<Row>),
+}
+
+impl Source {
+    /// The password or the header values that are sent to the inventory.
+    pub(crate) fn secrets(&self) -> Vec<SecretString> {
+        match self {
+            Self::Sql { user, password, .. } => {
+                unlike_user((user, password.expose_secret())).into_iter().map(SecretString::from).collect()
+            }
+            Self::Http { headers, .. } => {
+                headers.values().flat_map(|value| header_secrets(value)).map(SecretString::from).collect()
+            }
+            Self::Rows(_) => Vec::new(),
+        }
+    }
 }
 
 impl std::fmt::Debug for Source {
@@ -219,6 +235,14 @@ pub struct Found {
     pub reason: &'static str,
 }
 
+impl Found {
+    /// The same without `secrets` in its problems, which quote the inventory's errors and values.
+    pub(crate) fn redacted(self, secrets: &[SecretString]) -> Self {
+        let redacted = |problem: &String| redact(problem, secrets.iter().map(ExposeSecret::expose_secret));
+        Self { problems: self.problems.iter().map(redacted).collect(), ..self }
+    }
+}
+
 /// All fleets of some namespaces.
 #[derive(Clone)]
 pub struct Fleets {
@@ -351,6 +375,14 @@ mod tests {
         }
         let changed = status(None, &wrong, Some(2));
         assert_eq!((changed.observed_generation, changed.clusters, changed.problems.len()), (Some(2), Some(2), 1));
+    }
+
+    #[test]
+    fn problems_do_not_quote_the_token_of_the_source() {
+        let headers = [("Authorization".to_owned(), "Bearer t0ken-of-the-cmdb".to_owned())].into();
+        let source = Source::Http { url: String::new(), pointer: String::new(), headers, ca: None };
+        let found = Found { problems: vec!["line 1: \"t0ken-of-the-cmdb\" is no port".to_owned()], ..Found::default() };
+        assert_eq!(found.redacted(&source.secrets()).problems, ["line 1: \"[redacted]\" is no port"]);
     }
 
     #[tokio::test]

@@ -65,9 +65,14 @@ pub fn wanted(hooks: &[Hook]) -> Vec<Wanted> {
         on: hook.runs_on().map(read_event).collect(),
         aborts: hook.failure_policy == FailurePolicy::Abort,
         waits: hook.wait,
-        never: unsafe_line(hook),
+        never: refusal(hook),
     };
     hooks.iter().map(wanted).collect()
+}
+
+/// The reason why a hook is never run, if there is one.
+pub(crate) fn refusal(hook: &Hook) -> Option<String> {
+    super::names::invalid_in_hook(hook).or_else(|| unsafe_line(hook))
 }
 
 /// What no rule of the API server finds: a variable that there is not.

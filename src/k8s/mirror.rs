@@ -52,6 +52,21 @@ impl<K: ResourceExt> Mirror<K> {
         self.complete
     }
 
+    /// Calls `observe` with the old and the new version of each object that `event` will change. The first list is not a change.
+    pub(crate) fn preview(&self, event: &Event<K>, observe: impl Fn(Option<&K>, Option<&K>)) {
+        let known = |object: &K| self.objects.get(&(object.namespace().unwrap_or_default(), object.name_any()));
+        match (event, &self.coming) {
+            (Event::Apply(object), _) => observe(known(object), Some(object)),
+            (Event::Delete(object), _) => observe(known(object), None),
+            (Event::InitDone, Some(listed)) if self.complete => {
+                let deleted = self.objects.iter().filter(|(key, _)| !listed.contains_key(*key));
+                deleted.for_each(|(_, object)| observe(Some(object), None));
+                listed.iter().for_each(|(key, object)| observe(self.objects.get(key), Some(object)));
+            }
+            _ => {}
+        }
+    }
+
     /// Whether a whole list was seen; nothing may be concluded before.
     #[must_use]
     pub fn complete(&self) -> bool {

@@ -8,7 +8,14 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use secrecy::SecretString;
 
-use super::deadline::{CallError, call};
+use super::{
+    deadline::{CallError, call},
+    names,
+};
+use crate::core::redact::redact;
+
+/// The keys of a route's Secret that hold a password, a token or a TSIG key.
+const SECRET_KEYS: [&str; 3] = ["password", "token", "secret"];
 
 /// A Secret as it was read. Equal when it is the same version; its content never prints.
 #[derive(Clone)]
@@ -33,6 +40,9 @@ impl fmt::Debug for Loaded {
 /// Why a Secret cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
+    /// The name cannot be that of a Secret in this namespace.
+    #[error("secret {}", names::refusal(.0))]
+    InvalidName(String),
     /// It is not there.
     #[error("secret {0} does not exist in this namespace: create it, or correct the reference")]
     Missing(String),
@@ -75,6 +85,7 @@ impl SecretError {
     #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
+            Self::InvalidName(_) => "InvalidSpec",
             Self::Missing(_) => "SecretMissing",
             Self::Forbidden(_) => "SecretForbidden",
             Self::NoKey { .. } | Self::NotText { .. } | Self::TooLarge { .. } => "SecretIncomplete",
@@ -88,6 +99,9 @@ impl SecretError {
 /// # Errors
 /// [`SecretError`].
 pub async fn fetch(api: &Api<Secret>, name: &str) -> Result<Loaded, SecretError> {
+    if !names::is_valid(name) {
+        return Err(SecretError::InvalidName(name.to_owned()));
+    }
     match call("read the Secret", api.get(name)).await {
         Ok(secret) => {
             let version = (secret.uid().unwrap_or_default(), secret.resource_version().unwrap_or_default());
@@ -143,6 +157,12 @@ impl Loaded {
         values.filter_map(|(key, value)| Some((key.clone(), String::from_utf8(value.0.clone()).ok()?)))
     }
 
+    /// `text` without this Secret's password, token or key.
+    pub(crate) fn redact(&self, text: &str) -> String {
+        let values = SECRET_KEYS.into_iter().filter_map(|key| self.content.data.as_ref()?.get(key));
+        redact(text, values.filter_map(|value| str::from_utf8(&value.0).ok()))
+    }
+
     /// The text of a key that may be missing.
     ///
     /// # Errors
@@ -180,6 +200,7 @@ mod tests {
         let loaded = fetch(&api, "s").await.unwrap();
         assert_eq!(loaded.text("username").unwrap().expose_secret(), "baton", "without the line break");
         assert!(!format!("{loaded:?} {:?}", loaded.text("password")).contains("hunter2"));
+        assert_eq!(loaded.redact("baton: hunter2 is wrong"), "baton: [redacted] is wrong");
         assert_eq!(loaded.text("nothing").unwrap_err().to_string(), "secret s has no key nothing");
         assert_eq!(loaded.text("binary").unwrap_err().category(), "SecretIncomplete");
         assert_eq!(loaded, fetch(&api, "s").await.unwrap());
@@ -196,6 +217,15 @@ mod tests {
         assert_eq!(kept.texts().collect::<Vec<_>>(), [("password".to_owned(), "hunter2".to_owned())]);
         let error = loaded.only(&["password"], 6).unwrap_err().to_string();
         assert_eq!(error, "secret s: the keys that Baton uses have 7 bytes, and the limit is 6 bytes");
+    }
+
+    #[tokio::test]
+    async fn a_name_with_a_path_is_refused_without_a_request() {
+        let server = ApiServer::new();
+        server.set_faults(|_| Some(Fault::Refuse(503)));
+        let error = fetch(&Api::default_namespaced(server.client()), "../../b/secrets/x").await.unwrap_err();
+        assert_eq!(error.category(), "InvalidSpec");
+        assert!(error.to_string().starts_with("secret \"../../b/secrets/x\" is not the name of an object"), "{error}");
     }
 
     #[tokio::test]

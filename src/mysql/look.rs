@@ -62,6 +62,8 @@ pub struct Beside {
     pub certificate_name: Option<String>,
     /// The Secret has a replication account.
     pub secret_account: bool,
+    /// The TLS error because of which the newest connection fell back to plaintext.
+    pub tls_fallback: Option<String>,
 }
 
 /// What was read with the newest slow look.
@@ -73,6 +75,7 @@ pub struct Kept {
     intervals: Vec<(String, u64)>,
     downstream: Vec<Downstream>,
     binlog_readers: BTreeSet<String>,
+    registered: Option<Vec<Downstream>>,
     lock: Option<Lock>,
     /// UUIDs of connections that acknowledge, one for each; empty where a replica did not say its own.
     acknowledging: Vec<String>,
@@ -171,7 +174,7 @@ pub async fn take(
         };
         let at = now();
         let answer = Answer { version: session.version, results: parts.iter().copied().zip(results).collect() };
-        answer.keep(kept, glance.slow);
+        answer.keep(kept, glance);
         kept.sets.turn();
         kept.filled |= glance.slow;
         let mut seen = answer.observation(kept, at, at.since_ms(started).saturating_sub(pause_ms))?;
@@ -179,6 +182,8 @@ pub async fn take(
         let uptime = || kept.status.iter().find(|(name, _)| name == "uptime")?.1.parse().ok();
         kept.uptime = kept.uptime.or_else(|| Some((uptime()?, at)));
         seen.setup.uptime = kept.uptime;
+        seen.setup.tls_fallback = session.tls_fallback.clone().or_else(|| kept.beside.tls_fallback.clone());
+        session.passwords.scrub(&mut seen, kept.beside.survey.as_deref());
         seen.holders = glance.holders.then(|| answer.holders());
         return Ok(seen);
     }
@@ -194,12 +199,12 @@ impl Answer {
         self.results.iter().find(|(found, _)| *found == part).map(|(_, rows)| rows.as_slice()).unwrap_or_default()
     }
 
-    fn keep(&self, kept: &mut Kept, slow: bool) {
+    fn keep(&self, kept: &mut Kept, glance: Glance) {
         let status: Vec<_> = self.rows(Part::Status).iter().filter_map(pair).collect();
         if !status.is_empty() {
             kept.status = status;
         }
-        if !slow {
+        if !glance.slow {
             return;
         }
         kept.semi_sync = self.rows(Part::SemiSyncVariables).iter().filter_map(pair).collect();
@@ -209,7 +214,8 @@ impl Answer {
             Some((row.text(&["CHANNEL_NAME"]).unwrap_or_default(), channels::seconds_to_ms(seconds)))
         };
         kept.intervals = self.rows(Part::Intervals).iter().filter_map(interval).collect();
-        (kept.downstream, kept.binlog_readers) = self.downstream();
+        (kept.downstream, kept.binlog_readers) = self.downstream(glance.replica_hosts);
+        kept.registered = self.registered();
         kept.lock = self.lock();
         kept.commits = self.commits();
         kept.clients_after = self.rows(Part::Clients).iter().filter_map(pair).find_map(|(_, value)| value.parse().ok());
@@ -240,8 +246,26 @@ impl Answer {
             .then(|| Commits { waiting: u32::try_from(waiting).unwrap_or(u32::MAX), binlog_writes: None })
     }
 
-    /// The replicas that the server lists, and the hosts of the other clients that read its binary log.
-    fn downstream(&self) -> (Vec<Downstream>, BTreeSet<String>) {
+    /// The registered replicas, if the connections come from `SHOW PROCESSLIST`. A client that registers no port is not a server.
+    fn registered(&self) -> Option<Vec<Downstream>> {
+        let was_read = |part| self.results.iter().any(|(found, _)| *found == part);
+        let replica = |row: Named<'_>| Downstream {
+            host: row.text(&["Host"]).unwrap_or_default(),
+            port: row.number(&["Port"]),
+            server_id: row.number(&["Server_Id"]),
+            uuid: None,
+        };
+        let rows = self.rows(Part::ReplicaHosts);
+        (was_read(Part::Processes) && was_read(Part::ReplicaHosts) && rows.len() <= DOWNSTREAM_MAX).then(|| {
+            let mut all: Vec<_> = rows.iter().map(Named).map(replica).filter(|it| it.port != Some(0)).collect();
+            all.sort();
+            all
+        })
+    }
+
+    /// The replicas that the server lists, and the hosts of the other clients that read its binary log. `replica_hosts`: include
+    /// the replicas in `SHOW REPLICAS`.
+    fn downstream(&self, replica_hosts: bool) -> (Vec<Downstream>, BTreeSet<String>) {
         let dump = |row: &Row| {
             let host = host_part(&Named(row).text(&["host"])?);
             Some(Downstream { host, port: None, server_id: None, uuid: Named(row).text(&["uuid"]) })
@@ -275,7 +299,11 @@ impl Answer {
         let is_reader = |host: &Downstream| {
             readers.iter().any(|it| it.uuid.as_deref().unwrap_or_default() == host.uuid.as_deref().unwrap_or_default())
         };
-        let hosts = self.rows(Part::ReplicaHosts).iter().filter_map(registered).filter(|host| !is_reader(host));
+        let hosts = self
+            .rows(Part::ReplicaHosts)
+            .iter()
+            .filter_map(registered)
+            .filter(|host| replica_hosts && !is_reader(host));
         let mut all: Vec<_> = dumps.chain(listed).chain(hosts).take(DOWNSTREAM_MAX).collect();
         all.sort();
         all.dedup();

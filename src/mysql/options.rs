@@ -1,15 +1,16 @@
 //! How to reach the servers of one cluster: accounts and TLS. Nothing in here prints a secret.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
+    net::IpAddr,
     sync::{Arc, Mutex, PoisonError},
 };
 
 use mysql_async::Opts;
 use secrecy::{ExposeSecret, SecretString};
 
-use crate::core::id::ServerAddr;
+use crate::core::{id::ServerAddr, network::Network};
 
 /// An account.
 #[derive(Debug, Clone)]
@@ -122,6 +123,8 @@ pub struct Options {
     pub replication: Option<Account>,
     /// TLS.
     pub tls: Tls,
+    /// The addresses that discovered host names may resolve to.
+    pub networks: Networks,
     /// What is asked besides the ordinary look.
     pub queries: Queries,
     /// A server's replicas are also read from `SHOW REPLICAS`.
@@ -132,6 +135,22 @@ pub struct Options {
     pub heartbeat_ms: u64,
     /// Longest wait for a connection, in milliseconds.
     pub connect_ms: u64,
+}
+
+/// `discovery.networks` as it applies to host names. Discovery itself checks IP addresses. The default allows every address.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Networks {
+    /// The allowed networks. Empty: any.
+    pub allowed: Vec<Network>,
+    /// The hosts in the spec, which may resolve to any address.
+    pub exempt_hosts: BTreeSet<String>,
+}
+
+impl Networks {
+    /// Whether a session may connect to `ip`, which the name `host` resolved to.
+    pub(super) fn allow(&self, host: &str, ip: IpAddr) -> bool {
+        self.allowed.is_empty() || self.exempt_hosts.contains(host) || self.allowed.iter().any(|it| it.contains(ip))
+    }
 }
 
 /// The user's queries; each gives one value.

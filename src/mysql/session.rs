@@ -16,7 +16,8 @@ use tokio::time::{Instant, timeout};
 use super::{
     dialect,
     error::SessionError,
-    options::{Account, Options, Tls, TlsMode},
+    options::{Account, Networks, Options, Tls, TlsMode},
+    passwords::{self, Passwords},
     rows,
 };
 use crate::core::{
@@ -59,9 +60,9 @@ pub struct Known(Mutex<Lessons>);
 
 #[derive(Debug, Default)]
 struct Lessons {
-    /// When it was found to offer no TLS. It is not asked with every connection: a handshake that is broken off
-    /// counts against our host there (`max_connect_errors`).
-    plain: Option<Instant>,
+    /// Time and error of the last failed TLS handshake under `Preferred`. TLS is not tried again with every connection, because
+    /// an aborted handshake counts against the operator's host (`max_connect_errors`).
+    plain: Option<(Instant, String)>,
     /// Where it takes administrators when it has no connection left, and when it was asked.
     admin: Option<(String, u16)>,
     asked: Option<Instant>,
@@ -72,8 +73,9 @@ impl Known {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_plain(&self) -> bool {
-        self.lessons().plain.is_some_and(|since| since.elapsed() < KNOWN_FOR)
+    /// The TLS error because of which new connections do not try TLS.
+    fn tls_error(&self) -> Option<String> {
+        self.lessons().plain.clone().filter(|(since, _)| since.elapsed() < KNOWN_FOR).map(|(_, error)| error)
     }
 }
 
@@ -86,6 +88,10 @@ pub struct Session {
     pub performance_schema: bool,
     /// The connection is encrypted.
     pub tls: bool,
+    /// The TLS error because of which the connection fell back to plaintext.
+    pub(crate) tls_fallback: Option<String>,
+    /// The passwords that are kept out of its errors and results.
+    pub(super) passwords: Passwords,
     /// Why it goes through the port for administrators: the ordinary one took no connection.
     pub refused: Option<SessionError>,
     /// Start time of the server process in Unix seconds; MariaDB only.
@@ -134,7 +140,7 @@ impl Session {
     ) -> Result<Self, SessionError> {
         let limit = Duration::from_millis(budget_ms);
         let connect = async {
-            let ips = resolve(addr, limit / RESOLVE_SHARE).await?;
+            let ips = resolve(addr, &options.networks, limit / RESOLVE_SHARE).await?;
             let target = Target { addr, port: addr.port(), ips, options, known, program, packet_max };
             let first = target.connect(&options.operator).await;
             match (first, &options.operator_before) {
@@ -145,6 +151,7 @@ impl Session {
         };
         let connect = async {
             let mut session = connect.await?;
+            session.passwords = Passwords::of(options);
             session.learn(known).await?;
             Ok(session)
         };
@@ -158,7 +165,17 @@ impl Session {
         let performance_schema = row.and_then(|row| row.flag(&["performance_schema"])).unwrap_or(false);
         let version: Version =
             text.parse().map_err(|error| SessionError::new(FailureKind::NotMysql, &format!("{error}")))?;
-        let mut session = Self { conn, version, performance_schema, tls, refused: None, started: None, marked: None };
+        let mut session = Self {
+            conn,
+            version,
+            performance_schema,
+            tls,
+            tls_fallback: None,
+            passwords: Passwords::default(),
+            refused: None,
+            started: None,
+            marked: None,
+        };
         let asked = Instant::now();
         session.run_all(&dialect::prepare(version), 3).await?;
         session.marked = Some(Instant::now()).filter(|_| asked.elapsed() <= MARK_TOOK);
@@ -195,7 +212,7 @@ impl Session {
         let (begun, limit) = (Instant::now(), Duration::from_millis(budget_ms));
         let answered = timeout(limit, self.run_all(text, results)).await;
         tracing::trace!(session = self.id(), took_us = begun.elapsed().as_micros(), "{what}");
-        answered.unwrap_or_else(|_| Err(SessionError::silent(what, budget_ms)))
+        answered.map_err(|_| SessionError::silent(what, budget_ms))?.map_err(|error| self.passwords.redact(error))
     }
 
     /// Runs one query and returns its rows; `None` if the server refuses it, for example for lack of a privilege.
@@ -317,6 +334,7 @@ impl Session {
         if !dialect::only_reads(text) {
             return Err(SessionError::new(FailureKind::Statement, "only a SELECT without INTO or a SHOW is asked"));
         }
+        passwords::check_query(text)?;
         let ask = async {
             self.conn.query_drop(dialect::READ_ONLY_BEGIN).await?;
             let row: Result<Option<Row>, _> = self.conn.exec_first(text, ()).await;
@@ -331,7 +349,8 @@ impl Session {
             let message = format!("it returned a row larger than the limit of {USER_ROW_MAX} bytes");
             return Err(SessionError::new(FailureKind::NotMysql, &message));
         }
-        Ok(row.map_err(SessionError::from)?.and_then(|row| rows::first_text(&row)))
+        let row = row.map_err(|error| self.passwords.redact(error.into()))?;
+        self.passwords.check(row.and_then(|row| rows::first_text(&row)))
     }
 
     /// Asks for a binary log from its beginning on, and for all after it, up to where they end now. The session
@@ -382,17 +401,19 @@ impl Target<'_> {
     async fn connect(&self, account: &Account) -> Result<Session, SessionError> {
         let tls = &self.options.tls;
         let preferred = tls.mode == TlsMode::Preferred;
-        if tls.mode != TlsMode::Disabled && !(preferred && self.known.is_plain()) {
+        let mut tls_fallback = self.known.tls_error().filter(|_| preferred);
+        if tls.mode != TlsMode::Disabled && tls_fallback.is_none() {
             let conn = Conn::new(self.builder(account, true)).await.map_err(SessionError::from);
             match conn {
                 Err(error) if preferred && error.kind == FailureKind::Tls => {
-                    self.known.lessons().plain = Some(Instant::now())
+                    self.known.lessons().plain = Some((Instant::now(), error.message.clone()));
+                    tls_fallback = Some(error.message);
                 }
                 other => return Session::prepare(other?, true).await,
             }
         }
         let conn = Conn::new(self.builder(account, false)).await.map_err(SessionError::from)?;
-        Session::prepare(conn, false).await
+        Ok(Session { tls_fallback, ..Session::prepare(conn, false).await? })
     }
 
     /// The name stays the one that TLS checks; the driver gets the addresses and resolves nothing.
@@ -430,8 +451,8 @@ fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Addresses of a host; an IP is not asked about.
-async fn resolve(addr: &ServerAddr, limit: Duration) -> Result<Vec<IpAddr>, SessionError> {
+/// The addresses of a host that `networks` allows. An IP address is returned as it is.
+async fn resolve(addr: &ServerAddr, networks: &Networks, limit: Duration) -> Result<Vec<IpAddr>, SessionError> {
     if let Ok(ip) = addr.host().parse() {
         return Ok(vec![ip]);
     }
@@ -439,8 +460,12 @@ async fn resolve(addr: &ServerAddr, limit: Duration) -> Result<Vec<IpAddr>, Sess
         |why: &str| SessionError::new(FailureKind::Address, &format!("cannot resolve {}: {why}", addr.host()));
     let lookup = timeout(limit, tokio::net::lookup_host((addr.host(), addr.port()))).await;
     let found = lookup.map_err(|_| unknown("no answer in time"))?.map_err(|error| unknown(&error.to_string()))?;
-    let ips: Vec<_> = found.map(|socket| socket.ip()).collect();
-    if ips.is_empty() { Err(unknown("no address")) } else { Ok(ips) }
+    let (ips, outside): (Vec<_>, Vec<_>) = found.map(|it| it.ip()).partition(|ip| networks.allow(addr.host(), *ip));
+    match (ips.is_empty(), outside.is_empty()) {
+        (false, _) => Ok(ips),
+        (true, true) => Err(unknown("no address")),
+        (true, false) => Err(unknown("no address inside discovery.networks")),
+    }
 }
 
 fn ssl_opts(tls: &Tls, name: Option<&String>) -> Option<SslOpts> {

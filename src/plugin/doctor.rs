@@ -8,8 +8,11 @@ use serde_json::{Value, json};
 
 use super::{Ended, Fault, Output, Session, output, table::indented};
 use crate::{
-    api::{MysqlCluster, mysql_cluster::AnalysisStatus},
-    core::analysis::Code,
+    api::{
+        MysqlCluster,
+        mysql_cluster::{AnalysisStatus, TlsMode},
+    },
+    core::{analysis::Code, network::Network},
     words::{cluster::condition, times},
 };
 
@@ -17,6 +20,9 @@ use crate::{
 const RUNBOOK: &str = include_str!("../../docs/analyses.md");
 /// Conditions that say what a failover would come to.
 const PROMISES: [&str; 2] = ["FailoverReady", "Durable"];
+/// The warning for a cluster that logs in to any address that its servers name.
+const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a replica, and that host can obtain Baton's password.\n\
+    Set discovery.networks, tls.mode VerifyIdentity or discovery.follow false (docs/security.md).";
 
 /// Examines the cluster `name`, or all of the namespace.
 ///
@@ -48,10 +54,23 @@ fn examine(cluster: &MysqlCluster, now: Timestamp) -> (String, bool) {
     });
     let found: Vec<String> = promises.chain(found).map(|one| indented(&one)).collect();
     let name = cluster.name_any();
+    let warning = |(code, message): &(&str, String)| indented(&format!("warning {code}:\n{}", indented(message)));
+    let warnings: Vec<String> = warnings(cluster).iter().map(warning).collect();
     if found.is_empty() {
-        return (format!("{name}: nothing to mend\n"), true);
+        return (format!("{name}: nothing to mend\n{}", warnings.join("\n")), true);
     }
-    (format!("{name}:\n{}", found.join("\n")), false)
+    (format!("{name}:\n{}", [found, warnings].concat().join("\n")), false)
+}
+
+/// Risks to Baton's password, as code and message. They do not affect a failover, nor the exit code.
+fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
+    let (discovery, tls) = (&cluster.spec.discovery, &cluster.spec.tls);
+    let everything = |text: &String| text.parse::<Network>().is_ok_and(|network| network.is_everything());
+    let unlimited = discovery.follow && (discovery.networks.is_empty() || discovery.networks.iter().any(everything));
+    let verified = matches!(tls.mode, TlsMode::VerifyCA | TlsMode::VerifyIdentity);
+    let open = (unlimited && !verified).then(|| ("UnlimitedDiscovery", UNLIMITED_DISCOVERY.to_owned()));
+    let weak = condition(cluster, "TlsVerified").filter(|it| ["Plaintext", "CaNotUsed"].contains(&it.reason.as_str()));
+    open.into_iter().chain(weak.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
 }
 
 /// The same for programs.
@@ -61,7 +80,9 @@ fn told(cluster: &MysqlCluster) -> Value {
         json!({ "code": code, "seen": of_one, "remedy": remedy(code) })
     });
     let conditions: Vec<_> = broken(cluster).collect();
-    json!({ "cluster": cluster.name_any(), "conditions": conditions, "analyses": wrong.collect::<Vec<_>>() })
+    let warnings = warnings(cluster).into_iter().map(|(code, message)| json!({ "code": code, "message": message }));
+    let (analyses, warnings): (Vec<_>, Vec<_>) = (wrong.collect(), warnings.collect());
+    json!({ "cluster": cluster.name_any(), "conditions": conditions, "analyses": analyses, "warnings": warnings })
 }
 
 /// The analyses of each code.
@@ -133,6 +154,10 @@ mod tests {
 
     #[test]
     fn what_is_to_be_mended_comes_with_its_statements() {
+        let cluster = |mut object: Value| {
+            object["spec"]["discovery"] = json!({ "follow": false });
+            cluster(object)
+        };
         let (text, well) = examine(&cluster(degraded()), now());
         assert!(!well);
         insta::assert_snapshot!(text);
@@ -141,6 +166,28 @@ mod tests {
         set(&mut blocked, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");
         let (text, _) = examine(&cluster(blocked), now());
         assert_eq!(text, "shop:\n  FailoverReady is False (NoCandidate):\n    no replica can become the primary\n");
+    }
+
+    #[test]
+    fn unlimited_and_unverified_discovery_is_a_warning() {
+        for (field, value, warns) in [
+            ("discovery", json!({}), true),
+            ("discovery", json!({ "networks": ["10.0.0.0/8", "::/0"] }), true),
+            ("tls", json!({ "mode": "Required", "caSecretName": "ca" }), true),
+            ("discovery", json!({ "networks": ["10.0.0.0/8"] }), false),
+            ("discovery", json!({ "follow": false }), false),
+            ("tls", json!({ "mode": "VerifyIdentity", "caSecretName": "ca" }), false),
+        ] {
+            let mut object = healthy();
+            object["spec"][field] = value;
+            let (text, well) = examine(&cluster(object.clone()), now());
+            assert_eq!(
+                (text.contains("  warning UnlimitedDiscovery:\n    Baton logs in"), well),
+                (warns, true),
+                "{text}"
+            );
+            assert_eq!(told(&cluster(object))["warnings"][0]["code"] == "UnlimitedDiscovery", warns);
+        }
     }
 
     #[tokio::test]

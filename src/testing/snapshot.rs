@@ -37,7 +37,14 @@ pub fn policy() -> Policy {
     Policy {
         cluster_name: "test".to_owned(),
         servers: BTreeMap::new(),
-        discovery: Discovery { follow: true, from: DiscoverFrom::ProcessList, ignore: Vec::new(), port: 3306 },
+        discovery: Discovery {
+            follow: true,
+            from: DiscoverFrom::ProcessList,
+            ignore: Vec::new(),
+            networks: Vec::new(),
+            port: 3306,
+        },
+        verification: crate::core::policy::Verification::Unverified,
         promotion: Promotion {
             registered: BTreeMap::new(),
             rules: Vec::new(),

@@ -54,6 +54,7 @@ fn options() -> Options {
         replication: Some(account("repl")),
         tls: Tls::new(TlsMode::Preferred, None, None, std::collections::BTreeMap::new()),
         queries: Queries::default(),
+        networks: Default::default(),
         keeps_semi_sync: false,
         heartbeat_ms: 1000,
         read_replica_hosts: false,

@@ -11,7 +11,7 @@ const FOLDER: &str = "manifests/olm";
 /// One good example of each kind, for people who fill in a form.
 const EXAMPLES: [&str; 6] = ["smallest", "failover-forced", "fleets", "operations", "registrations", "switchover"];
 /// Kinds that go as they are. What the manager does not take, or makes itself, is left out: the NetworkPolicy and the
-/// policy on hooks, which the operator may not run with these defaults anyway.
+/// admission policies.
 const AS_THEY_ARE: [&str; 3] = ["ClusterRole", "PodDisruptionBudget", "Service"];
 /// What the manager says of a bundle, on its image and in a file.
 const ANNOTATIONS: [(&str, &str); 6] = [

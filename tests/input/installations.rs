@@ -2,6 +2,8 @@
 
 #[path = "installations/channels.rs"]
 mod channels;
+#[path = "installations/credentials.rs"]
+mod credentials;
 #[path = "installations/data.rs"]
 mod data;
 #[path = "installations/harmless.rs"]

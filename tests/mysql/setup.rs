@@ -29,6 +29,7 @@ pub(crate) fn options() -> Options {
         tls: Tls::new(TlsMode::Preferred, None, None, std::collections::BTreeMap::new()),
         queries: Queries::default(),
         read_replica_hosts: true,
+        networks: Default::default(),
         keeps_semi_sync: false,
         heartbeat_ms: 1000,
         connect_ms: 2000,

@@ -1,4 +1,4 @@
-{{- /* What people may do: whoever may view or edit a namespace may view or edit its clusters. */ -}}
+{{- /* Roles for users, aggregated to the built-in view, edit and admin. The admission policies limit what an editor's specs may name. */ -}}
 {{- if and .Values.rbac.create .Values.rbac.aggregate .Values.rbac.clusterWide }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

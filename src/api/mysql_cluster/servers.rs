@@ -77,6 +77,13 @@ pub struct Discovery {
     #[schemars(length(max = 64), inner(length(min = 1, max = 256)))]
     pub ignore: Vec<String>,
 
+    /// Networks in which servers may be discovered, for example 10.20.0.0/16 or 2001:db8::/32. Baton sends its password to no
+    /// discovered address outside them; a host name must resolve into them. The given servers and the selected pods may be
+    /// anywhere. Defaults to any network.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
+    pub networks: Vec<String>,
+
     /// AsReported: addresses are used as servers report them. Resolve: host names are resolved to IP addresses (not
     /// served by this version yet).
     #[serde(default)]
@@ -85,7 +92,13 @@ pub struct Discovery {
 
 impl Default for Discovery {
     fn default() -> Self {
-        Self { follow: true, from: DiscoverFrom::default(), ignore: Vec::new(), addresses: Addresses::default() }
+        Self {
+            follow: true,
+            from: DiscoverFrom::default(),
+            ignore: Vec::new(),
+            networks: Vec::new(),
+            addresses: Addresses::default(),
+        }
     }
 }
 
@@ -131,13 +144,15 @@ pub struct Credentials {
 #[x_kube(validation = ("!(self.mode in ['VerifyCA', 'VerifyIdentity']) || has(self.caSecretName)", "tls.mode VerifyCA and VerifyIdentity need tls.caSecretName"))]
 #[x_kube(validation = ("self.mode != 'Disabled' || !(has(self.caSecretName) || has(self.clientSecretName))", "tls.mode Disabled excludes tls.caSecretName and tls.clientSecretName"))]
 pub struct Tls {
-    /// Disabled, Preferred (where the server offers it), Required, VerifyCA (the server's certificate is signed by the
-    /// CA; this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
+    /// Disabled, Preferred (falls back to plaintext if the server has no TLS or the handshake fails), Required (accepts any
+    /// certificate), VerifyCA (the server's certificate is signed by the CA;
+    /// this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
     /// Also restated in every change of a replica's source.
     #[serde(default)]
     pub mode: TlsMode,
 
-    /// Secret in this namespace with the key ca.crt.
+    /// Secret in this namespace with the key ca.crt. Used only with mode VerifyCA or VerifyIdentity; otherwise the condition
+    /// TlsVerified reports that it is not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')", "caSecretName must be the name of a Secret in this namespace"))]
@@ -155,7 +170,7 @@ pub struct Tls {
 pub enum TlsMode {
     /// No TLS.
     Disabled,
-    /// Where the server offers it.
+    /// TLS if the handshake succeeds, otherwise plaintext.
     #[default]
     Preferred,
     /// Always, whoever the server is.

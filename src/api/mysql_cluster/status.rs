@@ -76,7 +76,7 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_switchover: Option<FailoverSummary>,
 
-    /// Ready, FailoverReady, Replicating, Durable, Writable, Paused, Reconciling and Stalled.
+    /// Ready, FailoverReady, Replicating, Durable, Writable, Paused, TlsVerified, Reconciling and Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

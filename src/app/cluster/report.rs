@@ -175,6 +175,8 @@ impl Report {
         let exports = told.zip(view.as_ref());
         let exports = exports.map(|(desired, view)| self.exports.shown(&self.key, desired, &view.quarantined));
         let exports = exports.unwrap_or_default();
+        let invalid_name = told.and_then(|told| told.invalid_name.clone());
+        let routes = invalid_name.map(|message| Problem { category: "InvalidSpec".to_owned(), message }).or(routes);
         let shown = Shown {
             generation: refused.map_or_else(|| told.and_then(|told| told.generation), |refused| refused.generation),
             cluster_name: name

@@ -15,7 +15,7 @@ use crate::{
     engine::ports::Clock,
     k8s::{
         controller::validate::Desired,
-        hooks::{Occasion, outlived, template, unsafe_line},
+        hooks::{Occasion, outlived, refusal, template},
         jobs::{
             Jobs, Outcome,
             said::{Log, Told},
@@ -67,7 +67,7 @@ impl Known {
         if let (Some(log), Some(settings)) = (&self.unread, &means.shared.jobs) {
             let jobs = Jobs::new(&means.shared.client, settings.setup.clone());
             if let Some(said) = jobs.read(&means.key.namespace, log).await {
-                (self.ran.said, self.unread) = (Some(said), None);
+                (self.ran.said, self.unread) = (Some(means.desired.borrow().connect.redact(&said)), None);
             }
         }
     }
@@ -83,7 +83,7 @@ impl Known {
         let Some(hook) = desired.hooks.iter().find(|hook| hook.name == run.hook) else {
             return (None, Outcome::Failed("the cluster does not have it any more".to_owned()));
         };
-        if let Some(reason) = unsafe_line(hook) {
+        if let Some(reason) = refusal(hook) {
             return (None, Outcome::Failed(reason));
         }
         let Some(settings) = &means.shared.jobs else {
@@ -125,7 +125,8 @@ impl Known {
         match found {
             Ok((outcome, uid)) => {
                 let gates = hook::gates(&desired.policy.hooks, &run);
-                let pods = async { jobs.told(&means.key.namespace, uid.as_deref()?).await };
+                let redacted = |told: Told| Told { said: told.said.map(|said| desired.connect.redact(&said)), ..told };
+                let pods = async { Some(jobs.told(&means.key.namespace, uid.as_deref()?).await?.map(redacted)) };
                 (Some(occasion.job()), self.explained(outcome, gates, pods).await)
             }
             Err(error) if error.is_refusal() => (None, Outcome::Failed(error.to_string())),

@@ -312,7 +312,7 @@ async fn hooks_hear_of_a_refused_switchover() {
     let switchovers = Arc::new(vec![serde_json::from_value(asked_for).unwrap()]);
     hooks.read(&Objects { switchovers, ..Objects::default() });
     let job = asked(&server, Verb::Create, 1).await;
-    end_pod(&server, &job, &uid(&server, &job), "ticket 42\n");
+    end_pod(&server, &job, &uid(&server, &job), "ticket 42 for hunter2\n");
     succeed(&server, &job);
     let told = async {
         while server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"]["hooks"].is_null() {
@@ -321,5 +321,9 @@ async fn hooks_hear_of_a_refused_switchover() {
     };
     timeout(Duration::from_secs(10), told).await.unwrap();
     let hook = server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"]["hooks"][0].clone();
-    assert_eq!((&hook["job"], &hook["message"]), (&json!(job), &json!("ticket 42")), "what it told is kept");
+    assert_eq!(
+        (&hook["job"], &hook["message"]),
+        (&json!(job), &json!("ticket 42 for [redacted]")),
+        "its output is kept, without the password"
+    );
 }

@@ -223,3 +223,73 @@ fn a_dead_primary_never_leaves() {
     snapshot.servers.get_mut(&addr("p")).unwrap().named = true;
     assert!(forgotten(&snapshot, &policy()).is_empty());
 }
+
+/// The addresses to probe and the binlog readers, when the primary has these connections and registrations.
+fn with_registered(cluster: &mut Cluster, connected: &[&str], registered: &[(&str, u32)]) -> [Vec<String>; 2] {
+    let replica = |(host, id): &(&str, u32)| Downstream { server_id: Some(*id), ..below(host, Some(3306), None) };
+    let primary = &mut cluster.server("p").observation;
+    primary.downstream = connected.iter().map(|host| below(host, None, None)).collect();
+    primary.setup.registered = Some(registered.iter().map(replica).collect());
+    let snapshot = cluster.look();
+    let probed = found(&snapshot, &policy()).iter().map(|addr| addr.host().to_owned()).collect();
+    [probed, readers::unregistered(&snapshot, snapshot.last(&addr("p")).unwrap()).into_iter().collect()]
+}
+
+#[test]
+fn a_binlog_reader_that_does_not_register_is_not_probed() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    let id = cluster.server("r1").observation.identity.server_id;
+    for host in ["r1", "", "r1.example"] {
+        assert_eq!(with_registered(&mut cluster, &["r1", "cdc"], &[(host, id)]), [vec![], vec!["cdc"]], "{host}");
+    }
+    let [probed, readers] = with_registered(&mut cluster, &["10.0.0.1", "cdc"], &[("", id)]);
+    assert!(probed.is_empty() && readers.is_empty(), "either may be the known replica: {probed:?} {readers:?}");
+}
+
+#[test]
+fn every_registered_replica_is_found() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    let id = cluster.server("r1").observation.identity.server_id;
+    let connected = ["r1", "cdc", "r9"];
+    assert_eq!(with_registered(&mut cluster, &connected, &[("r1", id), ("r9", 99)]), [["r9"], ["cdc"]]);
+    let without_report_host = with_registered(&mut cluster, &connected, &[("r1", id), ("", 99)]);
+    assert_eq!(without_report_host, [vec!["cdc", "r9"], vec![]]);
+    cluster.fail("r1", FailureKind::Refused);
+    assert_eq!(with_registered(&mut cluster, &["r1", "cdc"], &[("", id)]), [vec![], vec!["cdc"]], "still connected");
+    assert_eq!(with_registered(&mut cluster, &["moved"], &[("", id)]), [vec!["moved"], vec![]], "at a new address");
+}
+
+fn limited_to(network: &str) -> Policy {
+    let mut policy = policy();
+    policy.discovery.networks = vec![network.parse().unwrap()];
+    policy
+}
+
+#[test]
+fn discovery_stays_inside_its_networks() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    let channel = &mut cluster.server("r1").observation.channels[0];
+    (channel.source, channel.source_uuid) = (Some(addr("192.0.2.1")), None);
+    cluster.server("p").observation.downstream =
+        ["10.0.0.9", "192.0.2.9", "name"].map(|host| below(host, None, None)).into();
+    let (snapshot, mut policy) = (cluster.look(), limited_to("10.0.0.0/24"));
+    policy.servers.insert(addr("192.0.2.5"), ServerFacts::default());
+    assert_eq!(found(&snapshot, &policy), ["10.0.0.9", "192.0.2.5", "name"].map(addr));
+    assert_eq!(outside_networks(&snapshot, &policy, &addr("p")), [addr("192.0.2.9")].into());
+    assert_eq!(outside_networks(&snapshot, &policy, &addr("r1")), [addr("192.0.2.1")].into());
+    let known = ["10.0.0.9", "192.0.2.9"].map(addr);
+    assert_eq!(remembered(&known, &policy).collect::<Vec<_>>(), [&known[0]]);
+}
+
+#[test]
+fn an_address_that_never_answered_is_dropped_when_the_networks_exclude_it() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.server("p").observation.downstream = vec![below("192.0.2.9", None, None)];
+    let mut snapshot = cluster.look();
+    snapshot.servers.insert(addr("192.0.2.9"), ServerState::default());
+    assert!(forgotten(&snapshot, &limited_to("192.0.2.0/24")).is_empty());
+    assert_eq!(forgotten(&snapshot, &limited_to("10.0.0.0/8")), [addr("192.0.2.9")]);
+    let ackers = [addr("192.0.2.9")].into();
+    snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+    assert!(forgotten(&snapshot, &limited_to("10.0.0.0/8")).is_empty(), "it may have confirmed commits");
+}

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::Filters;
+use super::{Downstream, Filters};
 use crate::core::time::Mono;
 
 /// Configuration of one server. The default describes a server with nothing unusual.
@@ -47,6 +47,10 @@ pub struct Setup {
     pub lock: Option<Lock>,
     /// Hosts of clients that read the binary log and are not replicas.
     pub binlog_readers: BTreeSet<String>,
+    /// The replicas in `SHOW REPLICAS`. Read only where the process list cannot distinguish replicas from binlog readers.
+    pub registered: Option<Vec<Downstream>>,
+    /// The TLS error because of which Baton's connections fell back to plaintext.
+    pub tls_fallback: Option<String>,
     /// Start time of the server process in Unix seconds. Read on MariaDB only.
     pub started: Option<u64>,
     /// The server's `Uptime` in seconds at the first probe on this connection, and the time of that probe.

@@ -143,7 +143,8 @@ impl Snapshot {
         let writable = seen.settings.writable();
         let ignored = channel.source.as_ref().is_some_and(|source| policy.discovery.ignores(source));
         // A pod's address may be gone from the cluster without ever having been outside it.
-        let undiscovered = ignored || !policy.discovery.follow && !policy.has_pods();
+        let outside = channel.source.as_ref().is_some_and(|source| policy.discovery.is_outside(source));
+        let undiscovered = ignored || (outside || !policy.discovery.follow) && !policy.has_pods();
         match &self.primary {
             Some(primary) => primary == addr && (writable || undiscovered),
             None => {

@@ -22,7 +22,11 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::{MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_failover::SWITCHOVER, mysql_registration::Deed},
+    api::{
+        MysqlFailover, MysqlOperation, MysqlSwitchover,
+        mysql_failover::{FORCED, SWITCHOVER},
+        mysql_registration::Deed,
+    },
     core::id::{ClusterKey, ServerAddr},
     words::{history::unrecorded, record},
 };
@@ -104,11 +108,23 @@ pub(in crate::http) fn of_cluster(
     operations: &[MysqlOperation],
 ) -> Vec<Entry> {
     let name = key.to_string();
-    let changes = changes.iter().rev().map(|deed| of_deed(&name, deed));
-    let switched = unrecorded(records, switchovers).filter_map(of_switchover);
-    let recovered = records.iter().map(|found| of_recovery(found, switchovers));
-    let noted = records.iter().filter_map(of_acknowledgement);
-    changes.chain(switched).chain(recovered).chain(noted).chain(operations.iter().map(of_operation)).collect()
+    let changes = changes.iter().rev().map(|deed| unverified(of_deed(&name, deed)));
+    let switched = unrecorded(records, switchovers).filter_map(of_switchover).map(unverified);
+    let recovered = records.iter().map(|found| {
+        let entry = of_recovery(found, switchovers);
+        let has_author =
+            [FORCED, SWITCHOVER].contains(&found.spec.cause.analysis.as_str()) || found.spec.cause.reason.is_some();
+        if has_author { unverified(entry) } else { entry }
+    });
+    let noted = records.iter().filter_map(of_acknowledgement).map(unverified);
+    let operated = operations.iter().map(of_operation).map(unverified);
+    changes.chain(switched).chain(recovered).chain(noted).chain(operated).collect()
+}
+
+/// Marks an entry from an object in the cluster's namespace, where any editor can write any author. The mark comes last, so that
+/// no text of the entry can follow it.
+pub(in crate::http) fn unverified((at, audit): Entry) -> Entry {
+    (at, Audit { message: format!("{} (author unverified)", audit.message), ..audit })
 }
 
 /// Who asked for it, unless that is the reason, as it is where this API was asked.

@@ -9,7 +9,7 @@ use crate::{
     core::id::ServerAddr,
     http::orchestrator::{
         cluster::Key,
-        log::{self, of_cluster, of_deed},
+        log::{self, of_cluster, of_deed, unverified},
     },
 };
 
@@ -96,7 +96,7 @@ pub(super) fn page(scene: &Scene, asked: &Search) -> Page {
 /// What was changed of one cluster: its pause, maintenance, rules, tags and names. What else was done is in its history.
 pub(super) fn changes(cluster: &Cluster) -> Part {
     let name = cluster.key.to_string();
-    let found = cluster.registered.changes.iter().rev().map(|deed| (Some(cluster), of_deed(&name, deed)));
+    let found = cluster.registered.changes.iter().rev().map(|deed| (Some(cluster), unverified(of_deed(&name, deed))));
     let entries = found.take(OWN_MAX).map(|one| Entry::new(&one)).collect();
     Part::new("audit", &Audit { entries, older: String::new(), of: Some(cluster) })
 }

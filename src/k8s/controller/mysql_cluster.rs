@@ -32,7 +32,10 @@ use super::{
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlRegistrationSpec, MysqlSwitchover},
     core::id::ClusterKey,
-    k8s::switch::{Acts, Recoveries},
+    k8s::{
+        audit::log_change,
+        switch::{Acts, Recoveries},
+    },
 };
 
 /// Requests to read Secrets again that may wait.
@@ -170,10 +173,10 @@ impl Controller {
     /// Runs until `stop`.
     pub async fn run(self, stop: CancellationToken) {
         let mut clusters = Watches::<DeserializeGuard<MysqlCluster>>::new(self.apis());
-        let mut records = Watches::<DeserializeGuard<MysqlFailover>>::new(self.apis());
-        let mut switchovers = Watches::<DeserializeGuard<MysqlSwitchover>>::new(self.apis());
-        let mut operations = Watches::<DeserializeGuard<MysqlOperation>>::new(self.apis());
-        let mut registrations = Watches::<DeserializeGuard<MysqlRegistration>>::new(self.apis());
+        let mut records = Watches::<DeserializeGuard<MysqlFailover>>::new(self.apis()).observed(log_change);
+        let mut switchovers = Watches::<DeserializeGuard<MysqlSwitchover>>::new(self.apis()).observed(log_change);
+        let mut operations = Watches::<DeserializeGuard<MysqlOperation>>::new(self.apis()).observed(log_change);
+        let mut registrations = Watches::<DeserializeGuard<MysqlRegistration>>::new(self.apis()).observed(log_change);
         let nodes = self.nodes.then(|| Api::all(self.client.0.clone()));
         let mut nodes = Watches::<PartialObjectMeta<Node>>::new(nodes.into_iter().collect());
         let mut running = Running {

@@ -283,6 +283,7 @@ fn of_view(view: &ClusterView) -> Vec<Wanted> {
         answer("Durable", &view.durable),
         answer("Writable", &view.writable),
         answer("Paused", &view.paused),
+        answer("TlsVerified", &view.tls_verified),
         reconciling,
     ]
 }
@@ -306,7 +307,7 @@ fn of_nothing(looking: bool) -> Vec<Wanted> {
     };
     let unknown = |type_| Wanted::new(type_, Truth::Unknown, reason, message);
     let mut wanted: Vec<_> =
-        ["Ready", "FailoverReady", "Replicating", "Durable", "Writable", "Paused"].map(unknown).into();
+        ["Ready", "FailoverReady", "Replicating", "Durable", "Writable", "Paused", "TlsVerified"].map(unknown).into();
     wanted.push(Wanted::new("Reconciling", Truth::from(looking), reason, message));
     wanted
 }

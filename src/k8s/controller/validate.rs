@@ -28,15 +28,17 @@ use crate::{
     core::{
         id::{AddrError, ClusterKey, Epoch, ServerAddr},
         membership::Membership,
+        network::{Network, NetworkError},
         policy::{
-            DiscoverFrom, Discovery, Policy, Promotion, PromotionRule, RelayLog, RuleMatch, Within,
+            DiscoverFrom, Discovery, Policy, Promotion, PromotionRule, RelayLog, RuleMatch, Verification, Within,
             patterns::{Compiler, PatternError},
         },
         rebuild::Rebuild,
+        redact::{redact, unlike_user},
         snapshot::workload::Recorded,
     },
     k8s::{
-        exports, hooks,
+        exports, hooks, names,
         records::{membership::membership, rebuild},
         routing::{Wish, outside::Wishes},
         secrets::{Loaded, SecretError},
@@ -77,6 +79,9 @@ pub enum Invalid {
     /// A field exceeds a limit, which the message names.
     #[error("{0}")]
     Limit(String),
+    /// An entry of `discovery.networks` is not a network.
+    #[error("discovery.networks: {0}")]
+    Network(#[from] NetworkError),
     /// A hook cannot run.
     #[error("hooks: {0}")]
     Hook(String),
@@ -109,6 +114,7 @@ impl Invalid {
             | Self::RouteTwice(_)
             | Self::Pattern { .. }
             | Self::Limit(_)
+            | Self::Network(_)
             | Self::Selector(_)
             | Self::Hook(_) => "InvalidSpec",
             Self::Secret(error) => error.category(),
@@ -154,6 +160,10 @@ pub struct Connect {
     pub client: Option<(Pem, Pem)>,
     /// Names that certificates are made out to, of servers that are known by IP address.
     pub tls_names: BTreeMap<ServerAddr, String>,
+    /// `discovery.networks`.
+    pub networks: Vec<Network>,
+    /// The hosts in `spec.servers`, in lower case, if there are `networks`: they may resolve to any address.
+    pub exempt_hosts: BTreeSet<String>,
     /// Queries for facts.
     pub queries: wire::Queries,
     /// `promotion.lagQuery`.
@@ -164,6 +174,17 @@ pub struct Connect {
     pub keeps_semi_sync: bool,
     /// What a channel that is made asks its source for, in milliseconds.
     pub heartbeat_ms: u64,
+}
+
+impl Connect {
+    /// `text` without the passwords of these accounts.
+    pub(crate) fn redact(&self, text: &str) -> String {
+        let accounts = [&self.account].into_iter().chain(&self.account_before).chain(&self.replication);
+        redact(
+            text,
+            accounts.map(|account| (account.user.as_str(), account.password.expose_secret())).filter_map(unlike_user),
+        )
+    }
 }
 
 /// Everything the engine needs of one object.
@@ -209,6 +230,8 @@ pub struct Desired {
     pub workload: Option<Recorded>,
     /// What is registered of the cluster; the policy honours it already.
     pub registered: Arc<MysqlRegistrationSpec>,
+    /// The first field whose value cannot be the name of a Kubernetes object. Its route or hook fails; the cluster is served.
+    pub invalid_name: Option<String>,
 }
 
 /// Name for people: the given one, else what the primary told last when asked, else the object's.
@@ -252,6 +275,7 @@ pub fn validate(
         all_paused: None,
         hooks: hooks::wanted(&spec.hooks),
         reading: routing::reading(spec),
+        verification: verification(&spec.tls),
     };
     let semi_sync = status.semi_sync.as_ref().and_then(membership);
     if let Some(route) = routing::twice(&key_of(cluster), spec) {
@@ -262,8 +286,9 @@ pub fn validate(
         uid: cluster.uid().unwrap_or_default(),
         generation: cluster.metadata.generation,
         domain: spec.domain.clone(),
+        connect: connect(spec, secrets, pods, &policy.discovery.networks)?,
         policy,
-        connect: connect(spec, secrets, pods)?,
+        invalid_name: names::invalid_in(spec),
         hooks: spec.hooks.clone(),
         routing: wish(spec),
         routes: routing::wishes(&cluster.name_any(), spec),
@@ -304,8 +329,18 @@ fn discovery(spec: &MysqlClusterSpec) -> Result<Discovery, Invalid> {
             wire::DiscoverFrom::ReplicaHosts => DiscoverFrom::ReplicaHosts,
         },
         ignore: ignore.collect::<Result<_, _>>()?,
+        networks: spec.discovery.networks.iter().map(|text| text.parse()).collect::<Result<_, _>>()?,
         port: spec.port,
     })
+}
+
+fn verification(tls: &wire::Tls) -> Verification {
+    match tls.mode {
+        wire::TlsMode::Disabled => Verification::NoTls,
+        wire::TlsMode::VerifyCA | wire::TlsMode::VerifyIdentity => Verification::Verified,
+        wire::TlsMode::Preferred | wire::TlsMode::Required if tls.ca_secret_name.is_some() => Verification::CaNotUsed,
+        wire::TlsMode::Preferred | wire::TlsMode::Required => Verification::Unverified,
+    }
 }
 
 pub(in crate::k8s) fn promotion_rule(rule: wire::PromotionRule) -> PromotionRule {
@@ -368,6 +403,7 @@ fn connect(
     spec: &MysqlClusterSpec,
     secrets: &Secrets,
     pods: &BTreeMap<ServerAddr, PodServer>,
+    networks: &[Network],
 ) -> Result<Connect, SecretError> {
     let credentials = &secrets.credentials;
     let replication = match credentials.text_opt("replication-username")? {
@@ -381,6 +417,7 @@ fn connect(
         None => None,
     };
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
+    let exempt = spec.servers.iter().filter(|_| !networks.is_empty());
     // What is given is not asked for.
     let mut queries = spec.queries.clone().unwrap_or_default();
     queries.cluster_name.take_if(|_| spec.cluster_name.is_some());
@@ -393,6 +430,8 @@ fn connect(
         ca: secrets.ca.as_ref().map(|secret| secret.bytes("ca.crt").map(Pem)).transpose()?,
         client,
         tls_names: names.collect(),
+        networks: networks.to_vec(),
+        exempt_hosts: exempt.map(|server| server.host.to_ascii_lowercase()).collect(),
         queries,
         lag_query: spec.promotion.lag_query.clone(),
         read_replica_hosts: spec.discovery.from == wire::DiscoverFrom::ReplicaHosts,

@@ -29,7 +29,11 @@ pub(super) struct Watches<K> {
     refused: BTreeSet<usize>,
     /// The last event was an error, which was told.
     failing: bool,
+    observe: Observer<K>,
 }
+
+/// A function of the old and the new version of a changed object.
+type Observer<K> = fn(Option<&K>, Option<&K>);
 
 impl<K: Trim> Watches<K> {
     pub(super) fn new(apis: Vec<Api<K>>) -> Self {
@@ -46,7 +50,12 @@ impl<K: Trim> Watches<K> {
                 }
             });
         }
-        Self { events, _streams: streams, mirrors, refused, failing: false }
+        Self { events, _streams: streams, mirrors, refused, failing: false, observe: |_, _| {} }
+    }
+
+    /// Calls `observe` for every change after the first list.
+    pub(super) fn observed(self, observe: Observer<K>) -> Self {
+        Self { observe, ..self }
     }
 
     /// Waits for the next changes.
@@ -68,6 +77,7 @@ impl<K: Trim> Watches<K> {
             Ok(event) => {
                 self.failing = false;
                 self.refused.remove(&index);
+                self.mirrors.get(index).inspect(|mirror| mirror.preview(&event, self.observe));
                 self.mirrors.get_mut(index).is_some_and(|mirror| mirror.apply(event))
             }
             Err(error) => {

@@ -128,6 +128,11 @@ impl RouteSecret {
         self.known = Some(loaded.clone());
         Ok(loaded)
     }
+
+    /// `text` without the password, token or key that was read last.
+    pub(crate) fn redact(&self, text: &str) -> String {
+        self.known.as_ref().map_or_else(|| text.to_owned(), |known| known.redact(text))
+    }
 }
 
 #[cfg(test)]

@@ -98,7 +98,7 @@ pub fn look(ask: Ask<'_>) -> LookText {
         (ask.slow && tables, Part::Dumps),
         (ask.slow && tables, Part::Clients),
         (ask.slow && !tables, Part::Processes),
-        (ask.slow && ask.replica_hosts, Part::ReplicaHosts),
+        (ask.slow && (ask.replica_hosts || !tables), Part::ReplicaHosts),
         (ask.slow && tables && ask.commits, Part::Commits),
         (ask.slow && tables && !ask.commits, Part::Locks),
         (ask.holders, Part::Holders),

@@ -36,7 +36,12 @@ impl Answer {
 
 pub(super) fn read(kept: &Kept, version: Version, executed: &GtidSet) -> Setup {
     let beside = &kept.beside;
-    let probed = Setup { lock: kept.lock, binlog_readers: kept.binlog_readers.clone(), ..Setup::default() };
+    let probed = Setup {
+        lock: kept.lock,
+        binlog_readers: kept.binlog_readers.clone(),
+        registered: kept.registered.clone(),
+        ..Setup::default()
+    };
     let Some(survey) = &beside.survey else { return Setup { pending: true, ..probed } };
     let portable = survey.channels.iter().filter(|channel| channel.auto_position && channel.password().is_some());
     let tags = (executed.has_tags() && !rights::holds(&survey.privileges, GTID_TAG)).then_some(GTID_TAG);

@@ -111,6 +111,7 @@ impl Side {
                 return refusals;
             }
         };
+        self.learn(|beside| beside.tls_fallback.clone_from(&session.tls_fallback));
         let refused = session.refused.as_ref().map(|error| error.failure((self.now)()));
         let refusals = if refused.is_some() { refusals.saturating_add(1) } else { 0 };
         if refused.is_none() || refusals >= REFUSALS_MIN {

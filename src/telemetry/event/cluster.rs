@@ -125,6 +125,7 @@ mod tests {
             epoch: Epoch(3),
             binlog_readers: std::collections::BTreeSet::new(),
             workload: None,
+            tls_verified: yes(),
             servers: Vec::new(),
             quarantined: Vec::new(),
             unjudged: std::collections::BTreeSet::new(),

@@ -88,7 +88,9 @@ async fn changes_have_the_names_that_orchestrator_has_for_them() {
             "untag" => "delete-instance-tag",
             name => name,
         };
-        wanted.push(format!("{name} {told}asked for by {ANN}"));
+        // The global switch is in the operator's own namespace.
+        let mark = if name.ends_with("global-recoveries") { "" } else { " (author unverified)" };
+        wanted.push(format!("{name} {told}asked for by {ANN}{mark}"));
     }
     wanted.reverse();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
@@ -105,7 +107,7 @@ async fn changes_have_the_names_that_orchestrator_has_for_them() {
 
     assert_eq!(ask_at(&known, "/api/ack-all-recoveries?comment=seen").await.0, 200);
     let noted: Vec<_> = audit(&known, "audit/instance/old/3306").await.iter().map(line).collect();
-    assert_eq!(noted[1], "ack-recovery old shop-7; seen; asked for by the orchestrator API");
+    assert_eq!(noted[1], "ack-recovery old shop-7; seen; asked for by the orchestrator API (author unverified)");
 }
 
 #[tokio::test]
@@ -113,8 +115,7 @@ async fn a_refused_switchover_is_told_with_who_wanted_it_and_why_not() {
     let known = Known::shop();
     assert_eq!(ask_at(&known, "/api/graceful-master-takeover/shop/r3/3306").await.0, 500);
     let told = audit(&known, "audit/instance/p/3306").await;
-    let message =
-        "to r3:3306; asked for by the orchestrator API; refused, nothing was touched: r3:3306 does not answer";
+    let message = "to r3:3306; asked for by the orchestrator API; refused, nothing was touched: r3:3306 does not answer (author unverified)";
     assert_eq!((told.len(), &told[0]["AuditType"], &told[0]["Message"]), (1, &json!("Switchover"), &json!(message)));
 }
 
@@ -138,6 +139,9 @@ async fn a_switchover_is_told_once_with_who_asked_for_it() {
         let message = told[0]["Message"].as_str().unwrap();
         let why = format!("new disk for {ANN}; asked for by {ANN}");
         let wanted = format!("Switchover of old:3306: {why}; old:3306 handed over to p:3306");
-        assert!(told.len() == 1 && message.starts_with(&wanted), "{told:?}");
+        assert!(
+            told.len() == 1 && message.starts_with(&wanted) && message.ends_with(" (author unverified)"),
+            "{told:?}"
+        );
     }
 }

@@ -331,7 +331,7 @@ async fn everything_that_was_done_is_told_with_who_wanted_it() {
     let moved = json!({
         "AuditId": 1_853_115_649_228_800_u64, "AuditTimestamp": "2026-01-01 12:00:00", "AuditType": "Relocate",
         "AuditInstanceKey": { "Hostname": "r2", "Port": 3306 },
-        "Message": "to r1:3306; asked for by ann at 10.0.0.1; Failed; r1:3306 does not answer",
+        "Message": "to r1:3306; asked for by ann at 10.0.0.1; Failed; r1:3306 does not answer (author unverified)",
     });
     assert_eq!((all.as_array().unwrap().len(), &all[0]), (2, &moved));
     assert_eq!((&all[1]["AuditType"], &all[1]["AuditInstanceKey"]["Hostname"]), (&json!("DeadMaster"), &json!("old")));

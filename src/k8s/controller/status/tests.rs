@@ -45,6 +45,7 @@ pub(crate) fn view() -> ClusterView {
         epoch: Epoch(3),
         binlog_readers: std::collections::BTreeSet::new(),
         workload: None,
+        tls_verified: yes("Verified", "certificates are checked"),
         servers: vec![server_view("db-1:3306", Role::Primary), server_view("db-2:3306", Role::Replica)],
         quarantined: Vec::new(),
         unjudged: std::collections::BTreeSet::new(),

@@ -1,0 +1,138 @@
+{{- /*
+The operator reads or mounts the objects that a MysqlCluster or a MysqlFleet names, with its own rights. This policy requires the
+author to have those rights too. A reference is checked when it is new, and when the spec changes where the object is sent.
+
+The API server allows two authorization checks in one expression and 28 in one policy. Each of the first $slots references therefore
+has a validation of its own, and any further ones need the right to all objects of their kind.
+*/ -}}
+{{- /* An optional list in CEL. A fleet's template has no schema, so an empty key in its YAML arrives as null. */ -}}
+{{- define "baton.celList" }}({{ . }}.orValue(null) == null ? [] : {{ . }}.value()){{ end }}
+{{- $slots := 12 }}
+{{- if and .Values.rbac.clusterWide (or .Values.rbac.create .Values.jobs.enabled .Values.fleets.enabled) }}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "baton.fullname" . }}-references
+  labels:
+    {{- include "baton.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    {{- with .Values.namespaces }}
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: In
+          values: {{- toYaml . | nindent 12 }}
+    {{- end }}
+    resourceRules:
+      - apiGroups: [mysql.baton.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [mysqlclusters, mysqlfleets]
+  matchConditions:
+    # The operator copies a fleet's template, which was checked for the fleet's author.
+    - name: not-the-operator
+      expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "baton.serviceAccountName" . }}'
+  variables:
+    - name: fleet
+      expression: request.resource.resource == 'mysqlfleets'
+    - name: new
+      expression: "variables.fleet ? dyn(object.spec).template : dyn(object.spec)"
+    # A cluster that is handed to a fleet gets that fleet's addresses, so all its references count as new.
+    - name: old
+      expression: >-
+        oldObject == null ||
+        dyn(object.metadata).?labels[?'mysql.baton.dev/fleet'].orValue('') != '' &&
+        dyn(object.metadata).labels[?'mysql.baton.dev/fleet'] != dyn(oldObject.metadata).?labels[?'mysql.baton.dev/fleet']
+        ? dyn({}) : variables.fleet ? dyn(oldObject.spec).template : dyn(oldObject.spec)
+    # Where a template names no Secret, a cluster of the fleet keeps the one that it has. That can be any Secret: "*".
+    - name: unnamed
+      expression: "variables.fleet ? '*' : ''"
+    - name: newSource
+      expression: variables.fleet && (oldObject == null || dyn(object.spec).source != dyn(oldObject.spec).source)
+    # Whether the MySQL account is used with other addresses or for other purposes than before.
+    - name: newUse
+      expression: >-
+        variables.newSource ||
+        {{- range list "credentials" "tls" "podSelector" "port" "discovery" "queries" "promotion.?lagQuery" "failover.?export" }}
+        variables.new.?{{ . }} != variables.old.?{{ . }} ||
+        {{- end }}
+        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
+    - name: export
+      expression: >-
+        variables.new.?failover.?export == variables.old.?failover.?export ? dyn({}) : variables.new.?failover.?export.orValue({})
+    - name: hooks
+      expression: >-
+        {{ include "baton.celList" "variables.new.?hooks" }}.filter(h, !(h in {{ include "baton.celList" "variables.old.?hooks" }}))
+    # The previous MySQL Secret counts too: the operator still tries its account when the new one is refused.
+    - name: secrets
+      expression: >-
+        (variables.newSource
+          ? [dyn(object.spec).source.?http.?secretName.orValue(''), dyn(object.spec).source.?sql.?secretName.orValue('')] : []) +
+        (variables.newUse
+          ? [variables.new.?credentials.?secretName.orValue(variables.unnamed), variables.new.?tls.?caSecretName.orValue(''),
+             variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue('')] : []) +
+        {{- range $field, $key := dict "dns" "tsigSecretName" "consul" "secretName" }}
+        (variables.new.?routing.?{{ $field }}.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?routing.?{{ $field }} != variables.old.?routing.?{{ $field }})
+          ? [variables.new.routing.{{ $field }}.?{{ $key }}.orValue(variables.unnamed)] : []) +
+        {{- end }}
+        {{ include "baton.celList" "variables.new.?routing.?proxies" }}
+          .filter(p, p.?proxysql.hasValue() && !(p in {{ include "baton.celList" "variables.old.?routing.?proxies" }}))
+          .map(p, p.proxysql.?secretName.orValue(variables.unnamed)) +
+        (variables.export.?s3.hasValue() ? [variables.export.s3.?secretName.orValue(variables.unnamed)] : []) +
+        variables.hooks.map(h, h.?http.?secretName.orValue('')) +
+        variables.hooks.map(h, h.?sql.?secretName.orValue('')) +
+        variables.hooks.map(h, h.?dns.?rfc2136.?tsigSecretName.orValue(''))
+    # RESOURCE/NAME of every reference to check. CEL has no flatten() in Kubernetes 1.30, hence join() and split().
+    - name: references0
+      expression: >-
+        (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
+        [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
+        variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
+        variables.hooks.map(h, (
+          {{- range $resource, $kind := dict "secrets" "secret" "configmaps" "configMap" }}
+          {{ include "baton.celList" "h.?job.?env" }}.map(e, e.?valueFrom.?{{ $kind }}KeyRef.?name.hasValue(), '{{ $resource }}/' + e.valueFrom.{{ $kind }}KeyRef.name) +
+          {{ include "baton.celList" "h.?job.?envFrom" }}.map(e, e.?{{ $kind }}Ref.?name.hasValue(), '{{ $resource }}/' + e.{{ $kind }}Ref.name) +
+          {{- end }}
+          ['']).join(' ')).join(' ').split(' ')
+        ).filter(r, r.matches('^[a-z]+/.'))
+    # Each list is the previous one without its first reference.
+    {{- range $slot := until $slots }}
+    - name: references{{ add1 $slot }}
+      expression: variables.references{{ $slot }}.filter(r, r != variables.references{{ $slot }}[0])
+    {{- end }}
+  validations:
+    {{- range $slot := until $slots }}
+    {{- $list := printf "variables.references%d" $slot }}
+    - expression: >-
+        size({{ $list }}) == 0 || authorizer.group('').resource({{ $list }}[0].split('/', 2)[0])
+        .namespace(request.namespace).name({{ $list }}[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + {{ $list }}[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    {{- end }}
+    {{- range list "secrets" "configmaps" "serviceaccounts" "persistentvolumeclaims" }}
+    - expression: >-
+        !variables.references{{ $slots }}.exists(r, r.startsWith('{{ . }}/')) ||
+        authorizer.group('').resource('{{ . }}').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than {{ $slots }} objects: make it in several steps, or with the right to get all {{ . }} of the namespace"
+      reason: Forbidden
+    {{- end }}
+    - expression: >-
+        !variables.export.?volumeClaimName.hasValue() ||
+        authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
+      message: "a Job mounts failover.export.volumeClaimName: to set it you need the right to create Jobs in this namespace"
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "baton.fullname" . }}-references
+  labels:
+    {{- include "baton.labels" . | nindent 4 }}
+spec:
+  policyName: {{ include "baton.fullname" . }}-references
+  validationActions: [Deny]
+{{- end }}

@@ -1,0 +1,261 @@
+//! The chart's RBAC and admission policies: no user gains the use of an object through Baton that they could not use themselves.
+
+use std::{path::Path, time::Duration};
+
+use baton::testing::{folder::Folder, kubernetes::Kubernetes, process::run, topology::eventually};
+use kube::{
+    Api, Client, Config,
+    api::{Patch, PatchParams},
+    core::{ApiResource, DynamicObject, GroupVersionKind},
+};
+use serde_json::{Value, json};
+
+const CLUSTER: &str = "MysqlCluster";
+const FLEET: &str = "MysqlFleet";
+
+/// A release of the chart that serves one new namespace. Its users have `baton-edit` there, and:
+/// `editor` nothing else; `limited` may get objects named `own` and create Jobs; `viewer` may get all; `owner` may do both.
+struct Installation {
+    namespace: String,
+    manifests: String,
+    _folder: Folder,
+}
+
+impl Installation {
+    async fn new(name: &str) -> Self {
+        let (root, folder) = (Path::new(env!("CARGO_MANIFEST_DIR")), Folder::new().unwrap());
+        let namespace = format!("baton-{name}-{}", std::process::id());
+        Kubernetes::prepare(&root.join("crds"), &namespace).await.unwrap();
+        let values = format!("namespaces={{{namespace}}},jobs.enabled=true,fleets.enabled=true");
+        let chart = root.join("charts/baton").to_string_lossy().into_owned();
+        let templates = ["rbac", "rbac-people", "jobs", "hooks-policy", "references-policy"];
+        let templates = templates.map(|name| format!("--show-only=templates/{name}.yaml"));
+        let mut args = vec!["template", &namespace, &chart, "--namespace", &namespace, "--set", &values];
+        args.extend(templates.iter().map(String::as_str));
+        let manifests = folder.path().join("chart.yaml").to_string_lossy().into_owned();
+        std::fs::write(&manifests, run("helm", &args).unwrap()).unwrap();
+        let this = Self { namespace, manifests, _folder: folder };
+        run("kubectl", &["apply", "-f", &this.manifests]).unwrap();
+        this.grant_roles().await;
+        let enforced = async || {
+            let refused = this.try_apply("editor", CLUSTER, &cluster("secret", json!({}))).await;
+            let hooks = json!({ "hooks": [hook("http", json!({ "url": "http://hook.invalid" }))] });
+            let no_hooks = this.try_apply("viewer", CLUSTER, &cluster("own", hooks)).await;
+            Ok(refused.is_err_and(|error| error.contains("secrets/secret"))
+                && no_hooks.is_err_and(|error| error.contains("hooks run as Jobs"))
+                && this.try_apply("owner", FLEET, &fleet(seeds(), template("own", json!({})))).await.is_ok())
+        };
+        eventually("the policies are enforced", Duration::from_secs(60), enforced).await.unwrap();
+        this
+    }
+
+    async fn grant_roles(&self) {
+        let resources = ["secrets", "configmaps", "serviceaccounts", "persistentvolumeclaims"];
+        let get = |names: &[&str]| json!({ "apiGroups": [""], "resources": resources, "verbs": ["get"], "resourceNames": names });
+        let jobs = json!({ "apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["create"] });
+        let client = super::setup::client().await;
+        let apply = async |kind: &str, name: &str, mut object: Value| {
+            let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("rbac.authorization.k8s.io", "v1", kind));
+            let api = Api::<DynamicObject>::namespaced_with(client.clone(), &self.namespace, &resource);
+            (object["apiVersion"], object["kind"]) = (json!(resource.api_version), json!(kind));
+            api.patch(name, &PatchParams::apply("test"), &Patch::Apply(object)).await.unwrap();
+        };
+        let binding = |user: &str, kind: &str, role: &str| {
+            json!({ "subjects": [{ "kind": "User", "name": user }],
+                "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": role } })
+        };
+        for (user, rules) in [
+            ("editor", json!([])),
+            ("limited", json!([get(&["own"]), jobs])),
+            ("viewer", json!([get(&[])])),
+            ("owner", json!([get(&[]), jobs])),
+        ] {
+            apply("Role", user, json!({ "rules": rules })).await;
+            apply("RoleBinding", user, binding(user, "Role", user)).await;
+            let edit = format!("{}-edit", self.namespace);
+            apply("RoleBinding", &format!("{user}-edit"), binding(user, "ClusterRole", &edit)).await;
+        }
+    }
+
+    /// Applies the object `shop` as `user`. The error is the API server's message.
+    async fn send(&self, user: &str, kind: &str, object: &Value, dry_run: bool) -> Result<(), String> {
+        let mut config = Config::infer().await.unwrap();
+        config.auth_info.impersonate = Some(user.to_owned());
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("mysql.baton.dev", "v1alpha1", kind));
+        let api = Api::<DynamicObject>::namespaced_with(Client::try_from(config).unwrap(), &self.namespace, &resource);
+        let header = json!({ "apiVersion": resource.api_version, "kind": kind, "metadata": { "name": "shop" } });
+        let object = merged(header, object.clone());
+        let params = PatchParams { dry_run, ..PatchParams::apply("test").force() };
+        api.patch("shop", &params, &Patch::Apply(object)).await.map(drop).map_err(|error| error.to_string())
+    }
+
+    async fn try_apply(&self, user: &str, kind: &str, object: &Value) -> Result<(), String> {
+        self.send(user, kind, object, true).await
+    }
+
+    async fn accepts(&self, user: &str, kind: &str, object: &Value) {
+        assert_eq!(self.try_apply(user, kind, object).await, Ok(()), "{user}: {object}");
+    }
+
+    async fn refuses(&self, user: &str, kind: &str, object: &Value, message: &str) {
+        let result = self.try_apply(user, kind, object).await;
+        assert!(result.as_ref().is_err_and(|error| error.contains(message)), "{user}: {object}: {result:?}");
+    }
+}
+
+impl Drop for Installation {
+    fn drop(&mut self) {
+        drop(run("kubectl", &["delete", "--wait=false", "-f", &self.manifests]));
+        drop(run("kubectl", &["delete", "--wait=false", "namespace", &self.namespace]));
+    }
+}
+
+fn merged(mut base: Value, more: Value) -> Value {
+    let Value::Object(more) = more else { return more };
+    for (key, value) in more {
+        base[&key] = merged(base[&key].take(), value);
+    }
+    base
+}
+
+fn template(secret: &str, more: Value) -> Value {
+    merged(json!({ "credentials": { "secretName": secret } }), more)
+}
+
+fn cluster(secret: &str, more: Value) -> Value {
+    json!({ "spec": merged(template(secret, json!({ "servers": [{ "host": "db-1.invalid" }] })), more) })
+}
+
+fn seeds() -> Value {
+    json!({ "seeds": [{ "name": "a", "host": "db-1.invalid" }] })
+}
+
+fn fleet(source: Value, template: Value) -> Value {
+    let mut fleet = json!({});
+    (fleet["spec"]["source"], fleet["spec"]["template"]) = (source, template);
+    fleet
+}
+
+fn hook(kind: &str, value: Value) -> Value {
+    let mut hook = json!({ "name": "h", "on": ["PostPrimaryFailover"] });
+    hook[kind] = value;
+    hook
+}
+
+/// For each field that names an object: its resource, and a part of a spec that names the object `name` there.
+fn references(name: &str) -> Vec<(&'static str, Value)> {
+    let hooks = |kind: &str, value: Value| json!({ "hooks": [hook(kind, value)] });
+    let job = |field: &str, value: Value| hooks("job", json!({ "image": "i", field: value }));
+    let plain = json!({ "name": "A", "value": "a" });
+    let env =
+        |kind: &str| job("env", json!([plain, { "name": "B", "valueFrom": { kind: { "name": name, "key": "k" } } }]));
+    let dns = json!({ "server": "ns.invalid:53", "zone": "example", "name": "a.example", "tsigSecretName": name });
+    let proxysql = json!({ "address": "proxy.invalid:6032", "secretName": name, "writerHostgroup": 1 });
+    vec![
+        ("secrets", json!({ "credentials": { "secretName": name } })),
+        ("secrets", json!({ "tls": { "caSecretName": name } })),
+        ("secrets", json!({ "tls": { "clientSecretName": name } })),
+        ("secrets", json!({ "routing": { "dns": dns } })),
+        ("secrets", json!({ "routing": { "consul": { "url": "http://consul.invalid", "secretName": name } } })),
+        ("secrets", json!({ "routing": { "proxies": [{ "name": "p", "proxysql": proxysql }] } })),
+        ("secrets", json!({ "failover": { "export": { "s3": { "bucket": "bucket", "secretName": name } } } })),
+        ("persistentvolumeclaims", json!({ "failover": { "export": { "volumeClaimName": name } } })),
+        ("secrets", hooks("http", json!({ "url": "http://hook.invalid", "secretName": name }))),
+        ("secrets", hooks("sql", json!({ "statement": "DO 1", "secretName": name }))),
+        ("secrets", hooks("dns", json!({ "rfc2136": dns }))),
+        ("serviceaccounts", job("serviceAccountName", json!(name))),
+        ("secrets", env("secretKeyRef")),
+        ("configmaps", env("configMapKeyRef")),
+        ("secrets", job("envFrom", json!([{ "secretRef": { "name": name } }]))),
+        ("configmaps", job("envFrom", json!([{ "configMapRef": { "name": name } }]))),
+    ]
+}
+
+#[tokio::test]
+async fn the_author_needs_the_right_to_every_object_named() {
+    let chart = Installation::new("named").await;
+    let operator = format!("system:serviceaccount:{0}:{0}", chart.namespace);
+    for ((resource, other), (_, own)) in references("other").into_iter().zip(references("own")) {
+        let message = format!("Baton would use {resource}/other on your behalf");
+        let objects =
+            |part: Value| [(CLUSTER, cluster("own", part.clone())), (FLEET, fleet(seeds(), template("own", part)))];
+        chart.accepts(&operator, CLUSTER, &cluster("own", other.clone())).await;
+        for ((kind, other), (_, own)) in objects(other).into_iter().zip(objects(own)) {
+            chart.refuses("limited", kind, &other, &message).await;
+            chart.accepts("limited", kind, &own).await;
+            chart.accepts("owner", kind, &other).await;
+        }
+    }
+    for (kind, field, value) in [("http", "url", "http://cmdb.invalid"), ("sql", "query", "SELECT 1")] {
+        let source =
+            |name: &str| fleet(json!({ kind: { field: value, "secretName": name } }), template("own", json!({})));
+        chart.refuses("limited", FLEET, &source("other"), "secrets/other").await;
+        chart.accepts("limited", FLEET, &source("own")).await;
+    }
+    let claim = cluster("own", json!({ "failover": { "export": { "volumeClaimName": "own" } } }));
+    chart.refuses("viewer", CLUSTER, &claim, "the right to create Jobs").await;
+    // An existing cluster of the fleet would keep its own Secret.
+    chart.refuses("limited", FLEET, &fleet(seeds(), json!({ "paused": true })), "secrets/*").await;
+    let empty_keys = json!({ "tls": null, "hooks": null, "routing": { "proxies": null } });
+    chart.accepts("limited", FLEET, &fleet(seeds(), template("own", empty_keys))).await;
+}
+
+#[tokio::test]
+async fn an_unchanged_reference_needs_no_right_unless_its_destination_changes() {
+    let chart = Installation::new("unchanged").await;
+    let all = references("other").into_iter().filter(|(resource, _)| *resource != "persistentvolumeclaims");
+    let all = all.map(|(_, part)| part).fold(json!({}), merged);
+    let two = json!({ "servers": [{ "host": "db-1.invalid" }, { "host": "db-2.invalid" }] });
+    let (shop, shops) = (cluster("other", merged(all.clone(), two)), fleet(seeds(), all));
+    let changed = |object: &Value, spec: Value| merged(object.clone(), json!({ "spec": spec }));
+    chart.send("owner", CLUSTER, &shop, false).await.unwrap();
+    chart.send("owner", FLEET, &shops, false).await.unwrap();
+
+    for spec in [
+        json!({ "paused": true, "failover": { "mode": "DetectOnly" } }),
+        json!({ "servers": [{ "host": "db-2.invalid", "zone": "b", "promotion": "Prefer" }] }),
+        json!({ "routing": { "primaryService": "shop" } }),
+    ] {
+        chart.accepts("editor", CLUSTER, &changed(&shop, spec)).await;
+    }
+    chart.accepts("editor", FLEET, &changed(&shops, json!({ "interval": "5m", "template": { "paused": true } }))).await;
+
+    let proxysql = json!({ "address": "mine.invalid:6032", "secretName": "other", "writerHostgroup": 1 });
+    for spec in [
+        json!({ "servers": [{ "host": "mine.invalid" }] }),
+        json!({ "servers": [{ "host": "db-1.invalid", "port": 3307 }] }),
+        json!({ "discovery": { "networks": ["0.0.0.0/0"] } }),
+        json!({ "tls": { "mode": "Required" } }),
+        json!({ "domain": "mine.example" }),
+        json!({ "queries": { "serverAlias": "SELECT 1" } }),
+        json!({ "routing": { "consul": { "url": "http://mine.invalid" } } }),
+        json!({ "routing": { "dns": { "server": "mine.invalid:53" } } }),
+        json!({ "routing": { "proxies": [{ "name": "p", "proxysql": proxysql }] } }),
+        json!({ "failover": { "export": { "s3": { "endpoint": "http://mine.invalid" } } } }),
+    ] {
+        chart.refuses("editor", CLUSTER, &changed(&shop, spec), "secrets/other").await;
+    }
+    // The operator would still try the previous Secret's account.
+    chart.refuses("limited", CLUSTER, &cluster("own", json!({})), "secrets/other").await;
+    let handed_over = merged(shop, json!({ "metadata": { "labels": { "mysql.baton.dev/fleet": "mine" } } }));
+    chart.refuses("editor", CLUSTER, &handed_over, "secrets/other").await;
+    let source = json!({ "source": { "seeds": [{ "name": "a", "host": "mine.invalid" }] } });
+    chart.refuses("editor", FLEET, &changed(&shops, source), "secrets/other").await;
+}
+
+#[tokio::test]
+async fn the_largest_list_of_hooks_is_checked_within_the_cost_limit() {
+    let chart = Installation::new("largest").await;
+    let spec = |name: &dyn Fn(usize) -> String| {
+        let reference = |number| json!({ "name": format!("V{number}"), "valueFrom": { "secretKeyRef": { "name": name(number), "key": "k" } } });
+        let job =
+            |first: usize| json!({ "image": "i", "env": (first..first + 64).map(&reference).collect::<Vec<_>>() });
+        let hooks =
+            (0..32).map(|number| merged(hook("job", job(number * 64)), json!({ "name": format!("h{number}") })));
+        cluster("own", json!({ "hooks": hooks.collect::<Vec<_>>() }))
+    };
+    chart.accepts("owner", CLUSTER, &spec(&|number| format!("{number:0>63}"))).await;
+    chart.accepts("limited", CLUSTER, &spec(&|_| "own".to_owned())).await;
+    let last_is_foreign = spec(&|number| if number == 2047 { "other" } else { "own" }.to_owned());
+    chart.refuses("limited", CLUSTER, &last_is_foreign, "secrets/other").await;
+}

@@ -1,0 +1,121 @@
+//! Where Baton's passwords go, and what the status and the audit report about them.
+
+use baton::testing::{series::Series, topology::Options};
+use serde_json::{Value, json};
+
+use super::site::{Site, assert_mentions, three};
+use crate::scene::{Scene, curl};
+
+async fn apply(scene: &Scene, kind: &str, name: &str, spec: &Value) {
+    let object =
+        json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec });
+    scene.kubernetes.apply(kind, object).await.unwrap();
+}
+
+#[tokio::test]
+async fn no_query_publishes_a_password() {
+    const PASSWORD: &str = "only-for-replicas";
+    let site = Site::start("query-password", Options { replicas: 1, ..three(Series::Mysql80, &[]) }).await;
+    // The Secret lacks this password. Baton reads it from the replica.
+    site.set_secret(json!({ "username": "baton", "password": "baton" })).await;
+    let view = "CREATE VIEW app.channel AS SELECT CONCAT('db ', User_password) AS name FROM mysql.slave_master_info";
+    site.sql(0, &format!("ALTER USER repl IDENTIFIED BY '{PASSWORD}'; {view}")).await;
+    site.replicated(0, &[1]).await;
+    site.change(1, &format!("SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}'")).await;
+    site.replicated(0, &[1]).await;
+    site.watch(json!({ "queries": {
+        "serverAlias": "SELECT User_password FROM mysql.slave_master_info",
+        "environment": "SELECT name FROM app.channel",
+        "zone": "SELECT USER_PASSWORD FROM mysql.slave_master_info WHERE HEX(User_password) > ''",
+        "region": "SELECT 'europe'",
+    } }))
+    .await;
+    let reported = async || {
+        let status = site.status().await.to_string();
+        assert!(!status.contains(PASSWORD), "{status}");
+        ["because it can read a password", "its result contains a password", "europe"]
+            .iter()
+            .all(|it| status.contains(it))
+    };
+    site.scene.until("reporting the queries", reported).await;
+    let events = json!(site.scene.kubernetes.list("Event").await.unwrap()).to_string();
+    let api = curl(&["-sf", &format!("http://{}/api/all-instances", site.scene.api)]).unwrap();
+    assert!(api.contains("europe"), "{api}");
+    for published in [events, api, site.scene.log()] {
+        assert!(!published.contains(PASSWORD), "{published}");
+    }
+}
+
+#[tokio::test]
+async fn a_tls_fallback_and_an_unused_ca_are_reported() {
+    // This server has no certificate.
+    let site = Site::start("tls-fallback", Options { replicas: 0, ..three(Series::MariaDb1011, &[]) }).await;
+    site.set_secret(json!({ "username": "baton", "password": "baton", "ca.crt": include_str!("../other-ca.crt") }))
+        .await;
+    site.watch(json!({ "tls": { "caSecretName": "accounts" } })).await;
+    let found = site.scene.condition("shop", "TlsVerified", "False", "Plaintext").await;
+    assert_mentions(&found, &[&site.addr(0), "the server offers no TLS", "tls.caSecretName is not used"]);
+    assert_mentions(&site.doctor(), &["warning Plaintext", "warning UnlimitedDiscovery"]);
+    site.watch(json!({ "tls": { "mode": "Disabled" } })).await;
+    site.scene.condition("shop", "TlsVerified", "False", "Disabled").await;
+}
+
+#[tokio::test]
+async fn invalid_names_and_networks_are_refused_with_a_condition() {
+    let site = Site::start("invalid-names", Options { replicas: 0, ..three(Series::Mysql80, &[]) }).await;
+    let (name, closed) = ("../../b/secrets/x", crate::scene::free_address());
+    let proxysql = json!({ "address": closed, "secretName": name, "writerHostgroup": 1 });
+    let dns = json!({ "server": closed, "zone": "example", "name": "a.example", "tsigSecretName": name });
+    for (field, spec) in [
+        (
+            "consul.secretName",
+            json!({ "routing": { "consul": { "url": format!("http://{closed}"), "secretName": name } } }),
+        ),
+        ("proxysql.secretName", json!({ "routing": { "proxies": [{ "name": "p", "proxysql": proxysql }] } })),
+        ("dns.tsigSecretName", json!({ "routing": { "dns": dns } })),
+        ("podTemplateName", json!({ "hooks": [{ "name": "h", "on": ["PostFailover"], "podTemplateName": name }] })),
+        ("discovery.networks", json!({ "discovery": { "networks": [name] } })),
+    ] {
+        site.watch(spec).await;
+        site.scene.condition("shop", "Stalled", "True", "InvalidSpec").await;
+        let message = format!("{field}: {name:?} is not");
+        let reported = async || site.condition("Stalled").await["message"].as_str().unwrap().contains(&message);
+        site.scene.until(&message, reported).await;
+        site.scene.condition("shop", "Writable", "True", "Writable").await;
+    }
+    site.set_secret(json!({ "username": "baton", "password": "baton", "ca.crt": include_str!("../other-ca.crt") }))
+        .await;
+    site.watch(json!({ "tls": { "mode": "Required", "caSecretName": "accounts" } })).await;
+    site.scene.condition("shop", "Stalled", "False", "Served").await;
+    site.scene.condition("shop", "TlsVerified", "False", "CaNotUsed").await;
+}
+
+#[tokio::test]
+async fn authors_that_an_editor_writes_are_marked_and_deleted_entries_stay_in_the_log() {
+    let site = Site::start("forged-audit", Options { replicas: 0, ..three(Series::Mysql57, &[]) }).await;
+    site.watch(json!({})).await;
+    let scene = &site.scene;
+    scene.condition("shop", "Writable", "True", "Writable").await;
+    let change = json!({ "at": "2026-01-01T00:00:00Z", "what": "pause", "by": "ann at 192.0.2.7" });
+    apply(scene, "MysqlRegistration", "shop", &json!({ "changes": [change] })).await;
+    scene.ask("MysqlSwitchover", "forged", json!({ "clusterName": "shop", "requestedBy": "bob" })).await;
+    let marked = async || {
+        let audit = curl(&["-sf", &format!("http://{}/api/audit", scene.api)]).unwrap_or_default();
+        let audit: Vec<Value> = serde_json::from_str(&audit).unwrap_or_default();
+        let messages = || audit.iter().map(|entry| entry["Message"].as_str().unwrap());
+        let has = |by: &str| messages().any(|it| it.contains(by) && it.ends_with(" (author unverified)"));
+        has("asked for by ann") && has("asked for by bob")
+    };
+    scene.until("marking both authors", marked).await;
+
+    scene.kubernetes.delete("MysqlRegistration", "shop").await.unwrap();
+    scene.kubernetes.delete("MysqlSwitchover", "forged").await.unwrap();
+    let logged = async || {
+        let lines: Vec<Value> = scene.log().lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let has = |message: &str, by: &str| {
+            lines.iter().any(|line| line["message"] == message && line["author"] == by && line["verified"] == false)
+        };
+        ["ann at 192.0.2.7", "bob"].iter().all(|by| has("audit entry added", by) && has("audit entry removed", by))
+    };
+    scene.until("logging the entries and their removal", logged).await;
+}

@@ -1,0 +1,96 @@
+//! The addresses that Baton logs in to: replicas, but no binlog readers and no names outside `discovery.networks`.
+
+use std::time::Duration;
+
+use baton::{
+    core::{
+        discovery,
+        id::ServerAddr,
+        observation::FailureKind,
+        snapshot::{ServerState, Snapshot},
+        step::{Action, ActionError},
+    },
+    mysql::options::{Networks, Options as Reach},
+    on_series,
+    testing::{
+        folder::Folder,
+        process::Process,
+        series::Series,
+        snapshot::policy,
+        topology::{Options, Topology, eventually},
+    },
+};
+
+use super::setup::{Acts, options};
+
+/// The addresses that discovery would add to a cluster of this server alone.
+async fn discovered(addr: &ServerAddr) -> Vec<ServerAddr> {
+    let seen = Acts::new(Reach { read_replica_hosts: false, ..options() }).act(addr, Action::Look).await;
+    let mut snapshot = Snapshot::default();
+    snapshot.servers.insert(addr.clone(), ServerState::default());
+    snapshot.apply(addr, Ok(seen));
+    discovery::found(&snapshot, &policy())
+}
+
+async fn only_replicas_are_discovered(series: Series, more: &[&str]) {
+    let more = more.iter().map(|option| (*option).to_owned()).collect();
+    let topology = Topology::start(&Options { durable: false, more, ..Options::new(series, 1) }).await.unwrap();
+    let (primary, replica) = (&topology.servers[0], &topology.servers[1]);
+    let dumps = async |count: &str| {
+        let query = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
+        let reached = async || Ok(primary.value(query).await? == count);
+        eventually("the expected connections", Duration::from_secs(30), reached).await.unwrap();
+    };
+    dumps("1").await;
+    assert_eq!(discovered(primary.addr()).await, [ServerAddr::new("127.0.0.1", 3306).unwrap()], "the replica");
+
+    replica.query(&series.words("STOP REPLICA")).await.unwrap();
+    let gone = async || {
+        // The source notices a closed connection when it sends an event.
+        primary.query("FLUSH LOGS").await.unwrap();
+        Ok(primary.query("SHOW SLAVE HOSTS").await?.is_empty())
+    };
+    eventually("the replica is gone", Duration::from_secs(30), gone).await.unwrap();
+    dumps("0").await;
+    let id =
+        if series == Series::MariaDb1011 { "--stop-never-slave-server-id=100" } else { "--connection-server-id=100" };
+    let port = primary.addr().port();
+    let args = format!(
+        "--read-from-remote-server --stop-never {id} --host=127.0.0.1 --port={port} --user=repl --password=repl bin.000001"
+    );
+    let (args, folder): (Vec<_>, Folder) = (args.split(' ').map(str::to_owned).collect(), Folder::new().unwrap());
+    let program = series.binlog_reader().unwrap();
+    let _reader = Process::start(&program.to_string_lossy(), &args, &folder.path().join("reader")).unwrap();
+    dumps("1").await;
+    assert!(discovered(primary.addr()).await.is_empty());
+}
+
+async fn a_binlog_reader_is_not_probed(series: Series) {
+    only_replicas_are_discovered(series, &["--report-host=", "--report-port=0"]).await;
+}
+
+async fn a_binlog_reader_is_not_probed_without_performance_schema(series: Series) {
+    only_replicas_are_discovered(series, &["--performance-schema=OFF"]).await;
+}
+
+on_series! {
+    a_binlog_reader_is_not_probed: Mysql56 Mysql57 MariaDb1011;
+    a_binlog_reader_is_not_probed_without_performance_schema: Mysql57;
+}
+
+#[tokio::test]
+async fn a_discovered_name_must_resolve_into_the_networks() {
+    let topology = Topology::start(&Options { durable: false, ..Options::new(Series::MariaDb1011, 0) }).await.unwrap();
+    let name = ServerAddr::new("localhost", topology.servers[0].addr().port()).unwrap();
+    let look = async |network: &str, exempt: &[&str]| {
+        let exempt_hosts = exempt.iter().map(|host| (*host).to_owned()).collect();
+        let networks = Networks { allowed: vec![network.parse().unwrap()], exempt_hosts };
+        Acts::new(Reach { networks, ..options() }).try_act(&name, Action::Look).await
+    };
+    let refused = look("192.0.2.0/24", &[]).await;
+    let Err(ActionError::Contact { failure, .. }) = refused else { panic!("{refused:?}") };
+    assert_eq!(failure.kind, FailureKind::Address);
+    assert_eq!(failure.message, "cannot resolve localhost: no address inside discovery.networks");
+    look("127.0.0.0/8", &[]).await.unwrap();
+    look("192.0.2.0/24", &["localhost"]).await.unwrap();
+}
