@@ -1,7 +1,7 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down build test-fast test simulate model mutations test-faults soak lint doc fmt bench-failover bench-switchover bench-http clean-cluster
+.PHONY: help demo demo-down build test-fast test simulate model mutations fuzz test-faults soak lint doc fmt bench-failover bench-switchover bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -29,6 +29,9 @@ model: ## Search all orders of events in the large worlds of the model (minutes)
 
 mutations: ## Switch each safety rule off and see what notices; writes docs/safety-rules.md (minutes)
 	dev/mutations.sh
+
+fuzz: ## Fuzz each of Baton's own parsers for FUZZ_SECONDS, 600 by default
+	dev/fuzz.sh $(or $(FUZZ_SECONDS),600)
 
 test-faults: ## Play real faults on real servers, all or FAULTS=F01,F05, each TIMES=1 (an hour; root)
 	BATON_TIMES=$(or $(TIMES),1) dev/faults.sh $(FAULTS)
