@@ -51,6 +51,7 @@ impl Team {
 
     pub async fn apply(&self, kind: &str, name: &str, mut object: Value) {
         let api = self.api(kind, &mut object);
+        object["metadata"] = json!({ "name": name });
         api.patch(name, &PatchParams::apply("editor"), &Patch::Apply(&object)).await.unwrap();
     }
 
