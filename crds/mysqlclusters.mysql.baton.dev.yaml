@@ -190,6 +190,17 @@ spec:
                       type: string
                     maxItems: 64
                     type: array
+                  networks:
+                    description: |-
+                      Networks in which servers may be discovered, for example 10.20.0.0/16 or 2001:db8::/32. Baton sends its password to no
+                      discovered address outside them; a host name must resolve into them. The given servers and the selected pods may be
+                      anywhere. Defaults to any network.
+                    items:
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
                 type: object
               domain:
                 description: >-
@@ -1372,7 +1383,9 @@ spec:
                 description: TLS of Baton's sessions and of replication.
                 properties:
                   caSecretName:
-                    description: Secret in this namespace with the key ca.crt.
+                    description: |-
+                      Secret in this namespace with the key ca.crt. Used only with mode VerifyCA or VerifyIdentity; otherwise the condition
+                      TlsVerified reports that it is not used.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1390,8 +1403,9 @@ spec:
                   mode:
                     default: Preferred
                     description: |-
-                      Disabled, Preferred (where the server offers it), Required, VerifyCA (the server's certificate is signed by the
-                      CA; this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
+                      Disabled, Preferred (falls back to plaintext if the server has no TLS or the handshake fails), Required (accepts any
+                      certificate), VerifyCA (the server's certificate is signed by the CA;
+                      this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
                       Also restated in every change of a replica's source.
                     enum:
                     - Disabled
@@ -1467,8 +1481,8 @@ spec:
                 type: string
               conditions:
                 description: >-
-                  Ready, FailoverReady, Replicating, Durable, Writable, Paused, Reconciling and
-                  Stalled.
+                  Ready, FailoverReady, Replicating, Durable, Writable, Paused, TlsVerified,
+                  Reconciling and Stalled.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

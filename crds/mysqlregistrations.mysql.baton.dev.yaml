@@ -81,7 +81,7 @@ spec:
                       format: date-time
                       type: string
                     by:
-                      description: Who wanted it, and from where.
+                      description: "Author and client address. Not verified: any editor can write this field. The operator's log has the authenticated callers."
                       maxLength: 256
                       type: string
                     said:

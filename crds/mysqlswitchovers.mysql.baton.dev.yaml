@@ -87,7 +87,7 @@ spec:
                 maxLength: 256
                 type: string
               requestedBy:
-                description: Who wants it, for people.
+                description: Name of the requester. Free text, which the audit marks as unverified.
                 maxLength: 256
                 type: string
               to:

@@ -256,6 +256,17 @@ spec:
                       type: string
                     maxItems: 64
                     type: array
+                  networks:
+                    description: |-
+                      Networks in which servers may be discovered, for example 10.20.0.0/16 or 2001:db8::/32. Baton sends its password to no
+                      discovered address outside them; a host name must resolve into them. The given servers and the selected pods may be
+                      anywhere. Defaults to any network.
+                    items:
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
                 type: object
               domain:
                 description: >-
@@ -1438,7 +1449,9 @@ spec:
                 description: TLS of Baton's sessions and of replication.
                 properties:
                   caSecretName:
-                    description: Secret in this namespace with the key ca.crt.
+                    description: |-
+                      Secret in this namespace with the key ca.crt. Used only with mode VerifyCA or VerifyIdentity; otherwise the condition
+                      TlsVerified reports that it is not used.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1456,8 +1469,9 @@ spec:
                   mode:
                     default: Preferred
                     description: |-
-                      Disabled, Preferred (where the server offers it), Required, VerifyCA (the server's certificate is signed by the
-                      CA; this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
+                      Disabled, Preferred (falls back to plaintext if the server has no TLS or the handshake fails), Required (accepts any
+                      certificate), VerifyCA (the server's certificate is signed by the CA;
+                      this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
                       Also restated in every change of a replica's source.
                     enum:
                     - Disabled
@@ -1533,8 +1547,8 @@ spec:
                 type: string
               conditions:
                 description: >-
-                  Ready, FailoverReady, Replicating, Durable, Writable, Paused, Reconciling and
-                  Stalled.
+                  Ready, FailoverReady, Replicating, Durable, Writable, Paused, TlsVerified,
+                  Reconciling and Stalled.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2827,7 +2841,7 @@ spec:
                 maxLength: 256
                 type: string
               requestedBy:
-                description: Who wants it, for people.
+                description: Name of the requester. Free text, which the audit marks as unverified.
                 maxLength: 256
                 type: string
               server:
@@ -3072,7 +3086,7 @@ spec:
                       format: date-time
                       type: string
                     by:
-                      description: Who wanted it, and from where.
+                      description: "Author and client address. Not verified: any editor can write this field. The operator's log has the authenticated callers."
                       maxLength: 256
                       type: string
                     said:
@@ -3342,7 +3356,7 @@ spec:
                 maxLength: 256
                 type: string
               requestedBy:
-                description: Who wants it, for people.
+                description: Name of the requester. Free text, which the audit marks as unverified.
                 maxLength: 256
                 type: string
               to:
@@ -3929,6 +3943,223 @@ spec:
 
 ---
 apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: baton-references
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [mysql.baton.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [mysqlclusters, mysqlfleets]
+  matchConditions:
+    # The operator copies a fleet's template, which was checked for the fleet's author.
+    - name: not-the-operator
+      expression: request.userInfo.username != 'system:serviceaccount:baton:baton'
+  variables:
+    - name: fleet
+      expression: request.resource.resource == 'mysqlfleets'
+    - name: new
+      expression: "variables.fleet ? dyn(object.spec).template : dyn(object.spec)"
+    # A cluster that is handed to a fleet gets that fleet's addresses, so all its references count as new.
+    - name: old
+      expression: >-
+        oldObject == null ||
+        dyn(object.metadata).?labels[?'mysql.baton.dev/fleet'].orValue('') != '' &&
+        dyn(object.metadata).labels[?'mysql.baton.dev/fleet'] != dyn(oldObject.metadata).?labels[?'mysql.baton.dev/fleet']
+        ? dyn({}) : variables.fleet ? dyn(oldObject.spec).template : dyn(oldObject.spec)
+    # Where a template names no Secret, a cluster of the fleet keeps the one that it has. That can be any Secret: "*".
+    - name: unnamed
+      expression: "variables.fleet ? '*' : ''"
+    - name: newSource
+      expression: variables.fleet && (oldObject == null || dyn(object.spec).source != dyn(oldObject.spec).source)
+    # Whether the MySQL account is used with other addresses or for other purposes than before.
+    - name: newUse
+      expression: >-
+        variables.newSource ||
+        variables.new.?credentials != variables.old.?credentials ||
+        variables.new.?tls != variables.old.?tls ||
+        variables.new.?podSelector != variables.old.?podSelector ||
+        variables.new.?port != variables.old.?port ||
+        variables.new.?discovery != variables.old.?discovery ||
+        variables.new.?queries != variables.old.?queries ||
+        variables.new.?promotion.?lagQuery != variables.old.?promotion.?lagQuery ||
+        variables.new.?failover.?export != variables.old.?failover.?export ||
+        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
+    - name: export
+      expression: >-
+        variables.new.?failover.?export == variables.old.?failover.?export ? dyn({}) : variables.new.?failover.?export.orValue({})
+    - name: hooks
+      expression: >-
+        (variables.new.?hooks.orValue(null) == null ? [] : variables.new.?hooks.value()).filter(h, !(h in (variables.old.?hooks.orValue(null) == null ? [] : variables.old.?hooks.value())))
+    # The previous MySQL Secret counts too: the operator still tries its account when the new one is refused.
+    - name: secrets
+      expression: >-
+        (variables.newSource
+          ? [dyn(object.spec).source.?http.?secretName.orValue(''), dyn(object.spec).source.?sql.?secretName.orValue('')] : []) +
+        (variables.newUse
+          ? [variables.new.?credentials.?secretName.orValue(variables.unnamed), variables.new.?tls.?caSecretName.orValue(''),
+             variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue('')] : []) +
+        (variables.new.?routing.?consul.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?routing.?consul != variables.old.?routing.?consul)
+          ? [variables.new.routing.consul.?secretName.orValue(variables.unnamed)] : []) +
+        (variables.new.?routing.?dns.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?routing.?dns != variables.old.?routing.?dns)
+          ? [variables.new.routing.dns.?tsigSecretName.orValue(variables.unnamed)] : []) +
+        (variables.new.?routing.?proxies.orValue(null) == null ? [] : variables.new.?routing.?proxies.value())
+          .filter(p, p.?proxysql.hasValue() && !(p in (variables.old.?routing.?proxies.orValue(null) == null ? [] : variables.old.?routing.?proxies.value())))
+          .map(p, p.proxysql.?secretName.orValue(variables.unnamed)) +
+        (variables.export.?s3.hasValue() ? [variables.export.s3.?secretName.orValue(variables.unnamed)] : []) +
+        variables.hooks.map(h, h.?http.?secretName.orValue('')) +
+        variables.hooks.map(h, h.?sql.?secretName.orValue('')) +
+        variables.hooks.map(h, h.?dns.?rfc2136.?tsigSecretName.orValue(''))
+    # RESOURCE/NAME of every reference to check. CEL has no flatten() in Kubernetes 1.30, hence join() and split().
+    - name: references0
+      expression: >-
+        (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
+        [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
+        variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
+        variables.hooks.map(h, (
+          (h.?job.?env.orValue(null) == null ? [] : h.?job.?env.value()).map(e, e.?valueFrom.?configMapKeyRef.?name.hasValue(), 'configmaps/' + e.valueFrom.configMapKeyRef.name) +
+          (h.?job.?envFrom.orValue(null) == null ? [] : h.?job.?envFrom.value()).map(e, e.?configMapRef.?name.hasValue(), 'configmaps/' + e.configMapRef.name) +
+          (h.?job.?env.orValue(null) == null ? [] : h.?job.?env.value()).map(e, e.?valueFrom.?secretKeyRef.?name.hasValue(), 'secrets/' + e.valueFrom.secretKeyRef.name) +
+          (h.?job.?envFrom.orValue(null) == null ? [] : h.?job.?envFrom.value()).map(e, e.?secretRef.?name.hasValue(), 'secrets/' + e.secretRef.name) +
+          ['']).join(' ')).join(' ').split(' ')
+        ).filter(r, r.matches('^[a-z]+/.'))
+    # Each list is the previous one without its first reference.
+    - name: references1
+      expression: variables.references0.filter(r, r != variables.references0[0])
+    - name: references2
+      expression: variables.references1.filter(r, r != variables.references1[0])
+    - name: references3
+      expression: variables.references2.filter(r, r != variables.references2[0])
+    - name: references4
+      expression: variables.references3.filter(r, r != variables.references3[0])
+    - name: references5
+      expression: variables.references4.filter(r, r != variables.references4[0])
+    - name: references6
+      expression: variables.references5.filter(r, r != variables.references5[0])
+    - name: references7
+      expression: variables.references6.filter(r, r != variables.references6[0])
+    - name: references8
+      expression: variables.references7.filter(r, r != variables.references7[0])
+    - name: references9
+      expression: variables.references8.filter(r, r != variables.references8[0])
+    - name: references10
+      expression: variables.references9.filter(r, r != variables.references9[0])
+    - name: references11
+      expression: variables.references10.filter(r, r != variables.references10[0])
+    - name: references12
+      expression: variables.references11.filter(r, r != variables.references11[0])
+  validations:
+    - expression: >-
+        size(variables.references0) == 0 || authorizer.group('').resource(variables.references0[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references0[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references0[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references1) == 0 || authorizer.group('').resource(variables.references1[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references1[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references1[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references2) == 0 || authorizer.group('').resource(variables.references2[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references2[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references2[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references3) == 0 || authorizer.group('').resource(variables.references3[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references3[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references3[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references4) == 0 || authorizer.group('').resource(variables.references4[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references4[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references4[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references5) == 0 || authorizer.group('').resource(variables.references5[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references5[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references5[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references6) == 0 || authorizer.group('').resource(variables.references6[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references6[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references6[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references7) == 0 || authorizer.group('').resource(variables.references7[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references7[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references7[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references8) == 0 || authorizer.group('').resource(variables.references8[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references8[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references8[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references9) == 0 || authorizer.group('').resource(variables.references9[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references9[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references9[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references10) == 0 || authorizer.group('').resource(variables.references10[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references10[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references10[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references11) == 0 || authorizer.group('').resource(variables.references11[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references11[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references11[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        !variables.references12.exists(r, r.startsWith('secrets/')) ||
+        authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than 12 objects: make it in several steps, or with the right to get all secrets of the namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.references12.exists(r, r.startsWith('configmaps/')) ||
+        authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than 12 objects: make it in several steps, or with the right to get all configmaps of the namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.references12.exists(r, r.startsWith('serviceaccounts/')) ||
+        authorizer.group('').resource('serviceaccounts').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than 12 objects: make it in several steps, or with the right to get all serviceaccounts of the namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.references12.exists(r, r.startsWith('persistentvolumeclaims/')) ||
+        authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than 12 objects: make it in several steps, or with the right to get all persistentvolumeclaims of the namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.export.?volumeClaimName.hasValue() ||
+        authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
+      message: "a Job mounts failover.export.volumeClaimName: to set it you need the right to create Jobs in this namespace"
+      reason: Forbidden
+
+---
+apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: baton-hooks
@@ -3940,4 +4171,19 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
 spec:
   policyName: baton-hooks
+  validationActions: [Deny]
+
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: baton-references
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  policyName: baton-references
   validationActions: [Deny]

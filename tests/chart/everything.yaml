@@ -965,7 +965,7 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: baton-fleets
+  name: baton-references
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
@@ -979,16 +979,203 @@ spec:
       - apiGroups: [mysql.baton.dev]
         apiVersions: ["*"]
         operations: [CREATE, UPDATE]
-        resources: [mysqlfleets]
+        resources: [mysqlclusters, mysqlfleets]
+  matchConditions:
+    # The operator copies a fleet's template, which was checked for the fleet's author.
+    - name: not-the-operator
+      expression: request.userInfo.username != 'system:serviceaccount:baton:baton'
   variables:
+    - name: fleet
+      expression: request.resource.resource == 'mysqlfleets'
+    - name: new
+      expression: "variables.fleet ? dyn(object.spec).template : dyn(object.spec)"
+    # A cluster that is handed to a fleet gets that fleet's addresses, so all its references count as new.
+    - name: old
+      expression: >-
+        oldObject == null ||
+        dyn(object.metadata).?labels[?'mysql.baton.dev/fleet'].orValue('') != '' &&
+        dyn(object.metadata).labels[?'mysql.baton.dev/fleet'] != dyn(oldObject.metadata).?labels[?'mysql.baton.dev/fleet']
+        ? dyn({}) : variables.fleet ? dyn(oldObject.spec).template : dyn(oldObject.spec)
+    # Where a template names no Secret, a cluster of the fleet keeps the one that it has. That can be any Secret: "*".
+    - name: unnamed
+      expression: "variables.fleet ? '*' : ''"
+    - name: newSource
+      expression: variables.fleet && (oldObject == null || dyn(object.spec).source != dyn(oldObject.spec).source)
+    # Whether the MySQL account is used with other addresses or for other purposes than before.
+    - name: newUse
+      expression: >-
+        variables.newSource ||
+        variables.new.?credentials != variables.old.?credentials ||
+        variables.new.?tls != variables.old.?tls ||
+        variables.new.?podSelector != variables.old.?podSelector ||
+        variables.new.?port != variables.old.?port ||
+        variables.new.?discovery != variables.old.?discovery ||
+        variables.new.?queries != variables.old.?queries ||
+        variables.new.?promotion.?lagQuery != variables.old.?promotion.?lagQuery ||
+        variables.new.?failover.?export != variables.old.?failover.?export ||
+        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
+    - name: export
+      expression: >-
+        variables.new.?failover.?export == variables.old.?failover.?export ? dyn({}) : variables.new.?failover.?export.orValue({})
+    - name: hooks
+      expression: >-
+        (variables.new.?hooks.orValue(null) == null ? [] : variables.new.?hooks.value()).filter(h, !(h in (variables.old.?hooks.orValue(null) == null ? [] : variables.old.?hooks.value())))
+    # The previous MySQL Secret counts too: the operator still tries its account when the new one is refused.
     - name: secrets
       expression: >-
-        (has(object.spec.source.http) && has(object.spec.source.http.secretName) ? [object.spec.source.http.secretName] : []) +
-        (has(object.spec.source.sql) ? [object.spec.source.sql.secretName] : [])
+        (variables.newSource
+          ? [dyn(object.spec).source.?http.?secretName.orValue(''), dyn(object.spec).source.?sql.?secretName.orValue('')] : []) +
+        (variables.newUse
+          ? [variables.new.?credentials.?secretName.orValue(variables.unnamed), variables.new.?tls.?caSecretName.orValue(''),
+             variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue('')] : []) +
+        (variables.new.?routing.?consul.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?routing.?consul != variables.old.?routing.?consul)
+          ? [variables.new.routing.consul.?secretName.orValue(variables.unnamed)] : []) +
+        (variables.new.?routing.?dns.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?routing.?dns != variables.old.?routing.?dns)
+          ? [variables.new.routing.dns.?tsigSecretName.orValue(variables.unnamed)] : []) +
+        (variables.new.?routing.?proxies.orValue(null) == null ? [] : variables.new.?routing.?proxies.value())
+          .filter(p, p.?proxysql.hasValue() && !(p in (variables.old.?routing.?proxies.orValue(null) == null ? [] : variables.old.?routing.?proxies.value())))
+          .map(p, p.proxysql.?secretName.orValue(variables.unnamed)) +
+        (variables.export.?s3.hasValue() ? [variables.export.s3.?secretName.orValue(variables.unnamed)] : []) +
+        variables.hooks.map(h, h.?http.?secretName.orValue('')) +
+        variables.hooks.map(h, h.?sql.?secretName.orValue('')) +
+        variables.hooks.map(h, h.?dns.?rfc2136.?tsigSecretName.orValue(''))
+    # RESOURCE/NAME of every reference to check. CEL has no flatten() in Kubernetes 1.30, hence join() and split().
+    - name: references0
+      expression: >-
+        (variables.secrets.map(name, 'secrets/' + (name == null ? variables.unnamed : name)) +
+        [variables.export.?volumeClaimName.orValue('')].map(name, name != null, 'persistentvolumeclaims/' + name) +
+        variables.hooks.map(h, h.?job.?serviceAccountName.orValue('')).map(name, name != null, 'serviceaccounts/' + name) +
+        variables.hooks.map(h, (
+          (h.?job.?env.orValue(null) == null ? [] : h.?job.?env.value()).map(e, e.?valueFrom.?configMapKeyRef.?name.hasValue(), 'configmaps/' + e.valueFrom.configMapKeyRef.name) +
+          (h.?job.?envFrom.orValue(null) == null ? [] : h.?job.?envFrom.value()).map(e, e.?configMapRef.?name.hasValue(), 'configmaps/' + e.configMapRef.name) +
+          (h.?job.?env.orValue(null) == null ? [] : h.?job.?env.value()).map(e, e.?valueFrom.?secretKeyRef.?name.hasValue(), 'secrets/' + e.valueFrom.secretKeyRef.name) +
+          (h.?job.?envFrom.orValue(null) == null ? [] : h.?job.?envFrom.value()).map(e, e.?secretRef.?name.hasValue(), 'secrets/' + e.secretRef.name) +
+          ['']).join(' ')).join(' ').split(' ')
+        ).filter(r, r.matches('^[a-z]+/.'))
+    # Each list is the previous one without its first reference.
+    - name: references1
+      expression: variables.references0.filter(r, r != variables.references0[0])
+    - name: references2
+      expression: variables.references1.filter(r, r != variables.references1[0])
+    - name: references3
+      expression: variables.references2.filter(r, r != variables.references2[0])
+    - name: references4
+      expression: variables.references3.filter(r, r != variables.references3[0])
+    - name: references5
+      expression: variables.references4.filter(r, r != variables.references4[0])
+    - name: references6
+      expression: variables.references5.filter(r, r != variables.references5[0])
+    - name: references7
+      expression: variables.references6.filter(r, r != variables.references6[0])
+    - name: references8
+      expression: variables.references7.filter(r, r != variables.references7[0])
+    - name: references9
+      expression: variables.references8.filter(r, r != variables.references8[0])
+    - name: references10
+      expression: variables.references9.filter(r, r != variables.references9[0])
+    - name: references11
+      expression: variables.references10.filter(r, r != variables.references10[0])
+    - name: references12
+      expression: variables.references11.filter(r, r != variables.references11[0])
   validations:
     - expression: >-
-        variables.secrets.all(name, authorizer.group('').resource('secrets').namespace(request.namespace).name(name).check('get').allowed())
-      message: "the source names a Secret that you may not read yourself"
+        size(variables.references0) == 0 || authorizer.group('').resource(variables.references0[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references0[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references0[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references1) == 0 || authorizer.group('').resource(variables.references1[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references1[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references1[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references2) == 0 || authorizer.group('').resource(variables.references2[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references2[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references2[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references3) == 0 || authorizer.group('').resource(variables.references3[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references3[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references3[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references4) == 0 || authorizer.group('').resource(variables.references4[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references4[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references4[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references5) == 0 || authorizer.group('').resource(variables.references5[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references5[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references5[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references6) == 0 || authorizer.group('').resource(variables.references6[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references6[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references6[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references7) == 0 || authorizer.group('').resource(variables.references7[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references7[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references7[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references8) == 0 || authorizer.group('').resource(variables.references8[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references8[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references8[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references9) == 0 || authorizer.group('').resource(variables.references9[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references9[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references9[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references10) == 0 || authorizer.group('').resource(variables.references10[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references10[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references10[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        size(variables.references11) == 0 || authorizer.group('').resource(variables.references11[0].split('/', 2)[0])
+        .namespace(request.namespace).name(variables.references11[0].split('/', 2)[1]).check('get').allowed()
+      messageExpression: "'Baton would use ' + variables.references11[0] + ' on your behalf: this change needs your own right to get it'"
+      message: this change needs your own right to get every object that it names
+      reason: Forbidden
+    - expression: >-
+        !variables.references12.exists(r, r.startsWith('secrets/')) ||
+        authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than 12 objects: make it in several steps, or with the right to get all secrets of the namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.references12.exists(r, r.startsWith('configmaps/')) ||
+        authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than 12 objects: make it in several steps, or with the right to get all configmaps of the namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.references12.exists(r, r.startsWith('serviceaccounts/')) ||
+        authorizer.group('').resource('serviceaccounts').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than 12 objects: make it in several steps, or with the right to get all serviceaccounts of the namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.references12.exists(r, r.startsWith('persistentvolumeclaims/')) ||
+        authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace).check('get').allowed()
+      message: "this change names more than 12 objects: make it in several steps, or with the right to get all persistentvolumeclaims of the namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.export.?volumeClaimName.hasValue() ||
+        authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
+      message: "a Job mounts failover.export.volumeClaimName: to set it you need the right to create Jobs in this namespace"
       reason: Forbidden
 
 ---
@@ -1010,7 +1197,7 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: baton-fleets
+  name: baton-references
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
@@ -1018,5 +1205,5 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
-  policyName: baton-fleets
+  policyName: baton-references
   validationActions: [Deny]
