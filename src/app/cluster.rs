@@ -85,7 +85,8 @@ pub(super) async fn run(shared: Shared, key: ClusterKey, mut wanted: watch::Rece
         if now.refused() {
             shared.owners.withdraw(&key);
         }
-        report.round(&now, engine.as_ref(), &owned).await;
+        // Boxed, like the other API calls of per-cluster tasks: inline, their state would stay allocated for every cluster.
+        Box::pin(report.round(&now, engine.as_ref(), &owned)).await;
         tokio::select! {
             changed = wanted.changed() => if changed.is_err() { return },
             Ok(()) = ownership.changed() => {}

@@ -55,7 +55,7 @@ pub(super) async fn run(mut means: Means) {
         let due = means.view.borrow_and_update().as_ref().and_then(|view| due(&desired, view));
         let due = due.filter(|leaving| asked.as_ref() != Some(&leaving.pod));
         if let Some(Leaving { primary, pod, to }) = due.as_ref().filter(|_| means.shared.leads()) {
-            let asking = switchovers.before_deletion(&means.key, &desired.uid, (primary, pod), to);
+            let asking = Box::pin(switchovers.before_deletion(&means.key, &desired.uid, (primary, pod), to));
             match timeout(means.shared.leads_for(), asking).await {
                 Ok(Ok(name)) => {
                     asked = Some(pod.clone());

@@ -114,7 +114,7 @@ async fn tidy(mut means: Means) {
         let leads = means.shared.leads();
         done = done.filter(|_| leads);
         if leads && done.as_ref() != Some(&wishes) {
-            let work = leftover::remove(&means.shared.showing, &means.key, &desired.uid, &wishes);
+            let work = Box::pin(leftover::remove(&means.shared.showing, &means.key, &desired.uid, &wishes));
             match timeout(SERVICE.min(means.shared.leads_for()), work).await {
                 Ok(Ok(_)) => done = Some(wishes),
                 Ok(Err(error)) => tracing::warn!(cluster = %means.key, "{}: {error}", means.key),

@@ -92,7 +92,7 @@ impl Keeper {
         loop {
             let work = todo.borrow_and_update().clone();
             match &work {
-                Some((desired, quarantined)) => self.round(desired, quarantined).await,
+                Some((desired, quarantined)) => Box::pin(self.round(desired, quarantined)).await,
                 None => self.known.clear(),
             }
             let shown = self.known.iter().map(shown).collect();

@@ -108,7 +108,7 @@ impl Keeper {
     pub(super) async fn run(mut self) {
         loop {
             if self.with.shared.leads() {
-                self.round().await;
+                Box::pin(self.round()).await;
             } else {
                 self.following = None;
             }

@@ -97,7 +97,7 @@ fn an_oversized_fleet_template_is_dropped_and_reported() {
 
 #[test]
 fn oversized_pools_do_not_cancel_the_rest_of_a_registration() {
-    let pool = json!({ "name": "p", "servers": vec![format!("{}:3306", "x".repeat(250)); 128] });
+    let pool = json!({ "name": "p", "until": "2099-01-01T00:00:00Z", "servers": vec![format!("{}:3306", "x".repeat(250)); 128] });
     let spec = json!({ "alias": "store", "pools": vec![pool; 16] });
     let kept = trimmed::<DeserializeGuard<MysqlRegistration>>(object("MysqlRegistration", json!({}), &spec));
     let spec = kept.0.unwrap().spec;

@@ -161,7 +161,7 @@ impl Reconciler {
             self.follow_pods(&cluster.spec);
             let known = self.secrets.as_ref().and_then(|read| read.as_ref().ok());
             if Instant::now() >= self.secrets_due || known.is_some_and(|known| !known.are_of(&cluster.spec)) {
-                self.read_secrets(&cluster.spec).await;
+                Box::pin(self.read_secrets(&cluster.spec)).await;
             }
             if self.tell(&cluster).await.is_err() {
                 return;
