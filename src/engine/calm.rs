@@ -2,7 +2,8 @@
 //! need not be thought about, and thinking is what watching many clusters would cost most of.
 //!
 //! Only calm clusters rest, and never for longer than a moment. Whatever fails, changes or is under way
-//! is thought about at once.
+//! is thought about at once. A cluster whose servers have all been unreachable for a while rests too, because nothing can
+//! be done until one of them answers.
 
 use crate::core::{
     analysis::Analysis,
@@ -22,6 +23,11 @@ const TICK_CALM_MS: u64 = 250;
 const CALM_MS: u64 = 1000;
 /// A gap in our own running that voids what we knew, in milliseconds.
 pub(super) const GAP_MS: u64 = 1000;
+
+/// Time after which a server that has never answered counts as down, in milliseconds.
+const NEVER_ANSWERED_MS: u64 = 2000;
+/// Time after which a server that has answered before counts as down, in milliseconds.
+const DOWN_MS: u64 = 60_000;
 
 /// When a cluster is to be thought about next.
 #[derive(Debug)]
@@ -92,6 +98,15 @@ pub(super) fn news(state: Option<&ServerState>, look: &Look) -> bool {
 pub(super) fn is_calm(snapshot: &Snapshot, analyses: &[Analysis]) -> bool {
     let answering = |state: &ServerState| matches!(state.reach(), Reach::Answering(_)) || state.is_binlog_reader();
     snapshot.servers.values().all(answering) && analyses.iter().all(|analysis| analysis.structure)
+}
+
+/// Whether all servers have been failing their probes for so long that one more failure changes no decision.
+pub(super) fn is_down(snapshot: &Snapshot) -> bool {
+    let down = |state: &ServerState| {
+        let limit_ms = if state.last.is_some() { DOWN_MS } else { NEVER_ANSWERED_MS };
+        state.failing_since.is_some_and(|since| snapshot.at.since_ms(since) >= limit_ms)
+    };
+    !snapshot.servers.is_empty() && snapshot.servers.values().all(down)
 }
 
 fn same(before: &Observation, now: &Observation) -> bool {
@@ -211,6 +226,24 @@ mod tests {
         let mut look = state.last.clone().unwrap();
         change(&mut look);
         news(Some(&state), &Ok(Box::new(look)))
+    }
+
+    #[test]
+    fn a_cluster_is_down_when_no_server_has_answered_for_a_minute() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let mut snapshot = cluster.look();
+        let at = snapshot.at;
+        let fail = |snapshot: &mut Snapshot, name: &str| {
+            let failure = Failure { at: snapshot.at, kind: FailureKind::Refused, message: String::new() };
+            snapshot.servers.get_mut(&addr(name)).unwrap().apply(Err(failure));
+        };
+        fail(&mut snapshot, "p");
+        snapshot.at = at.plus_ms(DOWN_MS);
+        assert!(!is_down(&snapshot), "a replica answers");
+        fail(&mut snapshot, "r1");
+        assert!(!is_down(&snapshot), "the replica has only just failed");
+        snapshot.at = at.plus_ms(2 * DOWN_MS);
+        assert!(is_down(&snapshot));
     }
 
     #[test]

@@ -28,7 +28,7 @@ use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 pub use self::channels::{Inputs, Outputs};
 use self::{duties::Rest, gone::Gone, operating::Operations, relocation::Relocations, turn::Place};
 use super::{
-    calm::{GAP_MS, Rhythm, news},
+    calm::{GAP_MS, Rhythm, is_down, news},
     decide::{self, Next},
     facts::{Desired, Facts, History, recorded_primary},
     picture::Picture,
@@ -241,6 +241,12 @@ impl<W: World> Cluster<W> {
         }
     }
 
+    /// Whether all servers are down, and no recovery or request waits for them.
+    fn is_idle_and_down(&self) -> bool {
+        let busy = self.runner.is_some() || self.history.unfinished.is_some();
+        !busy && is_down(&self.snapshot) && self.requests.first(self.snapshot.at).is_none()
+    }
+
     /// Takes what looks there are; whether any shows something new.
     fn take_looks(&mut self, addr: &ServerAddr, look: Look) -> bool {
         let mut news = self.take_look(addr, look);
@@ -262,7 +268,8 @@ impl<W: World> Cluster<W> {
         {
             self.stop_recovery();
         }
-        let news = news(self.snapshot.servers.get(addr), &look);
+        let still_down = look.is_err() && self.is_idle_and_down();
+        let news = !still_down && news(self.snapshot.servers.get(addr), &look);
         self.rhythm.looked(self.snapshot.primary.as_ref() == Some(addr));
         self.fold_look(addr, look);
         news
@@ -300,7 +307,7 @@ impl<W: World> Cluster<W> {
             readers: readers.as_ref(),
         };
         let mut decision = decide::decide(&self.snapshot, &facts);
-        let calm = decision.calm && decision.record.is_none() && self.operations.idle();
+        let calm = (decision.calm || self.is_idle_and_down()) && decision.record.is_none() && self.operations.idle();
         self.rhythm.passed(now, calm && self.side.is_empty() && self.claiming.is_none());
         let mut watching = watching::watching(&self.snapshot, &self.desired.policy, self.runner.is_some());
         let until = self.world.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));

@@ -39,6 +39,8 @@ const SLOW_EVERY: Duration = Duration::from_secs(1);
 const FIRST_SURVEY: Duration = Duration::from_millis(500);
 /// Longest pause between connection attempts in the first ten seconds, and ever, in milliseconds.
 const RETRY_MS: (u64, u64) = (250, 2000);
+/// How much faster that pause grows for a server that has never answered.
+const UNREACHED_SPEEDUP: u32 = 20;
 
 /// How a server is to be looked at.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,7 +132,11 @@ impl Watch {
             }
             let (since, attempts) = *state.failing.get_or_insert((Instant::now(), 0));
             state.failing = Some((since, attempts.saturating_add(1)));
-            self.pause(retry_ms(&self.addr, attempts, since.elapsed())).await;
+            // After a restart of the operator, thousands of servers can be down at once. Unless a failover may wait for
+            // it, a server that has never answered reaches the longest pause in seconds instead of a minute.
+            let awaited = state.reached || self.pace.borrow().hurry_ms.is_some();
+            let failing_for = since.elapsed().saturating_mul(if awaited { 1 } else { UNREACHED_SPEEDUP });
+            self.pause(retry_ms(&self.addr, attempts, failing_for)).await;
         }
     }
 

@@ -26,7 +26,7 @@ const LIMIT_MIB: u64 = 256;
 const CLUSTERS_DOWN: usize = 500;
 const OBJECTS_WITH_LABEL: usize = 30;
 /// Longest wait for the status of all clusters.
-const SETTLED: Duration = Duration::from_secs(180);
+const SETTLED: Duration = Duration::from_secs(90);
 
 /// Peak resident memory of a running process.
 fn peak_mib(pid: u32) -> Option<u64> {

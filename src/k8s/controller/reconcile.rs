@@ -212,6 +212,8 @@ impl Reconciler {
         self.secrets = Some(match (read, known) {
             (Err(SecretError::Call(error)), Some(known)) if known.are_of(spec) => {
                 tracing::warn!(cluster = %self.key, "{}: secrets not read again: {error}", self.key);
+                // Faster retries of all clusters would add to the load of an API server that is slow already.
+                self.secrets_due = Instant::now() + SECRETS_EVERY;
                 Ok(known)
             }
             (Ok(new), Some(known)) => {
