@@ -132,7 +132,7 @@ fn name_of(host: &str, port: &str) -> String {
 
 /// The Secret with the account that orchestrator has on the servers.
 fn account(file: &File, name: &str, options: &Options) -> Option<Object> {
-    let user = file.text("MySQLTopologyUser").unwrap_or("REPLACE-WITH-THE-USER-NAME");
+    let user = file.text("MySQLTopologyUser").map_or("REPLACE-WITH-THE-USER-NAME", str::trim);
     let password = file.text("MySQLTopologyPassword").filter(|_| options.passwords && !asks_environment(file));
     let password = password.unwrap_or("REPLACE-WITH-THE-PASSWORD");
     manifest::named_secret(name, &[("username", user.to_owned()), ("password", password.to_owned())], options)

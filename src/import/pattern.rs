@@ -6,7 +6,7 @@
 use regex::bytes::{Regex, RegexBuilder, RegexSet, RegexSetBuilder};
 
 /// Longest pattern, in bytes.
-pub(super) const PATTERN_LEN_MAX: usize = 4096;
+pub(super) const PATTERN_LEN_MAX: usize = 16_384;
 /// Largest compiled pattern, and largest compiled list of patterns, in bytes.
 const SIZE_MAX: usize = 1 << 20;
 const SET_SIZE_MAX: usize = 32 << 20;

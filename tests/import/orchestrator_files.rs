@@ -7,7 +7,7 @@ use baton::{
 use serde_json::{Map, Value, json};
 
 use crate::{
-    samples::{from_orchestrator, recovered, run, sample, spec},
+    samples::{from_orchestrator, recovered, run, sample, secret_key, spec},
     told,
 };
 
@@ -25,6 +25,13 @@ fn comments_and_trailing_text_do_not_change_the_result() {
     let imported = from_orchestrator(text, Some("shop=db-1")).unwrap();
     assert_eq!(run(&spec(&imported).hooks[0], &[]), "a # b //c\n");
     assert!(imported.report.next[0].starts_with("line 4: the text after the closing brace is ignored"));
+}
+
+#[test]
+fn stray_spaces_are_trimmed_from_the_user_and_reported_in_a_pattern() {
+    let imported = recovered(json!({ "MySQLTopologyUser": " dba ", "PromotionIgnoreHostnameFilters": ["^backup "] }));
+    assert_eq!(secret_key(&imported, "username"), "dba");
+    assert!(told(&imported).contains(r#""^backup " has white space"#));
 }
 
 #[test]
@@ -152,7 +159,7 @@ fn input_past_a_limit_is_refused_with_the_limit() {
         (json!({ "DiscoverySeeds": seeds(10_001) }), "limit of 10000"),
         (json!({ "DiscoverySeeds": seeds(129), "ClusterNameToAlias": { ".": "all" } }), "limit for a cluster is 128"),
         (json!({ "DiscoverySeeds": seeds(300), "PostFailoverProcesses": long_hooks }), "limit of 32 MiB"),
-        (json!({ "DataCenterPattern": "a".repeat(4097) }), "limit of 4096 bytes"),
+        (json!({ "DataCenterPattern": "a".repeat(16_385) }), "limit of 16384 bytes"),
         (json!({ "DataCenterPattern": "(a{1000}){1000}" }), "when compiled"),
     ] {
         let refusal = from_orchestrator(&file.to_string(), None).unwrap_err().to_string();

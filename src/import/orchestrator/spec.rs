@@ -95,6 +95,10 @@ fn patterns(file: &File, settings: &[&'static str], empty: Option<&str>, told: &
         for pattern in file.texts(setting) {
             let pattern = if pattern.is_empty() { empty } else { Some(pattern.as_str()) };
             let Some(pattern) = pattern.filter(|pattern| !kept.iter().any(|known| known == pattern)) else { continue };
+            if pattern.contains(|c: char| c.is_whitespace() || c.is_control()) {
+                let shown = shortened(pattern);
+                told.note(setting, format!("{shown:?} has white space or a control character, which no host name has"));
+            }
             let problem = if kept.len() >= ENTRIES_MAX {
                 Some(format!("there are {ENTRIES_MAX} rules at most"))
             } else if pattern.chars().count() > PATTERN_LEN_MAX {
