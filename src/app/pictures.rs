@@ -57,6 +57,8 @@ use crate::{
 
 /// Longest wait for a cluster's task.
 const ANSWER: Duration = Duration::from_millis(500);
+/// Longest wait for the cached cluster state to show a promotion that its record already shows.
+const PROMOTION_SHOWS: Duration = Duration::from_secs(3);
 /// A list has no cluster as it was longer ago, in milliseconds.
 const LATE_MS: u64 = 5000;
 
@@ -306,13 +308,22 @@ impl Clusters for Served {
     }
 
     fn ask(&self, cluster: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked> {
-        let (client, namespace) = (self.client.clone(), cluster.namespace.clone());
+        let (client, namespace, door) = (self.client.clone(), cluster.namespace.clone(), self.pictures.door(cluster));
         Box::pin(async move {
-            match wish {
-                Wish::Operation(spec) => asked::operation(&client, &namespace, *spec).await.map(|()| None),
-                Wish::Switchover(spec) => asked::switchover(&client, &namespace, *spec).await.map(Some),
-                Wish::Failover(spec) => asked::failover(&client, &namespace, *spec).await.map(Some),
+            let record = match wish {
+                Wish::Operation(spec) => return asked::operation(&client, &namespace, *spec).await.map(|()| None),
+                Wish::Switchover(spec) => asked::switchover(&client, &namespace, *spec).await?,
+                Wish::Failover(spec) => asked::failover(&client, &namespace, *spec).await?,
+            };
+            // A script asks for `master` or `downtimed` next.
+            let promoted =
+                record.status.as_ref().and_then(|status| status.new_primary.as_ref()?.parse::<ServerAddr>().ok());
+            if let Some(mut door) = door.filter(|_| promoted.is_some()) {
+                let shows =
+                    |last: &Option<Arc<Picture>>| last.as_ref().is_none_or(|last| last.snapshot.primary == promoted);
+                drop(timeout(PROMOTION_SHOWS, door.published.wait_for(shows)).await);
             }
+            Ok(Some(record))
         })
     }
 

@@ -89,6 +89,7 @@ async fn clients_get_orchestrators_answers_through_a_switchover_and_a_failover()
     fails("gtid-errant-inject-empty", &[&third], "no errant GTID is found");
 
     succeeds("graceful-master-takeover/shop", &[&second]);
+    assert_eq!(address(&get(&scene, "master/shop")["Key"]), second);
     succeeds("relocate", &[&first, &third]);
     succeeds("make-co-master", &[&third]);
     fails("make-co-master", &[&third], "is already co master of");
