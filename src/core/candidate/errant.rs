@@ -29,7 +29,6 @@ fn fed(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
     }
     // The feed's source may have changed, or this operator never saw the old primary. A transaction that the replica received
     // and that no replica wrote can only have come from there.
-
     let received = seen.channels.iter().fold(GtidSet::default(), |all, channel| all.union(&channel.received));
     let not_received = match seen.identity.version.flavor {
         Flavor::MySql => unseen.subtract(&received),
