@@ -236,10 +236,11 @@ pub struct Found {
 }
 
 impl Found {
-    /// The same without `secrets` in its problems, which quote the inventory's errors and values.
+    /// The same without `secrets` in its problems and warnings, which quote the inventory's errors and values.
     pub(crate) fn redacted(self, secrets: &[SecretString]) -> Self {
         let redacted = |problem: &String| redact(problem, secrets.iter().map(ExposeSecret::expose_secret));
-        Self { problems: self.problems.iter().map(redacted).collect(), ..self }
+        let [problems, warnings] = [&self.problems, &self.warnings].map(|list| list.iter().map(redacted).collect());
+        Self { problems, warnings, ..self }
     }
 }
 

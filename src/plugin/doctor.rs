@@ -62,7 +62,7 @@ fn examine(cluster: &MysqlCluster, now: Timestamp) -> (String, bool) {
     (format!("{name}:\n{}", [found, warnings].concat().join("\n")), false)
 }
 
-/// Risks to Baton's password, as code and message. They do not affect a failover, nor the exit code.
+/// Risks to Baton's password and warnings about the spec, as code and message. They do not affect the exit code.
 fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     let (discovery, tls) = (&cluster.spec.discovery, &cluster.spec.tls);
     let everything = |text: &String| text.parse::<Network>().is_ok_and(|network| network.is_everything());
@@ -70,7 +70,8 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     let verified = matches!(tls.mode, TlsMode::VerifyCA | TlsMode::VerifyIdentity);
     let open = (unlimited && !verified).then(|| ("UnlimitedDiscovery", UNLIMITED_DISCOVERY.to_owned()));
     let weak = condition(cluster, "TlsVerified").filter(|it| ["Plaintext", "CaNotUsed"].contains(&it.reason.as_str()));
-    open.into_iter().chain(weak.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
+    let conditions = weak.into_iter().chain(condition(cluster, "SpecWarning"));
+    open.into_iter().chain(conditions.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
 }
 
 /// The same for programs.
@@ -188,6 +189,16 @@ mod tests {
             );
             assert_eq!(told(&cluster(object))["warnings"][0]["code"] == "UnlimitedDiscovery", warns);
         }
+    }
+
+    #[test]
+    fn a_warning_about_the_spec_is_printed() {
+        let mut object = healthy();
+        let warning = json!({ "type": "SpecWarning", "status": "True", "reason": "PortNotApplied",
+            "message": "spec.port is 3307", "lastTransitionTime": "2026-01-01T00:00:00Z" });
+        object["status"]["conditions"].as_array_mut().unwrap().push(warning);
+        let (text, well) = examine(&cluster(object), now());
+        assert!(well && text.contains("  warning PortNotApplied:\n    spec.port is 3307"), "{text}");
     }
 
     #[tokio::test]

@@ -23,7 +23,7 @@ spec:
       selfHeal: true
     syncOptions:
       - CreateNamespace=true
-      # The definitions are too long for the annotation of a client-side apply.
+      # A client-side apply would store a copy of each definition in an annotation.
       - ServerSideApply=true
 ---
 apiVersion: argoproj.io/v1alpha1
