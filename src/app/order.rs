@@ -42,7 +42,7 @@ const PATIENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_s
 enum Class {
     /// It is a read that a failover may wait for, or it keeps the Lease.
     Free,
-    /// It is a read that every cluster makes, for its status or to refresh a Secret.
+    /// It is a read that every cluster makes, to refresh a Secret or to find leftover EndpointSlices.
     Background,
     /// A failover waits for it.
     Urgent,
@@ -72,7 +72,8 @@ impl Class {
         let plural = request.uri().path().split('/').skip_while(|word| *word != "namespaces").nth(2);
         let shows = request.extensions().get::<Shows>().is_some();
         match plural {
-            _ if *request.method() == Method::GET && (shows || plural == Some("secrets")) => Self::Background,
+            Some("secrets") if *request.method() == Method::GET => Self::Background,
+            Some("endpointslices") if *request.method() == Method::GET && shows => Self::Background,
             _ if *request.method() == Method::GET => Self::Free,
             Some("leases") => Self::Free,
             _ if shows => Self::Calm,
@@ -241,11 +242,7 @@ mod tests {
             let mut asked = request(method.clone(), path);
             assert_eq!(Class::of(&asked), class, "{method} {path}");
             asked.extensions_mut().insert(Shows);
-            let shown = match class {
-                _ if method == Method::GET => Class::Background,
-                Class::Urgent => Class::Calm,
-                other => other,
-            };
+            let shown = if class == Class::Urgent { Class::Calm } else { class };
             assert_eq!(Class::of(&asked), shown, "{method} {path}");
         }
     }

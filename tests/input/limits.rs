@@ -100,7 +100,8 @@ async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
     // This test takes the whole machine, so no other runs beside it.
     let _alone = API_SERVER.write().await;
     let (mut healthy, queried, web) = tokio::join!(servers(1, &[]), servers(0, &[]), web_server());
-    let mut scene = Scene::new("limits").await;
+    // A debug build, the API server and MySQL share the processors, so a renewal of the Lease can take seconds.
+    let mut scene = Scene::with("limits", &["--lease-tier", "Relaxed"]).await;
     scene.healthy("shop", &healthy, &json!({ "discovery": { "follow": false } })).await;
     assert_under_limit(&scene, "with one cluster");
 

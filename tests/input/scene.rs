@@ -63,9 +63,11 @@ impl Scene {
         // The API server leads to it as to a pod's, and never to the loopback.
         let health = health.replace("127.0.0.1", "0.0.0.0");
         // A busy machine must not cost the leadership.
-        let args = ["operator", "--lease-tier", "Standard", "--namespace", &namespace, "--admin-address", &admin];
+        let args = ["operator", "--namespace", &namespace, "--admin-address", &admin];
+        let tier = ["--lease-tier", "Standard"].into_iter().filter(|_| !given.contains(&"--lease-tier"));
+        let args = args.into_iter().chain(tier);
         let more = ["--health-address", &health, "--metrics-address", &metrics, "--api-address", &api];
-        let args: Vec<String> = args.into_iter().chain(more).chain(given.iter().copied()).map(str::to_owned).collect();
+        let args: Vec<String> = args.chain(more).chain(given.iter().copied()).map(str::to_owned).collect();
         let folder = Folder::new().unwrap();
         let operator = start(&args, &namespace, &folder, 0);
         Self { kubernetes, operator, metrics, health, admin, api, namespace, args, folder, starts: 0 }
