@@ -214,6 +214,7 @@ impl<W: World> Cluster<W> {
                 Ok(()) = self.inputs.history.changed() => {
                     let read = self.inputs.history.borrow_and_update().clone();
                     self.take_history(read);
+                    news = !self.is_idle_and_down();
                 }
                 () = &mut tick => news = false,
                 // However many ask, they cost no thought and put off no tick.
