@@ -17,11 +17,7 @@ use kube::{
     core::{DynamicResourceScope, ObjectMeta},
     runtime::watcher::{self, Event},
 };
-use serde::{
-    Deserialize, Deserializer,
-    de::{DeserializeOwned, Error},
-};
-use serde_json::value::RawValue;
+use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 
 pub(super) use self::metadata::{excess, lacks_finalizers};
 use super::{
@@ -47,8 +43,7 @@ struct Trimmed<K>(K);
 
 impl<'de, K: Trim> Deserialize<'de> for Trimmed<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = Box::<RawValue>::deserialize(deserializer)?;
-        let mut object: K = parse::parse(text.get()).map_err(D::Error::custom)?;
+        let mut object: K = parse::parse(deserializer)?;
         object.trim();
         Ok(Self(object))
     }
