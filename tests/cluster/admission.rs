@@ -58,6 +58,7 @@ impl Installation {
             let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("rbac.authorization.k8s.io", "v1", kind));
             let api = Api::<DynamicObject>::namespaced_with(client.clone(), &self.namespace, &resource);
             (object["apiVersion"], object["kind"]) = (json!(resource.api_version), json!(kind));
+            object["metadata"]["name"] = json!(name);
             api.patch(name, &PatchParams::apply("test"), &Patch::Apply(object)).await.unwrap();
         };
         let binding = |user: &str, kind: &str, role: &str| {

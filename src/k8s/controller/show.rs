@@ -419,7 +419,7 @@ mod tests {
         };
         let (sender, receiver) = watch::channel(recovering("first"));
         let task = tokio::spawn(shower(&server).run(receiver, || true));
-        soon(|| status(&server)["conditions"][6]["reason"] == "Recovering").await;
+        soon(|| status(&server)["conditions"][7]["reason"] == "Recovering").await;
         for message in ["second", "third"] {
             sleep(Duration::from_millis(600)).await;
             sender.send_replace(recovering(message));
