@@ -305,7 +305,9 @@ impl ApiServer {
             }
         });
         let events = stream::iter(missed).chain(live).filter_map(move |change| {
-            let line = change.event(&wanted).map(|event| Ok::<_, std::io::Error>(format!("{event}\n")));
+            // Like the real API server, send the type first: the client can then parse the object without buffering it.
+            let text = |event: Value| format!("{{\"type\":{},\"object\":{}}}\n", event["type"], event["object"]);
+            let line = change.event(&wanted).map(|event| Ok::<_, std::io::Error>(text(event)));
             std::future::ready(line)
         });
         Body::from_stream(events).into_response()
