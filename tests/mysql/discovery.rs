@@ -16,10 +16,12 @@ use baton::{
         folder::Folder,
         process::Process,
         series::Series,
+        servers::{self, Account},
         snapshot::policy,
         topology::{Options, Topology, eventually},
     },
 };
+use mysql_async::{BinlogStreamRequest, Conn, prelude::Queryable};
 
 use super::setup::{Acts, options};
 
@@ -52,16 +54,27 @@ async fn only_replicas_are_discovered(series: Series, more: &[&str]) {
     };
     eventually("the replica is gone", Duration::from_secs(30), gone).await.unwrap();
     dumps("0").await;
-    let id =
-        if series == Series::MariaDb1011 { "--stop-never-slave-server-id=100" } else { "--connection-server-id=100" };
-    let port = primary.addr().port();
-    let args = format!(
-        "--read-from-remote-server --stop-never {id} --host=127.0.0.1 --port={port} --user=repl --password=repl bin.000001"
-    );
-    let (args, folder): (Vec<_>, Folder) = (args.split(' ').map(str::to_owned).collect(), Folder::new().unwrap());
-    let program = series.binlog_reader().unwrap();
-    let _reader = Process::start(&program.to_string_lossy(), &args, &folder.path().join("reader")).unwrap();
-    dumps("1").await;
+    // This client registers without a port.
+    let mut reader = Conn::new(servers::options(primary.addr(), Account::Baton)).await.unwrap();
+    // MariaDB ends the stream of a client that does not understand its events.
+    reader.query_drop("SET @mariadb_slave_capability = 4").await.unwrap();
+    let logs = primary.query("SHOW BINARY LOGS").await.unwrap();
+    let file: String = logs.last().unwrap().get(0).unwrap();
+    let request = BinlogStreamRequest::new(101).with_filename(file.as_bytes());
+    let _stream = reader.get_binlog_stream(request).await.unwrap();
+    // mysqlbinlog does not register. That of the newest MySQL cannot log in to the old series.
+    let folder = Folder::new().unwrap();
+    let mysqlbinlog = (series == Series::MariaDb1011).then(|| {
+        let args = format!(
+            "--read-from-remote-server --stop-never --stop-never-slave-server-id=100 --host=127.0.0.1 --port={} \
+             --user=repl --password=repl {file}",
+            primary.addr().port()
+        );
+        let args: Vec<_> = args.split(' ').map(str::to_owned).collect();
+        let program = series.binlog_reader().unwrap();
+        Process::start(&program.to_string_lossy(), &args, &folder.path().join("reader")).unwrap()
+    });
+    dumps(if mysqlbinlog.is_some() { "2" } else { "1" }).await;
     assert!(discovered(primary.addr()).await.is_empty());
 }
 
