@@ -183,7 +183,9 @@ pub async fn take(
         kept.uptime = kept.uptime.or_else(|| Some((uptime()?, at)));
         seen.setup.uptime = kept.uptime;
         seen.setup.tls_fallback = session.tls_fallback.clone().or_else(|| kept.beside.tls_fallback.clone());
-        session.passwords.scrub(&mut seen, kept.beside.survey.as_deref());
+        session
+            .passwords
+            .scrub(&mut seen, kept.beside.survey.as_ref().map_or(&[], |survey| survey.channels.as_slice()));
         seen.holders = glance.holders.then(|| answer.holders());
         return Ok(seen);
     }

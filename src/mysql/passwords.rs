@@ -3,9 +3,9 @@
 use secrecy::ExposeSecret;
 
 use super::{
+    definition::Definition,
     error::SessionError,
     options::{Account, Options},
-    survey::Survey,
 };
 use crate::core::{
     observation::{Facts, FailureKind, Observation},
@@ -25,39 +25,39 @@ impl Passwords {
         Self(accounts.cloned().collect())
     }
 
-    /// User and password of each account, including those of the channels in `survey`.
-    fn accounts<'a>(&'a self, survey: Option<&'a Survey>) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let channels = survey.into_iter().flat_map(|survey| &survey.channels);
-        let stored = channels.filter_map(|channel| Some((channel.user.as_str(), channel.password()?.expose_secret())));
+    /// User and password of each account, including those of `channels`.
+    fn accounts<'a>(&'a self, channels: &'a [Definition]) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let stored =
+            channels.iter().filter_map(|channel| Some((channel.user.as_str(), channel.password()?.expose_secret())));
         self.0.iter().map(Account::credentials).chain(stored)
     }
 
-    fn reveals(&self, text: &str, survey: Option<&Survey>) -> bool {
-        reveals(text, self.accounts(survey).map(|(_, password)| password))
+    fn reveals(&self, text: &str, channels: &[Definition]) -> bool {
+        reveals(text, self.accounts(channels).map(|(_, password)| password))
     }
 
     /// The error without passwords in its message.
     pub(super) fn redact(&self, mut error: SessionError) -> SessionError {
-        error.message = redact(&error.message, self.accounts(None).filter_map(unlike_user));
+        error.message = redact(&error.message, self.accounts(&[]).filter_map(unlike_user));
         error
     }
 
     /// The value of a user's query, or an error if it contains a password.
     pub(super) fn check(&self, value: Option<String>) -> Result<Option<String>, SessionError> {
         match value {
-            Some(value) if self.reveals(&value, None) => Err(SessionError::new(FailureKind::Statement, WITHHELD)),
+            Some(value) if self.reveals(&value, &[]) => Err(SessionError::new(FailureKind::Statement, WITHHELD)),
             value => Ok(value),
         }
     }
 
     /// Removes passwords from the query results and the replication errors of a probe. The queries run on another session, which
-    /// does not know the passwords in `survey`.
-    pub(super) fn scrub(&self, seen: &mut Observation, survey: Option<&Survey>) {
+    /// does not know the passwords of `channels`.
+    pub(super) fn scrub(&self, seen: &mut Observation, channels: &[Definition]) {
         let Facts { cluster_name, domain, promotion_rule, zone, region, environment, server_alias, errors, .. } =
             &mut seen.facts;
         let threads = seen.channels.iter_mut().flat_map(|it| it.receiver_error.iter_mut().chain(&mut it.applier_error));
         for message in threads.map(|error| &mut error.message).chain(errors.values_mut()) {
-            *message = redact(message, self.accounts(survey).filter_map(unlike_user));
+            *message = redact(message, self.accounts(channels).filter_map(unlike_user));
         }
         for (name, value) in [
             (Facts::CLUSTER_NAME, cluster_name),
@@ -68,7 +68,7 @@ impl Passwords {
             ("queries.environment", environment),
             ("queries.serverAlias", server_alias),
         ] {
-            if value.take_if(|value| self.reveals(value, survey)).is_some() {
+            if value.take_if(|value| self.reveals(value, channels)).is_some() {
                 errors.insert(name.to_owned(), WITHHELD.to_owned());
             }
         }
@@ -122,7 +122,7 @@ mod tests {
         seen.channels[0].applier_error = Some(ThreadError { code: 1062, message });
         seen.facts.server_alias = Some("repl".to_owned());
         seen.facts.environment = Some("replica-1".to_owned());
-        passwords.scrub(&mut seen, None);
+        passwords.scrub(&mut seen, &[]);
         let message = &seen.channels[0].applier_error.as_ref().unwrap().message;
         assert_eq!(message, "'repl'@'%' failed: Duplicate entry '[redacted]' for key 1");
         assert_eq!((seen.facts.server_alias, seen.facts.environment.as_deref()), (None, Some("replica-1")));
