@@ -1,5 +1,6 @@
 //! The part of the operator that is simulated, from its own sources.
 
+#[allow(dead_code, reason = "the adapters that use these items are not part of this package")]
 #[path = "../../src"]
 mod rooms {
     pub mod core;
