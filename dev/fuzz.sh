@@ -31,7 +31,7 @@ seed() {
     mha) cp tests/import/*.cnf tests/import/samples/*.cnf "$2" ;;
     shell) grep -h '{[a-zA-Z]*}' tests/import/*.json | cut -d '"' -f 2- | split -l 1 - "$2/seed-" ;;
     gtid) printf '%s\n' "$uuid:1-5:7:tag:1-3, $uuid:9" 0-1-100,5-2-4 0-1:1-9 | split -l 1 - "$2/seed-" ;;
-    inventory) echo '{"items":[{"name":"shop","host":"db-1:3306","promotion":"MustNot","domain":"a.example"}]}' >"$2/seed" ;;
+    inventory) cp tests/inventories/*.json "$2" ;;
     binlog) cp dev/fuzz/*.binlog "$2" ;;
     *) die "unknown target $1" ;;
   esac

@@ -1,5 +1,6 @@
 //! The entry point of libFuzzer. It is built outside Cargo because the package forbids unsafe code.
 #![no_main]
+#![allow(clippy::disallowed_methods, reason = "only the core must not read the environment")]
 
 static TARGET: std::sync::LazyLock<fn(&[u8])> =
     std::sync::LazyLock::new(|| fuzz::find(&std::env::var("BATON_FUZZ").unwrap_or_default()).expect("unknown target"));

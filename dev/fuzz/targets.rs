@@ -52,7 +52,7 @@ fn gtid_set(input: &[u8]) {
 }
 
 fn inventory(input: &[u8]) {
-    for pointer in ["", "/items"] {
+    for pointer in ["", "/results"] {
         drop(answer::parse(input, pointer));
     }
 }
