@@ -45,7 +45,7 @@ fn shell_command(input: &[u8]) {
 fn gtid_set(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     for set in [text.parse(), GtidSet::of_binlog_state(&text)].into_iter().flatten() {
-        assert_eq!(set.to_string().parse::<GtidSet>().ok().as_ref(), Some(&set));
+        assert_eq!(GtidSet::try_from(set.to_string()).ok().as_ref(), Some(&set));
         assert!(set.subtract(&set).is_empty() && set.union(&set) == set);
         assert_eq!(set.count() == 0, set.is_empty());
     }

@@ -163,6 +163,7 @@ async fn end(sim: &Sim, primary: usize) {
         check::finally(state, primary);
     });
     settle(sim, primary).await;
+    await_recorded_feed(sim).await;
     pause(IDLE_MS).await;
     let before = sim.with(|state| state.api.writes);
     pause(IDLE_MS).await;
@@ -184,11 +185,18 @@ async fn await_feed(sim: &Sim) {
         state.misplaced_feed(state.primary()).is_none().then_some(())
     };
     until(sim, sim.now() + FEED_MS, placed).await;
-
     sim.with(|state| match state.misplaced_feed(state.primary()) {
         Some(reason) => state.fleet.fail(|| reason),
         None => state.fleet.coverage.feed_moved = state.primary() != 0,
     });
+}
+
+/// Waits for the status write that confirms the move of the feed. It comes 10 s after a recovery.
+async fn await_recorded_feed(sim: &Sim) {
+    let recorded = |state: &mut super::sim::State| {
+        state.api.workload.as_ref().is_none_or(|workload| workload.epoch >= state.api.epoch).then_some(())
+    };
+    until(sim, sim.now() + FEED_MS, recorded).await;
 }
 
 /// Whoever came back last is made a replica, which may be tried again, and is written down as an acker. Where Baton keeps
