@@ -23,7 +23,8 @@ use super::{
 
 /// `resources.limits.memory` of the chart.
 const LIMIT_MIB: u64 = 256;
-const CLUSTERS_DOWN: usize = 500;
+/// An unoptimized operator needs about a whole core for 500 clusters, so that number is tested with `--release`.
+const CLUSTERS_DOWN: usize = if cfg!(debug_assertions) { 100 } else { 500 };
 const OBJECTS_WITH_LABEL: usize = 30;
 /// Longest wait for the status of all clusters.
 const SETTLED: Duration = Duration::from_secs(90);
