@@ -3930,7 +3930,7 @@ spec:
     - name: writes-hooks
       expression: >-
         request.resource.resource == 'mysqlfleets'
-        ? has(object.spec.template.hooks) && size(object.spec.template.hooks) > 0 &&
+        ? has(object.spec.template.hooks) && object.spec.template.hooks != null && size(object.spec.template.hooks) > 0 &&
           (oldObject == null || !has(oldObject.spec.template.hooks) || object.spec.template.hooks != oldObject.spec.template.hooks)
         : has(object.spec.hooks) && size(object.spec.hooks) > 0 &&
           (oldObject == null || !has(oldObject.spec.hooks) || object.spec.hooks != oldObject.spec.hooks)
