@@ -180,6 +180,7 @@ async fn work(
     let _watches = AbortOnDrop(tokio::spawn(watches(watching, options, seen, now, servers, newest)));
     let policy = desired.policy.clone();
     let mut carrier = Carrier::new(Arc::clone(&world), policy, &claim.identity, looks, watching_sender);
+    carrier.restore_workload(desired.workload.as_ref());
     let found = carrier.observe(Box::pin(claim.take(&world, &until_sender))).await?;
     let (recovery, right) = match found {
         Ok(claimed) => claimed,

@@ -9,6 +9,7 @@ mod broken_off;
 mod catching_up;
 mod completing;
 mod fencing;
+mod filtered;
 mod following;
 mod force;
 mod forcing;

@@ -21,7 +21,7 @@ use crate::core::{
         Recovery,
         machine::{Event, Machine},
     },
-    snapshot::{Reach, Snapshot, scope::Scope},
+    snapshot::{Reach, Snapshot, scope::Scope, workload::Recorded},
 };
 
 /// Longest wait for the first look at each server, in milliseconds.
@@ -60,6 +60,14 @@ impl<W: World> Carrier<W> {
         let carrier = Self { world, policy, executor: executor.to_owned(), looks, watching, snapshot };
         carrier.watch();
         carrier
+    }
+
+    /// Takes over the feeds that are recorded in status, so that fencing stops them even after the new primary was chosen.
+    pub fn restore_workload(&mut self, recorded: Option<&Recorded>) {
+        if let Some(recorded) = recorded {
+            self.snapshot.workload.restore(recorded);
+            self.snapshot.workload.interrupt(self.world.now());
+        }
     }
 
     fn watch(&self) {

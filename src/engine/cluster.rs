@@ -358,7 +358,8 @@ impl<W: World> Cluster<W> {
             Next::Reopen(_) => {}
             // Before it gets what only the old primary has, and before that takes writes: it may be back any moment.
             Next::Duties(mut duties) if now < self.rest_until => {
-                duties.retain(|duty| matches!(duty.action, Action::ForgetSource | Action::Fence));
+                let protects = |action: &Action| matches!(action, Action::ForgetSource | Action::Fence);
+                duties.retain(|duty| protects(&duty.action) || duties::moves_workload(&duty.action));
                 self.begin_duties(now, until, duties);
             }
             _ if now < self.rest_until => {}

@@ -34,7 +34,8 @@ async fn discovered(addr: &ServerAddr) -> Vec<ServerAddr> {
     discovery::found(&snapshot, &policy())
 }
 
-async fn only_replicas_are_discovered(series: Series, more: &[&str]) {
+/// The addresses that discovery finds when only binlog readers are connected.
+async fn discovered_beside_readers(series: Series, more: &[&str]) -> Vec<ServerAddr> {
     let more = more.iter().map(|option| (*option).to_owned()).collect();
     let topology = Topology::start(&Options { durable: false, more, ..Options::new(series, 1) }).await.unwrap();
     let (primary, replica) = (&topology.servers[0], &topology.servers[1]);
@@ -75,20 +76,21 @@ async fn only_replicas_are_discovered(series: Series, more: &[&str]) {
         Process::start(&program.to_string_lossy(), &args, &folder.path().join("reader")).unwrap()
     });
     dumps(if mysqlbinlog.is_some() { "2" } else { "1" }).await;
-    assert!(discovered(primary.addr()).await.is_empty());
+    discovered(primary.addr()).await
 }
 
 async fn a_binlog_reader_is_not_probed(series: Series) {
-    only_replicas_are_discovered(series, &["--report-host=", "--report-port=0"]).await;
+    assert_eq!(discovered_beside_readers(series, &["--report-host=", "--report-port=0"]).await, []);
 }
 
-async fn a_binlog_reader_is_not_probed_without_performance_schema(series: Series) {
-    only_replicas_are_discovered(series, &["--performance-schema=OFF"]).await;
+/// The reader cannot be told from a replica there, and `SHOW SLAVE HOSTS` would end the probe's connection.
+async fn a_binlog_reader_does_not_break_probes_without_performance_schema(series: Series) {
+    assert_eq!(discovered_beside_readers(series, &["--performance-schema=OFF"]).await.len(), 1);
 }
 
 on_series! {
-    a_binlog_reader_is_not_probed: Mysql56 Mysql57 MariaDb1011;
-    a_binlog_reader_is_not_probed_without_performance_schema: Mysql57;
+    a_binlog_reader_is_not_probed: Mysql57 MariaDb1011;
+    a_binlog_reader_does_not_break_probes_without_performance_schema: Mysql56 Mysql57;
 }
 
 #[tokio::test]

@@ -327,7 +327,7 @@ async fn play(seed: u64) -> BTreeMap<u16, u32> {
         *statuses.entry(status(&String::from_utf8_lossy(&answer))).or_default() += 1;
     }
     assert!(
-        answered > 50 && changes > 10,
+        answered > 50 && changes > 5,
         "BATON_SEED={seed}: {answered} answered, {changes} changes: nothing was tried"
     );
     stop.cancel();

@@ -66,7 +66,8 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy) {
     let (looks, seen) = mpsc::channel(LOOKS);
     let (watching_sender, watching) = watch::channel(Watching::default());
     sim.with(|state| state.wishes().write(&mut policy));
-    let carrier = Carrier::new(Arc::clone(&ports), policy.clone(), &process.identity, seen, watching_sender);
+    let mut carrier = Carrier::new(Arc::clone(&ports), policy.clone(), &process.identity, seen, watching_sender);
+    carrier.restore_workload(sim.with(|state| state.api.workload.clone()).as_ref());
     let mut tasks = Vec::new();
     let mut paces = Vec::new();
     for server in &sim.with(|state| state.probed(&policy)) {

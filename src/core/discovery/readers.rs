@@ -1,5 +1,4 @@
-//! Distinguishes binlog readers from replicas on servers whose process list shows both alike: MariaDB, MySQL 5.6, and MySQL
-//! without `performance_schema`.
+//! Distinguishes binlog readers from replicas on servers whose process list shows both alike, such as MariaDB.
 //!
 //! Every replica registers with its source before it reads the binary log, and `SHOW REPLICAS` lists it. `mysqlbinlog` and most
 //! change data capture tools do not register. A registration shows `report_host`, which need not be the host that the replica

@@ -10,7 +10,7 @@ use super::{
     stage::{Stage, Winner},
 };
 use crate::core::{
-    candidate::{self, Ballot, Chosen, NoCandidate},
+    candidate::{Ballot, Chosen, NoCandidate},
     gtid::GtidSet,
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
@@ -298,7 +298,7 @@ impl Machine {
             semi_sync: self.durability.wait_count > 0 || self.policy.semi_sync.is_some(),
             lossless,
         };
-        let (decision, hang) = candidate::decide_acked(&ballot, hangs);
+        let (decision, hang) = self.decide(&ballot, hangs);
         self.record.candidates = decision.candidates;
         if self.leaves_followers(decision.outcome.as_ref().ok()) {
             self.stop_receivers(gate, effects);

@@ -79,7 +79,7 @@ fn reconnects(action: &Action) -> bool {
     matches!(action, Action::Acknowledge { .. } | Action::EnforceReplicationSettings { .. })
 }
 
-fn moves_workload(action: &Action) -> bool {
+pub(super) fn moves_workload(action: &Action) -> bool {
     use Action::{DisableEvents, ReleaseFeed, RestoreEvents, StartFeed};
     matches!(action, StartFeed { .. } | ReleaseFeed { .. } | RestoreEvents { .. } | DisableEvents { .. })
 }

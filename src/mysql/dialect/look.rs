@@ -98,7 +98,8 @@ pub fn look(ask: Ask<'_>) -> LookText {
         (ask.slow && tables, Part::Dumps),
         (ask.slow && tables, Part::Clients),
         (ask.slow && !tables, Part::Processes),
-        (ask.slow && (ask.replica_hosts || !tables), Part::ReplicaHosts),
+        // MySQL 5.x sends a malformed row for a registered client without a UUID, which ends the connection.
+        (ask.slow && (ask.replica_hosts || version.flavor == Flavor::MariaDb), Part::ReplicaHosts),
         (ask.slow && tables && ask.commits, Part::Commits),
         (ask.slow && tables && !ask.commits, Part::Locks),
         (ask.holders, Part::Holders),
