@@ -137,7 +137,8 @@ impl Engine {
         let (looks, looks_receiver) = mpsc::channel(LOOKS);
         let clock = shared.clock.clone();
         let timer: Arc<dyn Fn() -> crate::core::time::Mono + Send + Sync> = Arc::new(move || clock.now());
-        let servers = Arc::new(MysqlServers::new(options_receiver.clone(), Arc::clone(&timer)).owned_by(&wanted.uid));
+        let servers = MysqlServers::new(options_receiver.clone(), Arc::clone(&timer)).owned_by(&wanted.uid);
+        let servers = Arc::new(servers.locking_while(ownership::is_owner(shared.ownership.clone())));
         let (told, told_receiver) = watch::channel(Arc::clone(wanted));
         let hooks = Hooks::new(hooks::Means {
             shared: shared.clone(),

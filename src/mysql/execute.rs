@@ -46,6 +46,8 @@ pub struct MysqlServers {
     inventory: std::sync::Mutex<Inventory>,
     /// UID of the `MysqlCluster`, which signs the owner locks.
     owner: Option<String>,
+    /// Whether the `MysqlCluster` may take the owner locks now.
+    may_lock: Box<dyn Fn() -> bool + Send + Sync>,
     now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
 
@@ -102,13 +104,30 @@ impl MysqlServers {
     /// watch ([`MysqlServers::adopt`]).
     #[must_use]
     pub fn new(options: watch::Receiver<Arc<Options>>, now: Arc<dyn Fn() -> Mono + Send + Sync>) -> Self {
-        Self { options, slots: std::sync::Mutex::default(), inventory: std::sync::Mutex::default(), owner: None, now }
+        Self {
+            options,
+            slots: std::sync::Mutex::default(),
+            inventory: std::sync::Mutex::default(),
+            owner: None,
+            may_lock: Box::new(|| true),
+            now,
+        }
     }
 
     /// Makes the watches hold the servers' owner locks for the `MysqlCluster` with this UID.
     #[must_use]
     pub fn owned_by(self, uid: &str) -> Self {
         Self { owner: Some(uid.to_owned()), ..self }
+    }
+
+    /// Takes the owner locks only while `may_lock` holds. A duplicate object that held one would block the real owner's failover.
+    pub(crate) fn locking_while(self, may_lock: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        Self { may_lock: Box::new(may_lock), ..self }
+    }
+
+    /// Whether the owner lock of a server is to be held.
+    pub(crate) fn wants_lock(&self, addr: &ServerAddr) -> bool {
+        (self.may_lock)() && self.inventory().scope.locks(addr)
     }
 
     pub(crate) fn owner(&self) -> Option<&str> {

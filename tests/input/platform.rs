@@ -267,7 +267,7 @@ impl Stage {
         let asks = async || {
             let cluster = self.scene.cluster("shop").await;
             let seen = cluster.data["status"]["observedGeneration"] == json!(cluster.metadata.generation);
-            seen && cluster.data["spec"]["hooks"][0]["on"][1] == "PreFailover"
+            seen && cluster.data["spec"]["hooks"][0]["events"][1] == "PreFailover"
         };
         self.scene.until("failovers ask", asks).await;
         self.platform.at_work(true).await;

@@ -40,6 +40,11 @@ pub(super) async fn report(
     }
 }
 
+/// Returns a check of whether the object owns its topology at that moment.
+pub(super) fn is_owner(ownership: Option<watch::Receiver<Ownership>>) -> impl Fn() -> bool + Send + Sync {
+    move || ownership.as_ref().is_none_or(|ownership| *ownership.borrow() == Ownership::Owner)
+}
+
 /// Whether a view may be written to the status. Only the owner records a primary, because an object with a recorded
 /// primary acts immediately after an operator restart.
 pub(super) fn visible(view: &ClusterView, ownership: &Ownership) -> bool {

@@ -51,10 +51,13 @@ impl Scene<'_> {
         let (primary, at_primary) = self.primary;
         let set = self.errant(addr);
         let count = set.count();
+        let unmatched = seen.executed.subtract(&at_primary.executed);
         match () {
             () if addr == primary => never("it is the primary"),
             () if at_primary.identity.version.flavor == Flavor::MariaDb => never("MariaDB has no such transactions"),
             () if at_primary.at < seen.at => compared(),
+            // Overlapping probes prove nothing, so the server may have errant transactions that are not recorded yet.
+            () if set.is_empty() && !at_primary.not_originated(&unmatched).is_empty() => compared(),
             () if set.is_empty() => done(),
             () if self.replaced(addr) => never("it was the primary, and clients may know of them: see its quarantine"),
             () if let Some(reason) = self.quarantined(&set) => never(reason),

@@ -135,7 +135,7 @@ impl Surveyor {
         let Some((servers, owner)) = servers.and_then(|servers| Some((servers, servers.owner()?))) else {
             return Ok(None);
         };
-        let wanted = servers.inventory().scope.locks(&self.side.addr);
+        let wanted = servers.wants_lock(&self.side.addr);
         if *holds_lock && !wanted {
             session.query("release the owner lock", &texts::release_owner_lock(owner), 1, LOCK_MS).await?;
             *holds_lock = false;

@@ -78,11 +78,11 @@ impl Event for ClusterShown<'_> {
         let epoch = view.epoch.0;
         let primary = view.primary.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string);
         let readiness = &view.readiness;
-        let unreachable = |view: &ClusterView| view.writable.reason == "Unreachable";
-        let logged = before.is_some_and(|old| unreachable(old) && old.readiness.reason == readiness.reason);
-        if unreachable(view) && view.recovering.is_none() && !readiness.begins() && !logged {
+        let is_dead = |view: &ClusterView| view.analyses.iter().any(|it| it.code.starts_with("DeadPrimary"));
+        let logged = before.is_some_and(|old| is_dead(old) && old.readiness.reason == readiness.reason);
+        if is_dead(view) && view.recovering.is_none() && !readiness.begins() && !logged {
             let (reason, detail) = (readiness.reason, &readiness.message);
-            tracing::warn!(%cluster, epoch, primary, reason, detail, "the primary is unreachable and cannot be failed over");
+            tracing::warn!(%cluster, epoch, primary, reason, detail, "the primary is dead and cannot be failed over");
         }
         let (reason, message) = (view.ready.reason, &view.ready.message);
         if before.is_some_and(|old| (&old.primary, &old.ready) == (&view.primary, &view.ready)) {
