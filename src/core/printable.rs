@@ -23,7 +23,7 @@ pub(crate) fn line(text: &str) -> String {
     escaped
 }
 
-/// Escapes everything but line feeds. Each value in `text` must have gone through [`line`].
+/// Escapes everything but line feeds. Each value in `text` must have gone through [`line()`].
 pub(crate) fn lines(text: &str) -> String {
     text.split('\n').map(line).collect::<Vec<_>>().join("\n")
 }
