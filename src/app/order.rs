@@ -3,7 +3,7 @@
 //!
 //! At most [`ALL`] writes are under way, of which at most [`CALM`] can wait; each kind in the order in which they
 //! came. After the server asked for patience, what can wait does. Leases and the reads of failovers are never held up.
-//! At most [`READS`] other reads are under way, because each needs a connection of its own. Whoever waits
+//! At most [`READS`] other reads are under way, because each needs a connection of its own. A request that waits
 //! too long gives up by its own deadline; that failovers do not wait too long for each other is the work of
 //! [`crate::engine::turns`].
 //!
@@ -40,9 +40,9 @@ const PATIENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_s
 /// What a write is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Class {
-    /// It is a read that a failover may wait for, or it keeps the Lease.
+    /// A read that a failover may wait for, or a request for the Lease.
     Free,
-    /// It is a read that every cluster makes, to refresh a Secret or to find leftover EndpointSlices.
+    /// A read that every cluster makes, to refresh a Secret or to find leftover EndpointSlices.
     Background,
     /// A failover waits for it.
     Urgent,

@@ -69,7 +69,7 @@ enum Route {
 }
 
 impl Route {
-    /// What the route changes in an external system, each with the servers to which it is to point.
+    /// The entries that the route changes in an external system, each with its target servers.
     fn slots(&self) -> Vec<(Slot, BTreeSet<ServerAddr>)> {
         match self {
             Self::Dns { wish, to, .. } => vec![(Slot::dns(wish), [to.clone()].into())],

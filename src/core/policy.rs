@@ -51,7 +51,7 @@ pub struct Policy {
     pub verification: Verification,
 }
 
-/// What `spec.tls` means for the servers' certificates.
+/// The verification of the servers' certificates under `spec.tls`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Verification {
     /// TLS is disabled.

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{random::Random, served::serve, world::World};
 
 const SEEDS: u64 = 20;
-const REQUESTS: u64 = 500;
+const REQUESTS: u64 = 750;
 /// Longest wait for an answer. Nothing here takes a hundredth of it; a machine may be busy.
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -327,7 +327,7 @@ async fn play(seed: u64) -> BTreeMap<u16, u32> {
         *statuses.entry(status(&String::from_utf8_lossy(&answer))).or_default() += 1;
     }
     assert!(
-        answered > 50 && changes > 5,
+        answered > 50 && changes > 10,
         "BATON_SEED={seed}: {answered} answered, {changes} changes: nothing was tried"
     );
     stop.cancel();

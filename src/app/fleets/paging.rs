@@ -44,7 +44,7 @@ const KEY_LEN_MAX: usize = 32;
 /// Longest URL of a next page, in bytes.
 const LINK_LEN_MAX: usize = 8192;
 
-/// What a response says about further pages.
+/// The paging information in a response.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Hints {
     /// URL of the next page, possibly relative.
