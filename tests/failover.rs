@@ -13,6 +13,8 @@ mod cases;
 mod chaos;
 #[path = "failover/drive.rs"]
 mod drive;
+#[path = "failover/filtered.rs"]
+mod filtered;
 #[path = "failover/fleet.rs"]
 mod fleet;
 #[path = "failover/following.rs"]

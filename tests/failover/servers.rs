@@ -57,6 +57,8 @@ pub struct Server {
     pub delay_s: u64,
     /// Actions answered until it dies.
     pub dies_after: Option<u32>,
+    /// Its channel has replication filters.
+    pub filtered: bool,
     pub version: Version,
 }
 
@@ -103,6 +105,7 @@ impl Server {
             restarted: false,
             delay_s: 0,
             dies_after: None,
+            filtered: false,
             version: Version::mysql(9, 7, 4),
         }
     }
@@ -133,7 +136,7 @@ impl Server {
             connect_retry_s: 1,
             retry_count: 86400,
             tls: false,
-            filtered: false,
+            filtered: self.filtered,
             setup: Default::default(),
         })
     }

@@ -19,13 +19,16 @@ impl Machine {
     /// [`decide_acked`], repeated without the filtered replicas if only their unconfirmed transactions prevent a choice.
     pub(super) fn decide(&self, ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
         let first = decide_acked(ballot, &mut hangs);
-        let proven = self.durability.lossless && self.durability.fence_needs() > 0 && self.fenced();
+        // A replica that lost its relay log counts as fenced if any other has what it lost, and that may be the filtered one.
+        let intact = self.members.values().all(|member| member.forgot.is_none());
+        let proven = intact && self.durability.lossless && self.durability.fence_needs() > 0 && self.fenced();
         if !proven || !matches!(first.0.outcome, Err(NoCandidate::WouldLose(_))) {
             return first;
         }
         let ignorable = |(addr, seen): &(ServerAddr, Observation)| {
             let acknowledges = self.durability.ackers.contains(addr) || seen.semi_sync.acknowledges();
-            !acknowledges && seen.channels.iter().any(|channel| channel.filtered)
+            // A writable server must stay in the ballot, so that no second one is made writable beside it.
+            !acknowledges && !seen.settings.writable() && seen.channels.iter().any(|channel| channel.filtered)
         };
         let (ignored, replicas): (BTreeMap<_, _>, _) = ballot.replicas.clone().into_iter().partition(ignorable);
         let mut absent = ballot.absent.clone();
