@@ -162,16 +162,37 @@ fn queries(connect: &Connect) -> Queries {
 
 /// Whether two options reach servers in the same way.
 pub(super) fn same_options(a: &Options, b: &Options) -> bool {
-    let same = Account::is;
-    let replication = match (&a.replication, &b.replication) {
-        (Some(a), Some(b)) => same(a, b),
+    let same = |a: &Option<Account>, b: &Option<Account>| match (a, b) {
+        (Some(a), Some(b)) => a.is(b),
         (a, b) => a.is_none() == b.is_none(),
     };
-    same(&a.operator, &b.operator)
-        && replication
+    a.operator.is(&b.operator)
+        && same(&a.operator_before, &b.operator_before)
+        && same(&a.replication, &b.replication)
+        && a.networks == b.networks
         && a.tls == b.tls
         && a.queries == b.queries
         && a.read_replica_hosts == b.read_replica_hosts
         && a.keeps_semi_sync == b.keeps_semi_sync
         && a.heartbeat_ms == b.heartbeat_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::k8s::controller::validate::tests::desired as validated;
+
+    #[tokio::test]
+    async fn sessions_restart_when_the_networks_or_the_previous_account_change() {
+        let of = async |networks: &[&str]| {
+            let spec = json!({ "servers": [{ "host": "db-1" }], "discovery": { "networks": networks } });
+            options(&validated(spec).await.unwrap().connect)
+        };
+        let (open, limited) = (of(&[]).await, of(&["10.0.0.0/8"]).await);
+        assert!(same_options(&limited, &limited.clone()));
+        assert!(!same_options(&open, &limited));
+        assert!(!same_options(&open, &Options { operator_before: Some(open.operator.clone()), ..open.clone() }));
+    }
 }

@@ -9,6 +9,7 @@ mod grouped;
 pub mod mysql_cluster;
 pub mod once;
 pub mod ownership;
+mod previous_account;
 pub mod reconcile;
 pub(crate) mod route_claims;
 pub mod show;

@@ -94,7 +94,7 @@ const KEPT: &[(&str, &[&str])] = &[
     ("hyper_util", &["http"]),
     ("x509_cert", &["http"]),
     ("bcrypt", &["http"]),
-    ("hickory_net", &["routing"]),
+    ("hickory_net", &["routing", "k8s"]),
     ("axum", &["http", "app", "testing", "bin"]),
     ("prometheus", &["telemetry"]),
     ("rustix", &["engine", "testing"]),

@@ -22,7 +22,7 @@ use kube::{
     core::Selector,
     runtime::watcher::{self, Event},
 };
-use secrecy::ExposeSecret;
+
 use tokio::{
     sync::{broadcast, mpsc, watch},
     time::{Instant, sleep_until},
@@ -32,8 +32,9 @@ use super::{
     change::{Change, ClusterChange, Refusal},
     claims::{Claimant, Claims, Duplicate},
     dereference::{Places, PodServer, Secrets, servers_of},
+    previous_account::PreviousAccount,
     status::{Problem, is_served},
-    validate::{Account, Desired, Invalid, account, cluster_name, routes, servers, under_maintenance, validate},
+    validate::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
 };
 use crate::{
     api::{MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec},
@@ -116,7 +117,7 @@ pub struct Reconciler {
     inputs: Inputs,
     secrets: Option<Result<Secrets, SecretError>>,
     secrets_due: Instant,
-    account_before: Option<Account>,
+    previous_account: PreviousAccount,
     pods: Option<Result<Pods, String>>,
     told: Option<Basis>,
     /// The last validation succeeded. Only a valid object claims anything.
@@ -144,7 +145,7 @@ impl Reconciler {
             inputs,
             secrets: None,
             secrets_due: Instant::now(),
-            account_before: None,
+            previous_account: PreviousAccount::default(),
             pods: None,
             told: None,
             valid: false,
@@ -215,15 +216,6 @@ impl Reconciler {
                 // Faster retries of all clusters would add to the load of an API server that is slow already.
                 self.secrets_due = Instant::now() + SECRETS_EVERY;
                 Ok(known)
-            }
-            (Ok(new), Some(known)) => {
-                // Other keys change, too, and the account before the last change of this one may be the one that works.
-                let (before, now) = (account(&known.credentials).ok(), account(&new.credentials).ok());
-                let parts = |it: &Account| (it.user.clone(), it.password.expose_secret().to_owned());
-                if before.as_ref().map(parts) != now.as_ref().map(parts) {
-                    self.account_before = before;
-                }
-                Ok(new)
             }
             (read, _) => read,
         });
@@ -309,7 +301,7 @@ impl Reconciler {
     }
 
     fn desired(
-        &self,
+        &mut self,
         cluster: &MysqlCluster,
         pods: &BTreeMap<ServerAddr, PodServer>,
         now: Timestamp,
@@ -317,7 +309,7 @@ impl Reconciler {
         match &self.secrets {
             Some(Ok(secrets)) => {
                 let mut desired = validate(cluster, secrets, pods, now)?;
-                desired.connect.account_before.clone_from(&self.account_before);
+                desired.connect.account_before = self.previous_account.update(&desired.connect.account, &cluster.spec);
                 Ok(desired)
             }
             Some(Err(error)) => Err(Invalid::Unusable { category: error.category(), message: error.to_string() }),

@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use hickory_net::proto::rr::Name as DnsName;
 use tokio::time::Instant;
 
 use super::{status::probed_servers, validate::wishes};
@@ -55,7 +56,9 @@ type Name = (Kind, String);
 
 impl Slot {
     pub(crate) fn dns(wish: &DnsWish) -> Self {
-        let target = wish.name.trim_end_matches('.').to_ascii_lowercase();
+        // The library that sends the update decodes escapes such as `\s`.
+        let name = DnsName::from_ascii(&wish.name).map_or_else(|_| wish.name.clone(), |name| name.to_ascii());
+        let target = name.trim_end_matches('.').to_ascii_lowercase();
         Self { kind: Kind::Dns, address: wish.server.clone(), target }
     }
 
@@ -102,10 +105,9 @@ struct Registry {
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// The servers that have answered the cluster's probes.
+    /// The servers that have accepted the cluster's login, also before the operator started.
     probed: BTreeSet<ServerAddr>,
-    /// `status.primary`, which may have been down since the operator started.
-    primary: Option<ServerAddr>,
+
     slots: BTreeMap<Slot, State>,
 }
 
@@ -135,10 +137,8 @@ impl RouteClaims {
         for slot in slots.keys() {
             registry.by_name.entry(slot.name()).or_default().insert(key.clone());
         }
-        let status = cluster.status.as_ref();
-        let primary = status.and_then(|status| status.primary.as_ref()?.parse().ok());
-        let probed = status.map(probed_servers).unwrap_or_default();
-        registry.clusters.insert(key.clone(), Entry { probed, primary, slots });
+        let probed = cluster.status.as_ref().map(probed_servers).unwrap_or_default();
+        registry.clusters.insert(key.clone(), Entry { probed, slots });
     }
 
     /// Removes a deleted object.
@@ -160,7 +160,7 @@ impl RouteClaims {
         let holds = |rival: &&ClusterKey| {
             clusters.get(*rival).is_some_and(|entry| {
                 let routed = entry.slots.values().flat_map(|state| &state.routed);
-                entry.probed.iter().chain(&entry.primary).chain(routed).any(points_to)
+                entry.probed.iter().chain(routed).any(points_to)
             })
         };
         let holder = rivals.iter().filter(|rival| *rival != key).find(holds).cloned();

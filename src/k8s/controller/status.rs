@@ -179,6 +179,7 @@ fn render_view(status: &mut MysqlClusterStatus, view: &ClusterView, previous: &M
     let answering = view.servers.iter().filter(|server| server.state == Reachability::Answering).count();
     status.answering = Some(format!("{answering}/{}", view.servers.len()));
     status.servers = view.servers.iter().map(server).collect();
+    keep_versions(&mut status.servers, &previous.servers);
     status.binlog_readers = view.binlog_readers.iter().cloned().collect();
     status.primary_workload = view.workload.as_ref().map(workload::render);
     status.analyses = view
@@ -197,6 +198,15 @@ fn render_view(status: &mut MysqlClusterStatus, view: &ClusterView, previous: &M
             }
         })
         .collect();
+}
+
+/// Keeps the version of a server that has not answered since the operator started. It marks the server as one of this cluster's
+/// ([`probed_servers`]).
+fn keep_versions(servers: &mut [ServerStatus], previous: &[ServerStatus]) {
+    let versions: BTreeMap<_, _> = previous.iter().map(|old| (&old.address, &old.version)).collect();
+    for server in servers.iter_mut().filter(|server| server.version.is_none()) {
+        server.version = versions.get(&server.address).and_then(|version| (*version).clone());
+    }
 }
 
 /// The reign never falls (I8), whoever writes last; before the first one there is none.

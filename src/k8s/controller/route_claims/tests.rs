@@ -38,6 +38,7 @@ fn route_belongs_to_the_cluster_that_it_points_to_however_it_is_spelled() {
         (haproxy("localhost:9999"), haproxy("127.0.0.1:9999")),
         (proxysql("proxysql.b.svc:6032"), proxysql("127.0.0.1:6032")),
         (dns("ns2.example:53", "Shop.Example."), dns("ns1.example:53", "shop.example")),
+        (dns("ns2.example:53", r"\shop.example"), dns("ns1.example:53", "shop.example")),
         (consul("https://agent-2", "mysql/shop/port"), consul("http://agent-1:8500", "mysql/shop")),
     ] {
         let claims = RouteClaims::default();
@@ -83,4 +84,15 @@ fn route_is_free_when_its_holder_no_longer_lists_it() {
     assert_eq!(claims.holder(&key("a"), &a, &at("10.0.0.2")), Some(key("b")));
     claims.remove(&key("b"));
     assert_eq!(claims.holder(&key("a"), &a, &at("10.0.0.2")), None);
+}
+
+#[test]
+fn primary_that_never_accepted_the_login_holds_no_route() {
+    let claims = RouteClaims::default();
+    let b = register(&claims, "b", "10.0.0.4:3306", &haproxy("127.0.0.1:9999"));
+    let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "metadata": { "name": "shop" },
+        "spec": { "credentials": { "secretName": "s" }, "routing": haproxy("localhost:9999") },
+        "status": { "primary": "10.0.0.3:3306" } });
+    claims.register(&key("a"), &serde_json::from_value(object).unwrap());
+    assert_eq!(claims.holder(&key("b"), &b, &at("10.0.0.3")), None);
 }

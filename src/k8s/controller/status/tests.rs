@@ -113,6 +113,16 @@ fn names_told_by_the_primary_are_shown_unless_the_owner_gives_them() {
 }
 
 #[test]
+fn server_that_is_down_after_a_restart_keeps_its_version() {
+    let before = render(&shown(), &MysqlClusterStatus::default(), at(0));
+    let mut restarted = view();
+    restarted.servers.iter_mut().for_each(|server| server.version = None);
+    let after = render(&Shown { view: Some(restarted), ..shown() }, &before, at(1));
+    assert!(!probed_servers(&before).is_empty());
+    assert_eq!(probed_servers(&after), probed_servers(&before));
+}
+
+#[test]
 fn nothing_changes_while_nothing_changes() {
     let first = render(&shown(), &MysqlClusterStatus::default(), at(1));
     let later = render(&shown(), &first, at(1000));

@@ -67,3 +67,18 @@ async fn pods_that_may_not_be_listed_are_told_of_until_they_may() {
         assert_eq!(addresses(&fixture.desired("shop").await), ["10.0.0.1:3306"]);
     }
 }
+
+#[tokio::test]
+async fn selector_past_the_limit_of_pods_is_refused_until_one_is_removed() {
+    let server = ApiServer::new();
+    put_secret(&server, "YQ==");
+    for index in 0..=1000 {
+        put_pod(&server, &format!("db-{index}"), "shop", &format!("10.0.{}.{}", index / 250, index % 250 + 1));
+    }
+    put_cluster(&server, "shop", 1, &json!({ "podSelector": { "matchLabels": { "app": "shop" } } }));
+    let mut fixture = Fixture::start(&server);
+    let Problem { message, .. } = fixture.refused("shop").await;
+    assert!(message.ends_with("more than the limit of 1000 running pods"), "{message}");
+    server.remove("pods", "default", "db-0");
+    assert_eq!(addresses(&fixture.desired("shop").await).len(), 1000);
+}
