@@ -30,6 +30,8 @@ mod hung;
 mod installations;
 #[path = "mysql/late.rs"]
 mod late;
+#[path = "mysql/limits.rs"]
+mod limits;
 #[path = "mysql/looks.rs"]
 mod looks;
 #[path = "mysql/reign.rs"]

@@ -193,7 +193,7 @@ pub struct MysqlFleetStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<i64>,
 
-    /// What is wrong with the inventory, and which objects are not as it says; at most 20 entries.
+    /// Errors in the inventory, and MysqlClusters that could not be made to match it; at most 20 entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
 

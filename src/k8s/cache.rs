@@ -5,6 +5,7 @@
 //! written back, except to its status subresource, which ignores the spec and the metadata.
 
 mod kinds;
+mod list;
 mod metadata;
 mod parse;
 
@@ -13,19 +14,18 @@ use std::{borrow::Cow, fmt::Debug};
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use kube::{
     Api, Resource,
-    api::ListParams,
     core::{DynamicResourceScope, ObjectMeta},
     runtime::watcher::{self, Event},
 };
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 
-pub(super) use self::metadata::{excess, lacks_finalizers};
-use super::{
-    deadline::{CallError, call},
-    mirror,
+pub(super) use self::{
+    list::list_as,
+    metadata::{excess, lacks_finalizers},
 };
+use super::mirror;
 
-/// Objects per page of a list. The client holds about three copies of a page while it parses it.
+/// Objects per page of the list with which a watch starts. The client holds about three copies of a page while it parses it.
 const PAGE: u32 = 10;
 
 /// A kind whose objects the operator keeps in memory.
@@ -101,26 +101,9 @@ pub(super) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> BoxStream<
     mirror::watch(trimming(api), config.page_size(K::PAGE)).map_ok(unwrap).boxed()
 }
 
-/// Lists all objects, trimmed. `what` completes "cannot ...".
-pub(super) async fn list<K: Trim>(api: &Api<K>, what: &'static str) -> Result<Vec<K>, CallError> {
-    list_as(&trimming(api.clone()), what, |object| object.0).await
-}
-
-/// Lists all objects page by page, and keeps only what `keep` returns for each.
-pub(super) async fn list_as<K: Clone + DeserializeOwned + Debug, T>(
-    api: &Api<K>,
-    what: &'static str,
-    keep: impl Fn(K) -> T,
-) -> Result<Vec<T>, CallError> {
-    let (mut params, mut kept) = (ListParams::default().limit(PAGE), Vec::new());
-    loop {
-        let page = call(what, api.list(&params)).await?;
-        kept.extend(page.items.into_iter().map(&keep));
-        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-        if params.continue_token.is_none() {
-            return Ok(kept);
-        }
-    }
+/// Lists all objects, trimmed. The caller sets the deadline.
+pub(super) async fn list<K: Trim>(api: &Api<K>) -> kube::Result<Vec<K>> {
+    list_as(&trimming(api.clone()), |object| object.0).await
 }
 
 #[cfg(test)]

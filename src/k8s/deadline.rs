@@ -9,6 +9,8 @@ use std::{future::Future, time::Duration};
 
 /// Longest wait for one call.
 pub const CALL: Duration = Duration::from_secs(5);
+/// Longest wait for all pages of a list that no failover waits for.
+pub(super) const LIST: Duration = Duration::from_secs(60);
 /// How long one watch lasts before it is begun anew.
 pub const WATCH: Duration = Duration::from_secs(60);
 /// Longest silence on a connection: longer than a watch lasts, so that only a dead one is cut.

@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use super::{
     cache,
     conditions::{self, Wanted},
-    deadline::{CallError, call},
+    deadline::{CallError, LIST, call, within},
     secrets::{SecretError, fetch},
 };
 use crate::{
@@ -275,7 +275,7 @@ impl Fleets {
     pub async fn all(&self) -> Result<Vec<Fleet>, CallError> {
         let (mut all, mut closed) = (Vec::new(), Vec::new());
         for api in &self.apis {
-            match cache::list(api, "list the MysqlFleets").await {
+            match within(LIST, "list the MysqlFleets", cache::list(api)).await {
                 Ok(found) => all.extend(found.into_iter().filter_map(readable)),
                 Err(error) if error.is_forbidden() || error.is_not_found() => closed.push(error),
                 Err(error) => return Err(error),

@@ -20,13 +20,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
-use kube::{
-    Api, Client, ResourceExt,
-    api::{ListParams, PostParams},
-};
+use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
 use tokio::sync::Mutex;
 
 use super::{
+    cache,
     conditions::{self, Wanted},
     deadline::{CallError, within},
 };
@@ -154,15 +152,15 @@ impl Records {
         &self.key
     }
 
-    /// All records of its namespace, as the API server has them now.
+    /// Lists the records of the namespace. As in the watch, their metadata is trimmed and unreadable ones are left out.
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].
     pub async fn all(&self) -> Result<Vec<MysqlFailover>, JournalError> {
-        let params = ListParams::default();
-        let list = self.records.list(&params);
-        let found = within(self.budget, "list the MysqlFailovers", list).await.map_err(|error| unavailable(&error))?;
-        Ok(found.items)
+        let api =
+            Api::<DeserializeGuard<MysqlFailover>>::namespaced(self.records.clone().into_client(), &self.key.namespace);
+        let found = within(self.budget, "list the MysqlFailovers", Box::pin(cache::list(&api))).await;
+        Ok(found.map_err(|error| unavailable(&error))?.into_iter().filter_map(|guard| guard.0.ok()).collect())
     }
 
     async fn record(&self, name: &str) -> Result<MysqlFailover, JournalError> {

@@ -9,11 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use kube::{
-    Api, Client, ResourceExt,
-    api::{ListParams, PostParams},
-    core::DeserializeGuard,
-};
+use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
 
 use super::{
     apply::owned_by,
@@ -267,10 +263,9 @@ impl Switchovers {
     /// # Errors
     /// [`JournalError::Unavailable`].
     pub async fn all(&self) -> Result<Vec<MysqlSwitchover>, JournalError> {
-        let params = ListParams::default();
-        let found = within(BUDGET, "list the MysqlSwitchovers", self.guarded.list(&params)).await;
+        let found = within(BUDGET, "list the MysqlSwitchovers", Box::pin(super::cache::list(&self.guarded))).await;
         let found = found.map_err(|error| JournalError::Unavailable(error.to_string()))?;
-        Ok(found.items.into_iter().filter_map(|guard| guard.0.ok()).collect())
+        Ok(found.into_iter().filter_map(|guard| guard.0.ok()).collect())
     }
 
     /// Asks for a switchover because the pod of `primary`, with that UID, is being deleted; its name, which is the same for

@@ -3,17 +3,19 @@
 
 use std::time::{Duration, Instant};
 
+use baton::core::id::ServerAddr;
 use baton::testing::{
     consul::{self, Consul},
     name_server::{KEY, NameServer},
     proxy::{Proxy, SERVER},
     router::Router,
+    series::Series,
     topology::Topology,
     writers::{Config, Writers, check},
 };
 use serde_json::{Value, json};
 
-use super::scene::{API_SERVER, Scene, curl, servers_apart};
+use super::scene::{API_SERVER, Scene, curl, servers_apart, servers_of};
 
 const NAME: &str = "shop.db.example";
 
@@ -195,4 +197,24 @@ async fn what_leads_clients_elsewhere_is_told_and_mended() {
     scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
     let told: Value = scene.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
     assert!(told["message"].as_str().unwrap().ends_with("has no server told/other"), "{told}");
+}
+
+#[tokio::test]
+async fn second_cluster_does_not_take_a_dns_name_that_points_to_the_first() {
+    let _calm = API_SERVER.read().await;
+    let (first, second) = tokio::join!(servers_of(Series::Mysql57, 1, &[]), servers_of(Series::Mysql57, 0, &[]));
+    let (scene, names) = (Scene::new("contested-name").await, NameServer::start().await.unwrap());
+    apply(&scene, &first, &names, None).await;
+    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+
+    // A DNS record has no port, so the second cluster needs another host name.
+    let server = ServerAddr::new("localhost", second.servers[0].addr().port()).unwrap();
+    let dns = json!({ "server": names.addr(), "zone": "db.example", "name": NAME, "tsigSecretName": "dns" });
+    scene
+        .kubernetes
+        .apply_cluster("other", &[server], "accounts", &json!({ "routing": { "dns": dns } }))
+        .await
+        .unwrap();
+    scene.condition("other", "Stalled", "True", "DuplicateRoute").await;
+    assert_eq!(names.records(NAME), [format!("{NAME}. 1 A 127.0.0.1")]);
 }

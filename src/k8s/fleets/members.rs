@@ -20,7 +20,7 @@ use crate::{
     },
     k8s::{
         cache,
-        deadline::{CallError, call},
+        deadline::{CallError, LIST, call, within},
     },
 };
 
@@ -68,7 +68,7 @@ impl Members {
     /// [`CallError`].
     pub async fn all(&self) -> Result<BTreeMap<String, Member>, CallError> {
         let member = |object: DynamicObject| (object.name_any(), self.member(&object));
-        Ok(cache::list_as(&self.api, "list the MysqlClusters", member).await?.into_iter().collect())
+        Ok(within(LIST, "list the MysqlClusters", cache::list_as(&self.api, member)).await?.into_iter().collect())
     }
 
     fn member(&self, object: &DynamicObject) -> Member {

@@ -144,3 +144,14 @@ async fn a_refusal_is_told_without_the_token() {
     let error = place.lead_to(&addr("127.0.0.1:3306"), 1, LIMIT).await.unwrap_err().to_string();
     assert!(error.contains("409") && error.contains("Permission denied") && !error.contains("wrong-token"), "{error}");
 }
+
+#[tokio::test]
+async fn current_server_is_found_from_the_key_and_from_its_parts() {
+    let (place, _kept) = start().await;
+    assert_eq!(place.current(LIMIT).await.unwrap(), None);
+    place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap();
+    let part = Place { key: "mysql/master/shop/port".to_owned(), ..place.clone() };
+    for place in [place, part] {
+        assert_eq!(place.current(LIMIT).await.unwrap(), Some(addr("127.0.0.1:3307")), "{}", place.key);
+    }
+}

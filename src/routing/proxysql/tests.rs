@@ -233,6 +233,9 @@ async fn a_server_keeps_all_columns_when_it_moves_or_returns() {
     assert!(place.lead_to(&groups("db-2:3306", &["db-1:3306"]), LIMIT).await.unwrap());
     assert_eq!(admin.runtime(), ["10 db-2 3306 ONLINE 1", "20 db-1 3306 ONLINE 1"]);
     assert_eq!(servers(), before, "after a switchover");
+    for (hostgroup, current) in [(10, vec!["db-2:3306".parse().unwrap()]), (30, Vec::<ServerAddr>::new())] {
+        assert_eq!(place.current(hostgroup, LIMIT).await.unwrap(), current, "hostgroup {hostgroup}");
+    }
 
     // In a failover the reader hostgroup is emptied first, and the old primary is in no hostgroup until it rejoins.
     let failed_over = groups("db-1:3306", &[]);
