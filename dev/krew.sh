@@ -1,21 +1,24 @@
 #!/usr/bin/env bash
-# Packs `kubectl baton` for krew, kubectl's package manager, and prints the manifest by which krew installs it: baton.yaml
-# of an index.
+# Packages `kubectl baton` for krew, kubectl's package manager, and prints the plugin manifest for a krew index.
 #
-# usage: dev/krew.sh URL FOLDER OS-ARCH=PROGRAM... >baton.yaml
-#   URL       from where the archives will be downloaded
-#   FOLDER    gets the archives, kubectl-baton-OS-ARCH.tar.gz; upload them
-#   OS-ARCH   for instance linux-amd64, as Go names them
+# usage: dev/krew.sh URL FOLDER [OS-ARCH=PROGRAM...] >baton.yaml
+#   URL       base URL from which users will download the archives
+#   FOLDER    destination of the archives, kubectl-baton-OS-ARCH.tar.gz, which you then upload
+#   OS-ARCH   a platform as Go names it, for example linux-amd64; default: a static build for this machine
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
 . dev/lib.sh
-[ "$#" -ge 3 ] || die "usage: dev/krew.sh URL FOLDER OS-ARCH=PROGRAM... >baton.yaml"
+[ "$#" -ge 2 ] || die "usage: dev/krew.sh URL FOLDER [OS-ARCH=PROGRAM...] >baton.yaml"
 url=${1%/} folder=$2
 shift 2
+if [ "$#" = 0 ]; then
+  programs="$(dev/build-static.sh --bin baton)"
+  set -- "linux-$(uname -m | sed -e s/x86_64/amd64/ -e s/aarch64/arm64/)=$programs/baton"
+fi
 version="$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)"
 
-# platform OS-ARCH PROGRAM: packs it, and prints its part of the manifest. The same program makes the same archive.
+# platform OS-ARCH PROGRAM: writes a reproducible archive and prints its entry in the manifest.
 platform() {
   local name="kubectl-baton-$1.tar.gz" work
   work="$(mktemp -d)"

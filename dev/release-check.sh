@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes a release in a registry of its own, and takes it as users do: a registry on loopback, and a key that only this check has.
+# Rehearses a release with a registry on loopback and a temporary key, and verifies it as a user would.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
@@ -21,30 +21,44 @@ done
 [ -n "$port" ] || die "no registry: $(cat "$work/registry")"
 target="127.0.0.1:$port/release"
 
-# Nothing is asked of anybody outside: neither for a key nor for a log of signatures.
+# An empty signing configuration keeps cosign from contacting a certificate authority or a transparency log.
 (cd "$work" && "$cosign" generate-key-pair 2>/dev/null && "$cosign" signing-config create --out none.json &&
   "$cosign" trusted-root create --out root.json)
-read -r image chart < <(COSIGN_KEY="$work/cosign.key" COSIGN_OPTIONS="--signing-config $work/none.json --trusted-root $work/root.json" \
-  dev/release.sh "$target" | paste -sd ' ')
+release() {
+  COSIGN_KEY="$work/cosign.key" COSIGN_OPTIONS="--signing-config $work/none.json --trusted-root $work/root.json" dev/release.sh "$@"
+}
+references="$(release "$target")"
+image=${references%$'\n'*} chart=${references#*$'\n'}
 
 check=(--key "$work/cosign.pub" --trusted-root "$work/root.json" --insecure-ignore-tlog)
-# said TYPE REFERENCE: what the release says about it, once that is proven.
-said() { "$cosign" verify-attestation "${check[@]}" --type "$1" "$2" 2>>"$work/log" | jq -r .payload | head -n 1 | base64 -d | jq .predicate; }
+# attested TYPE REFERENCE: verifies an attestation and prints its predicate.
+attested() { "$cosign" verify-attestation "${check[@]}" --type "$1" "$2" 2>>"$work/log" | jq -r .payload | head -n 1 | base64 -d | jq .predicate; }
 for one in "$image" "$chart"; do
   "$cosign" verify "${check[@]}" "$one" >/dev/null 2>>"$work/log" || die "$one is not signed: $(cat "$work/log")"
-  [ "$(said slsaprovenance1 "$one" | jq -r '.buildDefinition.resolvedDependencies[0].digest.gitCommit')" = "$(git rev-parse HEAD)" ] ||
-    die "$one does not say from which commit it is"
+  [ "$(attested slsaprovenance1 "$one" | jq -r '.buildDefinition.resolvedDependencies[0].digest.gitCommit')" = "$(git rev-parse HEAD)" ] ||
+    die "$one has no provenance that names HEAD"
 done
-said cyclonedx "$image" | jq -e 'any(.components[]; .name == "kube") and all(.components[]; .name != "insta")' >/dev/null ||
-  die "the image does not say what it is made of"
+attested cyclonedx "$image" | jq -e 'any(.components[]; .name == "kube") and all(.components[]; .name != "insta")' >/dev/null ||
+  die "the SBOM of the image is missing or wrong"
 "$helm" template baton "oci://${chart%@*}" --plain-http | grep -F "image:" | grep -qF "$image" || die "the chart runs another image"
-# Whoever puts something else there cannot sign it.
+# A modified image must fail verification.
 other="$("$crane" mutate "$image" --label changed=yes --tag "$target/baton:other" 2>>"$work/log")"
 ! "$cosign" verify "${check[@]}" "$other" >/dev/null 2>&1 || die "$other passes for signed"
-# What is in no commit is not released.
+# Archives for two architectures become one signed image. The arm64 archive is the same image with another platform.
+for architecture in amd64 arm64; do
+  "$crane" mutate "$image" --set-platform "linux/$architecture" --output "$work/$architecture.tar" 2>>"$work/log"
+done
+references="$(release "$target-multi" "$work/amd64.tar" "$work/arm64.tar")"
+index=${references%$'\n'*}
+"$cosign" verify "${check[@]}" "$index" >/dev/null 2>>"$work/log" || die "$index is not signed: $(cat "$work/log")"
+for architecture in amd64 arm64; do
+  [ "$("$crane" config --platform "linux/$architecture" "$index" | jq -r .architecture)" = "$architecture" ] ||
+    die "$index has no image for $architecture"
+done
+# Uncommitted changes must be refused.
 git clone --quiet . "$work/tree" 2>>"$work/log"
 cp dev/release.sh "$work/tree/dev/"
 touch "$work/tree/new"
 ! env -u BATON_BINARY "$work/tree/dev/release.sh" "$target" 2>"$work/refused" || die "a release was made of changes that are in no commit"
 grep -qF '?? new' "$work/refused" || die "a release fails for another reason than changes: $(cat "$work/refused")"
-say "- a release is signed, says what it is made of and from what, and its chart runs its image"
+say "- the release is signed, has an SBOM and a provenance, and its chart runs its image"
