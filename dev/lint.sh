@@ -1,46 +1,76 @@
 #!/bin/bash
-# Everything that can be told about the sources without running them, one line a check. All checks run,
-# so that one go tells all; what a failed one said is in .run/lint/.
+# Runs the static checks and prints one line for each. A failed check does not stop the others. Logs are in .run/lint/.
+#
+# usage: dev/lint.sh           the checks of `make test`
+#        dev/lint.sh --all     also go-vet, for `make test-all`
+#        dev/lint.sh NAME...   only these checks
+#        dev/lint.sh --fetch   installs the tools and checks nothing
+#
+# Without --all, the Go files are not type-checked: gofmt and revive read only the project's own files. go-vet compiles
+# hundreds of dependencies, which takes too long for the gate.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
 . dev/lib.sh
 
-failed=0
+default_checks=(fmt shellcheck go javascript python workflows clippy doc deny alerts manifests)
+all_checks=("${default_checks[@]}" go-vet)
 
-# check NAME COMMAND...
-check() {
-  local name=$1 log="$BATON_RUN/lint/$1.log" start
-  shift
+# run_check NAME
+run_check() {
+  case $1 in
+    fmt) cargo fmt --all --check ;;
+    shellcheck) dev/shellcheck.sh ;;
+    go) dev/lint/go.sh ;;
+    go-vet) dev/lint/go-vet.sh ;;
+    javascript) dev/lint/javascript.sh ;;
+    python) dev/lint/python.sh ;;
+    workflows) dev/lint/workflows.sh ;;
+    clippy) cargo clippy --workspace --all-targets --all-features -- -D warnings ;;
+    doc) dev/doc.sh ;;
+    deny) dev/deny.sh ;;
+    alerts) dev/alerts.sh ;;
+    manifests) dev/manifests.sh --check ;;
+  esac
+}
+
+fetch_tools() {
+  local tool
+  dev/tools.sh
+  for tool in actionlint cargo-deny javascript python revive; do dev/lint/fetch.sh "$tool"; done
+  dev/debian/fetch.sh promtool
+  dev/kubernetes/build.sh helm
+}
+
+case "$*" in
+  '') checks=("${default_checks[@]}") ;;
+  --all) checks=("${all_checks[@]}") ;;
+  --fetch)
+    fetch_tools >/dev/null
+    exit
+    ;;
+  *) checks=("$@") ;;
+esac
+for name in "${checks[@]}"; do
+  [[ $name != *' '* && " ${all_checks[*]} " == *" $name "* ]] ||
+    die "unknown check $name; expected --all, --fetch, or names from: ${all_checks[*]}"
+  if [ "$name" = fmt ] || [ "$name" = clippy ]; then
+    cargo "$name" --version >/dev/null 2>&1 || die "cargo $name is missing; run: rustup component add clippy rustfmt"
+  fi
+done
+{ command -v shellcheck && command -v jq; } >/dev/null || dev/tools.sh
+
+mkdir -p "$BATON_RUN/lint"
+failed=0
+for name in "${checks[@]}"; do
+  log="$BATON_RUN/lint/$name.log"
   start=$(now_ms)
-  if "$@" >"$log" 2>&1; then
+  if run_check "$name" >"$log" 2>&1; then
     say "- $name: clean ($(seconds_since "$start") s)"
   else
     failed=1
     say "error: $name failed; the end of $log:"
     tail -n 40 "$log" | sed 's/^/    /' >&2
   fi
-}
-
-for tool in clippy fmt; do
-  cargo "$tool" --version >/dev/null 2>&1 || die "cargo $tool is missing: rustup component add clippy rustfmt"
 done
-command -v shellcheck >/dev/null || dev/tools.sh
-mkdir -p "$BATON_RUN/lint"
-check fmt cargo fmt --check
-check shellcheck dev/shellcheck.sh
-check clippy cargo clippy --all-targets --features testing -- -D warnings
-# Nothing else builds what `make mutations` runs.
-check clippy-mutations cargo clippy --test mutations --test model --features mutations -- -D warnings
-# Nor what `make simulate` runs.
-check simulation cargo check --package baton-simulation --test simulation
-check doc dev/doc.sh
-check deny dev/deny.sh
-check alerts dev/alerts.sh
-# Without helm it is left to `make test`, which needs helm anyway.
-if [ -d "$BATON_CACHE/helm/$(cd dev/kubernetes && hash_of tools)" ]; then
-  check manifests dev/manifests.sh --check
-else
-  say "- manifests: left out, helm is not built yet (make test builds it)"
-fi
 exit "$failed"

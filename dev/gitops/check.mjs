@@ -5,8 +5,10 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 
 const [folder, ...files] = process.argv.slice(2);
+/** @param {string} name */
 const load = (name) => import(resolve(folder, "node_modules", name, "index.js"));
 const { parseAllDocuments } = (await load("yaml/dist")).default;
+/** @type {Record<string, string>} */
 const packages = { "argoproj.io": "argo-cd" };
 
 let broken = 0;
@@ -18,7 +20,7 @@ for (const file of files) {
     try {
       new models[object.kind](object).validate();
     } catch (error) {
-      console.error(`${file}: ${object.kind} ${object.metadata.name}: ${error.message}`);
+      console.error(`${file}: ${object.kind} ${object.metadata.name}: ${error instanceof Error ? error.message : error}`);
       broken = 1;
     }
   }

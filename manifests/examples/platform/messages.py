@@ -1,17 +1,17 @@
-"""Stands for a chat and a monitoring system: takes what it is told over HTTP and prints it, a line each."""
+"""Stand-in for a chat or monitoring system: prints the path and body of each HTTP POST request."""
 
 import http.server
 import sys
 
 
 class Receiver(http.server.BaseHTTPRequestHandler):
-    def do_POST(self):
+    def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         print(self.path, body.decode(), flush=True)
         self.send_response(204)
         self.end_headers()
 
-    def log_message(self, *_):
+    def log_message(self, format: str, *args: object) -> None:
         pass
 
 

@@ -1,34 +1,49 @@
 // Every page can be read without this. With it a page follows what happens, and what is asked for is shown with its plan first.
 "use strict";
 
-const main = document.getElementById("main");
-const dialog = document.getElementById("ask");
-const live = document.getElementById("live");
+/**
+ * An update from the server: the page title, the HTML of the changed parts, and the IDs of the table rows in order.
+ * @typedef {{ title: string, parts: string[], rows?: string[] | null }} Update
+ */
+/** @typedef {Record<string, FormDataEntryValue | undefined>} Values The parameters of an action. */
+
+const main = /** @type {HTMLElement} */ (document.getElementById("main"));
+const dialog = /** @type {HTMLDialogElement} */ (document.getElementById("ask"));
+const live = /** @type {HTMLElement} */ (document.getElementById("live"));
 document.documentElement.classList.add("scripted");
 /** Where the pages begin, which may be below a prefix, and what comes behind that here. */
-const web = new URL(".", document.currentScript.src).pathname;
+const web = new URL(".", /** @type {HTMLScriptElement} */ (document.currentScript).src).pathname;
 const here = location.pathname.slice(web.length);
 
-/** What the server rendered, as nodes. Texts in it are escaped there, and a parsed document runs no script. */
+/** @param {Event} event */
+const targetOf = (event) => /** @type {HTMLElement} */ (event.target);
+
+/**
+ * Parses HTML from the server. The server escapes all text, and a parsed document runs no scripts.
+ * @param {string} html
+ */
 function nodes(html) {
   const parsed = new DOMParser().parseFromString(`<template>${html}</template>`, "text/html");
-  return document.importNode(parsed.querySelector("template").content, true);
+  return document.importNode(parsed.getElementsByTagName("template")[0].content, true);
 }
 
 // --- What happens ---
 
+/** @type {EventSource} */
 let stream;
+/** @type {number | undefined} Timer for the next connection attempt. */
 let again;
-/** Runs while there is no connection and one may come. */
-let late = null;
+/** @type {number | undefined} Timer that runs while the connection is down and may still return. */
+let late;
+/** @type {HTMLElement | null} */
 let dragged = null;
-/** Runs while a button of the mouse, a finger or a key is down. */
-let held = null;
-/** Runs for a while after somebody selected a text. */
-let copying = null;
-/** What the page was told and does not show yet. */
+/** @type {number | undefined} Timer that runs while a mouse button, a finger or a key is down. */
+let held;
+/** @type {number | undefined} Timer that runs after the user has selected text. */
+let copying;
+/** @type {Update[]} Updates that were received and are not shown yet. */
 const news = [];
-/** Parts that wait until nobody uses the old ones. */
+/** @type {Map<string, Element>} New parts by ID, held back while the user interacts with the old ones. */
 const waiting = new Map();
 
 function follow() {
@@ -39,7 +54,7 @@ function follow() {
   if (document.hidden) return;
   const asked = new URLSearchParams(location.search);
   asked.set("page", `/web/${here}`);
-  asked.set("sum", main.dataset.sum);
+  asked.set("sum", main.dataset.sum ?? "");
   stream = new EventSource(`${web}events?${asked}`);
   stream.onopen = () => {
     soon();
@@ -60,17 +75,19 @@ function follow() {
 /** There is a connection, or one is tried anew: nobody is told yet that there is none. */
 function soon() {
   clearTimeout(late);
-  late = null;
+  late = undefined;
 }
 
+/** @param {"live" | "not live"} state */
 function tell(state) {
   live.textContent = state;
   live.className = state === "live" ? "on" : "off";
 }
 
+/** @param {Update} update */
 function take({ title, parts, rows }) {
   document.title = `${title} · Baton`;
-  const fresh = new Map(parts.map((html) => nodes(html).firstElementChild).map((part) => [part.id, part]));
+  const fresh = new Map(parts.map((html) => nodes(html).children[0]).map((part) => [part.id, part]));
   for (const [id, part] of fresh) {
     const old = document.getElementById(id);
     if (old) waiting.set(id, part);
@@ -89,10 +106,13 @@ function settle() {
   for (const one of news.splice(0)) take(one);
 }
 
-/** Whether somebody has a menu open in a part, or is about to copy something. */
+/**
+ * Checks whether the user has opened a menu or selected text in a part.
+ * @param {Element} part
+ */
 function used(part) {
   const text = getSelection();
-  return part.querySelector(".menu[open]") || (copying && !text.isCollapsed && part.contains(text.anchorNode));
+  return part.querySelector(".menu[open]") || (copying && text && !text.isCollapsed && part.contains(text.anchorNode));
 }
 
 /** Puts parts into their places, but for those that somebody is using. */
@@ -102,7 +122,7 @@ function place() {
     if (old && used(old)) continue;
     waiting.delete(id);
     if (!old || old.isEqualNode(part)) continue;
-    const focused = old.contains(document.activeElement) ? document.activeElement.id : "";
+    const focused = old.contains(document.activeElement) ? document.activeElement?.id : "";
     const open = [...old.querySelectorAll("details[open]")].map((details) => details.id);
     old.replaceWith(part);
     for (const id of open) document.getElementById(id)?.setAttribute("open", "");
@@ -110,10 +130,15 @@ function place() {
   }
 }
 
-/** The rows with these ids in this order, and no others; only those that are in a wrong place are moved. */
+/**
+ * Makes the table contain exactly these rows in this order. Moves only the rows that are out of place.
+ * @param {Element} body
+ * @param {string[]} ids
+ * @param {Map<string, Element>} fresh
+ */
 function arrange(body, ids, fresh) {
   const there = new Map([...body.children].map((row) => [row.id, row]));
-  const wanted = ids.map((id) => there.get(id) ?? fresh.get(id)).filter(Boolean);
+  const wanted = ids.map((id) => there.get(id) ?? fresh.get(id)).filter((row) => row !== undefined);
   const kept = new Set(wanted);
   for (const row of there.values()) if (!kept.has(row)) row.remove();
   let next = body.firstElementChild;
@@ -127,7 +152,7 @@ function arrange(body, ids, fresh) {
 const PATIENCE = 10_000;
 function release() {
   clearTimeout(held);
-  held = null;
+  held = undefined;
   settle();
 }
 for (const down of ["pointerdown", "keydown"]) {
@@ -142,7 +167,7 @@ for (const up of ["pointerup", "pointercancel", "keyup", "contextmenu", "blur"])
 document.addEventListener("selectionchange", () => {
   clearTimeout(copying);
   copying = setTimeout(() => {
-    copying = null;
+    copying = undefined;
     settle();
   }, PATIENCE);
 });
@@ -152,15 +177,16 @@ follow();
 
 // --- What is looked for ---
 
-const query = document.getElementById("q");
+const query = /** @type {HTMLInputElement} */ (document.getElementById("q"));
+/** @type {number | undefined} */
 let typing;
 query.addEventListener("input", () => {
   clearTimeout(typing);
-  if (!here) typing = setTimeout(find, 200);
+  if (!here) typing = setTimeout(search, 200);
 });
 
 /** The clusters that answer to what is typed, in place. */
-async function find() {
+async function search() {
   const asked = query.value;
   const path = asked ? `${web}?q=${encodeURIComponent(asked)}` : web;
   const answer = await fetch(path).catch(() => null);
@@ -168,7 +194,7 @@ async function find() {
   // Somebody who goes on typing is not shown what they looked for before.
   if (!text || query.value !== asked) return;
   const page = new DOMParser().parseFromString(text, "text/html");
-  const found = page.getElementById("main");
+  const found = /** @type {HTMLElement} */ (page.getElementById("main"));
   history.replaceState(null, "", path);
   main.dataset.sum = found.dataset.sum;
   news.length = 0;
@@ -178,7 +204,7 @@ async function find() {
 }
 
 document.addEventListener("keydown", (event) => {
-  const writes = event.target.closest("input, select, textarea, dialog");
+  const writes = targetOf(event).closest("input, select, textarea, dialog");
   if (event.key === "/" && !writes) {
     event.preventDefault();
     query.focus();
@@ -191,7 +217,11 @@ document.addEventListener("keydown", (event) => {
 /** Answers to older questions are not shown any more. */
 let question = 0;
 
-/** Has the server answer in the dialog: `plan` says what would be done, `do` does it. */
+/**
+ * Sends an action to the server and shows the response in the dialog.
+ * @param {"plan" | "do"} what `plan` previews the action, and `do` executes it.
+ * @param {Values} values
+ */
 async function answer(what, values) {
   const mine = ++question;
   // Of a recovery its cluster is asked.
@@ -209,19 +239,26 @@ async function answer(what, values) {
   if (mine === question && dialog.open) show(shown);
 }
 
-/** Puts something into the dialog, and whoever uses a keyboard there. */
+/**
+ * Replaces the content of the dialog and focuses its first control.
+ * @param {Node} content
+ */
 function show(content) {
   dialog.replaceChildren(content);
-  dialog.querySelector("select, input:not([type=hidden]), button")?.focus();
+  /** @type {HTMLElement | null} */ (dialog.querySelector("select, input:not([type=hidden]), button"))?.focus();
 }
 
-/** A sentence with a way out. */
+/**
+ * Builds a message with a Close button.
+ * @param {string} text
+ */
 function said(text) {
   const form = nodes('<form method="dialog"><p></p><p class="acts"><button>Close</button></p></form>');
-  form.querySelector("p").textContent = text;
+  form.querySelectorAll("p")[0].textContent = text;
   return form;
 }
 
+/** @param {Values} values */
 function ask(values) {
   closeMenus(null);
   if (!dialog.open) dialog.showModal();
@@ -229,24 +266,25 @@ function ask(values) {
   answer("plan", values);
 }
 
+/** @param {Element | null} but The menu to leave open. */
 function closeMenus(but) {
-  for (const menu of document.querySelectorAll(".menu[open]")) if (menu !== but) menu.open = false;
+  for (const menu of document.querySelectorAll(".menu[open]")) if (menu !== but) menu.removeAttribute("open");
 }
 
 document.addEventListener("click", (event) => {
-  const button = event.target.closest("[data-act]");
-  if (event.target.closest("[data-close]")) dialog.close();
+  const button = /** @type {HTMLElement | null} */ (targetOf(event).closest("[data-act]"));
+  if (targetOf(event).closest("[data-close]")) dialog.close();
   else if (button) ask({ ...button.dataset });
-  else closeMenus(event.target.closest(".menu"));
+  else closeMenus(targetOf(event).closest(".menu"));
 });
 document.addEventListener("toggle", settle, true);
 
-const values = () => Object.fromEntries(new FormData(dialog.querySelector("form")));
+const values = () => Object.fromEntries(new FormData(dialog.getElementsByTagName("form")[0]));
 dialog.addEventListener("change", (event) => {
-  if ("again" in event.target.dataset) ask(values());
+  if ("again" in targetOf(event).dataset) ask(values());
 });
 dialog.addEventListener("submit", (event) => {
-  if (event.submitter?.value !== "do") return;
+  if (event.submitter?.getAttribute("value") !== "do") return;
   event.preventDefault();
   const asked = values();
   show(said("Under way. This page shows how it goes on, also when this is closed."));
@@ -254,7 +292,8 @@ dialog.addEventListener("submit", (event) => {
 });
 
 // A replica is dragged onto the server that it is to replicate from.
-const server = (event) => event.target.closest?.("tr[data-server]");
+/** @type {(event: Event) => HTMLElement | null} */
+const server = (event) => targetOf(event).closest?.("tr[data-server]");
 document.addEventListener("dragstart", (event) => {
   dragged = server(event);
   dragged?.classList.add("dragged");
