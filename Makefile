@@ -16,7 +16,7 @@ build: ## Build the operator
 	cargo build
 
 test-fast: ## Run the tests that need no server (seconds once compiled)
-	cargo test --features testing --lib --test architecture --test documented --test examples --test failover --test golden --test import --test scenarios
+	cargo test --features testing --lib --features testing --test offline architecture:: --features testing --test offline documented:: --features testing --test offline examples:: -p baton-core --test failover --features testing --test offline golden:: --features testing --test offline import:: -p baton-engine --test scenarios
 
 test: ## Set up what the tests need and run all of them (root, Debian 12)
 	dev/test.sh

@@ -5,13 +5,13 @@
 #![allow(clippy::print_stdout, clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a measurement")]
 #![allow(dead_code, missing_docs, unreachable_pub, reason = "the clusters are those of the tests")]
 
-#[path = "../tests/page/api.rs"]
+#[path = "../tests/ui/api.rs"]
 mod api;
 #[path = "http/client.rs"]
 mod client;
-#[path = "../tests/page/served.rs"]
+#[path = "../tests/ui/served.rs"]
 mod served;
-#[path = "../tests/page/world.rs"]
+#[path = "../tests/ui/world.rs"]
 mod world;
 
 use std::{

@@ -10,8 +10,8 @@ export BATON_INSTANCE=node CLUSTER=local
 # The tests' own build will do; a release build would take minutes.
 export BATON_BINARY="${BATON_BINARY:-$PWD/target/debug/baton}"
 dev/tools.sh
-cargo test --features testing --test node --no-run
+cargo test --features testing --test e2e --no-run
 [ -n "${BATON_KEEP:-}" ] || trap 'dev/kubernetes/down.sh || echo "the node was not removed" >&2' EXIT
 dev/kubernetes/up.sh
 dev/images/load.sh mysql baton
-dev/kubernetes/enter.sh cargo test --features testing --test node -- --nocapture "$@"
+dev/kubernetes/enter.sh cargo test --features testing --test e2e -- --nocapture "$@"

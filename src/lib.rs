@@ -1,16 +1,16 @@
 //! Baton keeps MySQL replication clusters available from within Kubernetes.
 //!
-//! The rooms and who may know whom are described in `docs/architecture.md`.
-pub mod api;
+//! `docs/architecture.md` describes the crates and modules.
+
+#[doc(inline)]
+pub use {baton_api as api, baton_core as core, baton_engine as engine, baton_mysql as mysql};
+
 pub mod app;
 pub mod cli;
-pub mod core;
-pub mod engine;
 pub mod hooks;
 pub mod http;
 pub mod import;
 pub mod k8s;
-pub mod mysql;
 pub mod plugin;
 pub mod routing;
 pub mod telemetry;

@@ -18,13 +18,15 @@ pub mod name_server;
 pub mod network;
 pub mod process;
 pub mod proxy;
-pub mod record;
+mod reservation;
 pub mod router;
 pub mod series;
 pub mod servers;
-pub mod snapshot;
+
 pub mod statistics;
 pub mod storage;
 pub mod topology;
 pub mod trial;
 pub mod writers;
+
+pub use baton_core::testing::{record, snapshot};

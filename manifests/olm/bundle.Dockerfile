@@ -1,4 +1,4 @@
-# Generated from manifests/baton.yaml and crds/: BATON_BLESS=1 cargo test --test golden
+# Generated from manifests/baton.yaml and crds/: BATON_BLESS=1 cargo test --features testing --test offline golden::
 FROM scratch
 LABEL operators.operatorframework.io.bundle.mediatype.v1=registry+v1
 LABEL operators.operatorframework.io.bundle.manifests.v1=manifests/

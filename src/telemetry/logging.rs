@@ -94,7 +94,8 @@ impl std::fmt::Display for Level {
 
 impl Level {
     fn filter(&self) -> EnvFilter {
-        EnvFilter::new(&self.0)
+        // Directives name these crates by their paths in the library.
+        EnvFilter::new(self.0.replace("baton::engine", "baton_engine").replace("baton::mysql", "baton_mysql"))
     }
 }
 

@@ -3,7 +3,7 @@
 //! controllers and journals are tested and simulated with the client they really use.
 //!
 //! Simplified: no admission and no schema, no field-manager conflicts, no JSON patch, no finalizers, no
-//! paging. `tests/cluster` runs what matters against a real API server.
+//! paging. `tests/operator/api` runs what matters against a real API server.
 
 mod merge;
 pub(super) mod request;

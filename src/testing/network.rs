@@ -102,7 +102,8 @@ impl Network {
         switch.ip("link add br0 type bridge forward_delay 0")?;
         switch.ip("link set br0 up")?;
         let (pid, count) = (std::process::id(), NETWORKS.fetch_add(1, Ordering::Relaxed));
-        let subnet = free_subnet(pid.wrapping_add(count))?;
+        // The address that is added below marks the subnet as used after the lock is released.
+        let (subnet, _lock) = free_subnet(pid.wrapping_add(count))?;
         let network = Self { switch, subnet, hosts: 0 };
         let link = format!("bt{pid}n{count}");
         run("ip", &["link", "add", &link, "type", "veth", "peer", "name", "up0", "netns", &network.switch_pid()])?;
@@ -230,13 +231,16 @@ impl Host {
     }
 }
 
-/// The third part of a /24 that no link of this namespace uses, tried from `start`.
-fn free_subnet(start: u32) -> io::Result<u8> {
+/// Reserves a /24 that no link of this namespace uses, tried from `start`. Returns its third byte.
+fn free_subnet(start: u32) -> io::Result<(u8, std::fs::File)> {
     let used = run("ip", &["-o", "-4", "addr"])?;
-    (0..64)
-        .map(|step| 64 + u8::try_from(start.wrapping_add(step) % 64).unwrap_or_default())
-        .find(|subnet| !used.contains(&format!(" 198.18.{subnet}.")))
-        .ok_or_else(|| io::Error::other("198.18.64.0/18 is in use"))
+    let subnets = (0..64).map(|step| 64 + u8::try_from(start.wrapping_add(step) % 64).unwrap_or_default());
+    for subnet in subnets.filter(|subnet| !used.contains(&format!(" 198.18.{subnet}."))) {
+        if let Some(lock) = super::reservation::reserve(&format!("subnet-{subnet}"))? {
+            return Ok((subnet, lock));
+        }
+    }
+    Err(io::Error::other("198.18.64.0/18 is in use"))
 }
 
 /// For a test that makes networks, so that not even a link appears on the machine: runs the test `name`

@@ -52,7 +52,7 @@ const WORDS: &[Words] = &[
 ];
 
 /// Makes tests on real servers: `FUNCTION: SERIES SERIES;` is a test `FUNCTION::SERIES` for each series, which awaits
-/// `FUNCTION(Series::SERIES)`, or says why this machine cannot have that server.
+/// `FUNCTION(Series::SERIES)`.
 #[macro_export]
 macro_rules! on_series {
     ($($test:ident: $($series:ident)+;)*) => {$(
@@ -60,11 +60,7 @@ macro_rules! on_series {
         mod $test {$(
             #[tokio::test]
             async fn $series() {
-                let series = $crate::testing::series::Series::$series;
-                match series.missing() {
-                    Some(why) => println!("not run: {why}"),
-                    None => super::$test(series).await,
-                }
+                super::$test($crate::testing::series::Series::$series).await;
             }
         )+}
     )*};

@@ -5,8 +5,10 @@
 
 use std::{
     collections::BTreeMap,
+    fs::File,
     net::{Ipv4Addr, TcpListener},
-    sync::atomic::{AtomicU32, Ordering},
+    ops::Range,
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
@@ -16,6 +18,7 @@ use super::{
     clock::Clock,
     folder::Folder,
     network::{Host, Network},
+    reservation::reserve,
     series::Series,
     servers::{FixtureError, Server},
 };
@@ -27,10 +30,11 @@ const REPLICATION_DEADLINE: Duration = Duration::from_secs(60);
 const PORT: u16 = 3306;
 /// First port of servers on 127.0.0.1.
 const PORT_FIRST: u16 = 20_000;
-/// How many ports they may use.
-const PORTS: u32 = 12_000;
-/// Ports of this process so far.
-static PORTS_USED: AtomicU32 = AtomicU32::new(0);
+/// Ports in a block, which one process reserves at once.
+const BLOCK: u16 = 32;
+const BLOCKS: u32 = 375;
+/// The blocks that this process has reserved, each with its unused ports.
+static PORT_BLOCKS: Mutex<Vec<(File, Range<u16>)>> = Mutex::new(Vec::new());
 
 /// Where the servers live.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -328,13 +332,17 @@ fn server_options(options: &Options) -> Vec<String> {
 /// # Errors
 /// When there is none.
 pub fn free_port() -> Result<ServerAddr, FixtureError> {
-    for _ in 0..PORTS {
-        let start = std::process::id().wrapping_mul(64);
-        let offset = start.wrapping_add(PORTS_USED.fetch_add(1, Ordering::Relaxed)) % PORTS;
-        let port = PORT_FIRST.saturating_add(u16::try_from(offset).unwrap_or_default());
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+    let mut blocks = PORT_BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut numbers = (0..BLOCKS).map(|step| (std::process::id() % BLOCKS + step) % BLOCKS);
+    loop {
+        let unused =
+            blocks.last_mut().and_then(|(_, ports)| ports.find(|port| TcpListener::bind(("0.0.0.0", *port)).is_ok()));
+        if let Some(port) = unused {
             return address("127.0.0.1", port);
         }
+        let Some(number) = numbers.next() else { break };
+        let first = PORT_FIRST + u16::try_from(number).unwrap_or_default() * BLOCK;
+        blocks.extend(reserve(&format!("ports-{first}"))?.map(|lock| (lock, first..first + BLOCK)));
     }
     Err(FixtureError::Unfit("no port is free on 127.0.0.1".to_owned()))
 }

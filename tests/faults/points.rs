@@ -163,7 +163,7 @@ mod tests {
 
     use super::*;
 
-    const PORTS: &str = include_str!("../../src/engine/ports.rs");
+    const PORTS: &str = include_str!("../../crates/baton-engine/src/ports.rs");
     const WORLD: &str = include_str!("../../src/app/world.rs");
 
     /// Takes the names of an enum's variants instead of a value.
@@ -261,7 +261,7 @@ mod tests {
     /// What no failover asks for is not to be found where failovers are made.
     #[test]
     fn what_is_not_asked_for_is_not_in_the_sources() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/core/recovery");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/baton-core/src/recovery");
         let sources = fs::read_dir(folder).unwrap().map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
         let sources: String = sources.map(|text| text.split("#[cfg(test)]").next().unwrap().to_owned()).collect();
         let names = |what: &str| {

@@ -249,10 +249,6 @@ async fn receivers_stop_while_their_source_is_cut_off() {
         return;
     }
     for series in Series::ALL {
-        if let Some(why) = series.missing() {
-            println!("not run: {why}");
-            continue;
-        }
         let options = Options { place: Place::Network, net_timeout_s: Some(4), ..pair_options(series) };
         let topology = Topology::start(&options).await.unwrap();
         let addrs = topology.addresses();

@@ -1,4 +1,4 @@
-# Generated from manifests/baton.yaml and crds/: BATON_BLESS=1 cargo test --test golden
+# Generated from manifests/baton.yaml and crds/: BATON_BLESS=1 cargo test --features testing --test offline golden::
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

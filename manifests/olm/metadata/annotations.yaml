@@ -1,4 +1,4 @@
-# Generated from manifests/baton.yaml and crds/: BATON_BLESS=1 cargo test --test golden
+# Generated from manifests/baton.yaml and crds/: BATON_BLESS=1 cargo test --features testing --test offline golden::
 annotations:
   operators.operatorframework.io.bundle.channel.default.v1: candidate
   operators.operatorframework.io.bundle.channels.v1: candidate

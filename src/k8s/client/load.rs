@@ -102,7 +102,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_fallback_builds_the_same_configuration_as_kube() {
-        let authority = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/input/other-ca.crt");
+        let authority = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/operator/other-ca.crt");
         let cluster = json!({ "server": "https://127.0.0.1:1", "certificate-authority": authority,
             "tls-server-name": "api.example", "disable-compression": true, "insecure-skip-tls-verify": true });
         let exec = json!({ "command": "login", "provideClusterInfo": true });

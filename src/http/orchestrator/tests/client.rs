@@ -1,5 +1,5 @@
 //! What `orchestrator-client` 3.2.6 picks from answers and prints, command by command. Its script is not here:
-//! `tests/input/client.rs` types the commands into the real one.
+//! `tests/operator/client.rs` types the commands into the real one.
 
 use super::*;
 

@@ -1,0 +1,278 @@
+//! Who had what changed: whatever changes in a registration leaves an entry there, in the same write. Entries go by the names of
+//! orchestrator's audit, which tells them.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{Deed, MysqlRegistrationSpec, Rest};
+
+/// How many are kept: the newest.
+const KEPT: usize = 100;
+/// Longest text of one, in characters.
+const TEXT_LEN_MAX: usize = 256;
+/// Stands between what was said and the time when it ends.
+const UNTIL: &str = ", until ";
+
+impl Deed {
+    /// `by` had something done at this moment: to one server, or to all that the list is about.
+    #[must_use]
+    pub fn new(at: Timestamp, what: &str, server: Option<&str>, by: &str, said: &str) -> Self {
+        let cut = |text: &str| text.chars().take(TEXT_LEN_MAX).collect::<String>();
+        Self { at: Time(at), what: what.to_owned(), server: server.map(str::to_owned), by: cut(by), said: cut(said) }
+    }
+
+    /// Adds new ones to a list, of which the newest stay.
+    pub fn add(all: &mut Vec<Self>, new: impl IntoIterator<Item = Self>) {
+        all.extend(new);
+        let over = all.len().saturating_sub(KEPT);
+        all.drain(..over);
+    }
+}
+
+/// Something that is registered. When it ends by itself is left out where programs say the same again all the time.
+#[derive(Debug, PartialEq)]
+struct Fact<'a> {
+    /// What begins it, and what ends it.
+    calls: (&'static str, &'static str),
+    server: Option<&'a str>,
+    /// There is one of this name at most.
+    name: String,
+    value: String,
+    /// Until when, as words: who only says that again renews it.
+    until: String,
+}
+
+impl Fact<'_> {
+    /// What a new one has in common with the one that it replaces.
+    fn place(&self) -> ((&str, &str), Option<&str>, &str) {
+        (self.calls, self.server, self.name.as_str())
+    }
+}
+
+fn resting<'a>(calls: (&'static str, &'static str), rests: &'a [Rest]) -> impl Iterator<Item = Fact<'a>> {
+    rests.iter().map(move |rest| Fact {
+        calls,
+        server: Some(&rest.server),
+        name: String::new(),
+        value: format!("owner: {}, reason: {}", rest.owner, rest.reason),
+        until: format!("{UNTIL}{:.0}", rest.until.0),
+    })
+}
+
+fn facts(registered: &MysqlRegistrationSpec) -> Vec<Fact<'_>> {
+    // All fields by name: whoever adds one has to say here what the audit tells of it.
+    let MysqlRegistrationSpec { alias, downtimes, maintenance, candidates, tags, pools, changes: _ } = registered;
+    let downtimes = resting(("begin-downtime", "end-downtime"), downtimes);
+    let maintenance = resting(("begin-maintenance", "end-maintenance"), maintenance);
+    let candidates = candidates.iter().map(|one| Fact {
+        calls: ("register-candidate", "register-candidate"),
+        server: Some(&one.server),
+        name: String::new(),
+        value: format!("{:?}", one.rule),
+        until: String::new(),
+    });
+    let tags = tags.iter().map(|tag| Fact {
+        calls: ("put-instance-tag", "delete-instance-tag"),
+        server: Some(&tag.server),
+        name: tag.name.clone(),
+        value: if tag.value.is_empty() { String::new() } else { format!("={}", tag.value) },
+        until: String::new(),
+    });
+    let pools = pools.iter().map(|pool| Fact {
+        calls: ("submit-pool-instances", "submit-pool-instances"),
+        server: None,
+        name: format!("{}=", pool.name),
+        value: pool.servers.join(","),
+        until: String::new(),
+    });
+    let alias = alias.iter().map(|alias| Fact {
+        calls: ("set-cluster-alias", "set-cluster-alias"),
+        server: None,
+        name: String::new(),
+        value: alias.clone(),
+        until: String::new(),
+    });
+    downtimes.chain(maintenance).chain(candidates).chain(tags).chain(pools).chain(alias).collect()
+}
+
+impl MysqlRegistrationSpec {
+    /// What counts of it `now`, after `change`, with an entry for each thing that is not as it was: `by` wanted that.
+    ///
+    /// # Errors
+    /// Those of `change`.
+    pub fn changed(
+        &self,
+        now: Timestamp,
+        by: &str,
+        change: impl FnOnce(&mut Self) -> Result<(), String>,
+    ) -> Result<Self, String> {
+        let before = self.clone().at(now);
+        let mut after = before.clone();
+        change(&mut after)?;
+        let (old, new) = (facts(&before), facts(&after));
+        let gone = old.iter().filter(|fact| !new.iter().any(|other| other.place() == fact.place()));
+        let gone = gone.map(|fact| Deed::new(now, fact.calls.1, fact.server, by, &fact.name));
+        let come = new.iter().filter(|fact| !old.contains(fact));
+        let come = come.map(|fact| {
+            let said = format!("{}{}{}", fact.name, fact.value, fact.until);
+            Deed::new(now, fact.calls.0, fact.server, by, &said)
+        });
+        let deeds: Vec<_> = gone.chain(come).collect();
+        let renews = |fact: &&Fact<'_>| {
+            let same = |other: &Fact<'_>| other.place() == fact.place() && other.value == fact.value;
+            !fact.until.is_empty() && !old.contains(fact) && old.iter().any(same)
+        };
+        // Up to the time, with its comma: another reason may begin with the same words.
+        let said = |fact: &Fact<'_>| format!("{}{UNTIL}", fact.value);
+        let renewed = new.iter().filter(renews);
+        let renewed =
+            renewed.map(|fact| Deed::new(now, fact.calls.0, fact.server, by, &said(fact))).collect::<Vec<_>>();
+        // Programs do that every few minutes: their newest entry is enough.
+        let before = |deed: &Deed| {
+            let same = |new: &Deed| (&new.what, &new.server, &new.by) == (&deed.what, &deed.server, &deed.by);
+            renewed.iter().any(|new| same(new) && deed.said.starts_with(&new.said))
+        };
+        after.changes.retain(|deed| !before(deed));
+        Deed::add(&mut after.changes, deeds);
+        Ok(after)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use kube::CustomResourceExt;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::MysqlRegistration;
+
+    const LATER: &str = "2999-01-01T00:00:00Z";
+
+    fn now() -> Timestamp {
+        "2026-01-01T00:00:00Z".parse().unwrap()
+    }
+
+    fn rest(owner: &str, until: &str) -> Value {
+        json!([{ "server": "db-1:3306", "since": "2026-01-01T00:00:00Z", "until": until, "reason": "disk", "owner": owner }])
+    }
+
+    fn spec(field: &str, value: &Value) -> MysqlRegistrationSpec {
+        serde_json::from_value(json!({ field: value })).unwrap()
+    }
+
+    /// The entries when `after` is registered in place of `before`.
+    fn told(before: &MysqlRegistrationSpec, after: &MysqlRegistrationSpec) -> Vec<String> {
+        let replace = |all: &mut MysqlRegistrationSpec| {
+            *all = after.clone();
+            Ok(())
+        };
+        let deeds = before.changed(now(), "ann", replace).unwrap().changes;
+        let line = |deed: Deed| format!("{} {} {}", deed.what, deed.server.unwrap_or_default(), deed.said);
+        deeds.into_iter().map(line).collect()
+    }
+
+    #[test]
+    fn whatever_is_registered_or_taken_back_leaves_an_entry() {
+        let (none, rested) = (MysqlRegistrationSpec::default(), "owner: ada, reason: disk, until 2999-01-01T00:00:00Z");
+        let mut fields = BTreeSet::from(["changes".to_owned()]);
+        for (field, value, come, gone) in [
+            ("alias", json!("web"), "set-cluster-alias  web", "set-cluster-alias  "),
+            (
+                "downtimes",
+                rest("ada", LATER),
+                &*format!("begin-downtime db-1:3306 {rested}"),
+                "end-downtime db-1:3306 ",
+            ),
+            (
+                "maintenance",
+                rest("ada", LATER),
+                &*format!("begin-maintenance db-1:3306 {rested}"),
+                "end-maintenance db-1:3306 ",
+            ),
+            (
+                "candidates",
+                json!([{ "server": "db-1:3306", "rule": "Prefer", "until": LATER }]),
+                "register-candidate db-1:3306 Prefer",
+                "register-candidate db-1:3306 ",
+            ),
+            (
+                "tags",
+                json!([{ "server": "db-1:3306", "name": "role", "value": "backup" }]),
+                "put-instance-tag db-1:3306 role=backup",
+                "delete-instance-tag db-1:3306 role",
+            ),
+            (
+                "pools",
+                json!([{ "name": "reports", "servers": ["db-1:3306", "db-2:3306"], "until": LATER }]),
+                "submit-pool-instances  reports=db-1:3306,db-2:3306",
+                "submit-pool-instances  reports=",
+            ),
+        ] {
+            let spec = spec(field, &value);
+            assert_eq!((told(&none, &spec), told(&spec, &none)), (vec![come.to_owned()], vec![gone.to_owned()]));
+            fields.insert(field.to_owned());
+        }
+        let crd = serde_json::to_value(MysqlRegistration::crd()).unwrap();
+        let known = crd.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties").unwrap();
+        assert_eq!(known.as_object().unwrap().keys().cloned().collect::<BTreeSet<_>>(), fields);
+    }
+
+    #[test]
+    fn who_says_the_same_again_leaves_none_and_who_says_more_does() {
+        let rule =
+            |until: &str| spec("candidates", &json!([{ "server": "db-1:3306", "rule": "Must", "until": until }]));
+        assert_eq!(told(&rule("2998-01-01T00:00:00Z"), &rule(LATER)), Vec::<String>::new());
+        let downtime = |owner: &str, until: &str| spec("downtimes", &rest(owner, until));
+        let (before, longer, over) =
+            (downtime("ada", "2998-01-01T00:00:00Z"), downtime("ada", LATER), downtime("ada", "2025-01-01T00:00:00Z"));
+        assert_eq!(told(&before, &longer).len(), 1);
+        let mut renewed = before.clone();
+        for year in 2500..2520 {
+            let longer = downtime("ada", &format!("{year}-01-01T00:00:00Z")).downtimes;
+            let renew = |all: &mut MysqlRegistrationSpec| {
+                all.downtimes.clone_from(&longer);
+                Ok(())
+            };
+            renewed = renewed.changed(now(), "ann", renew).unwrap();
+        }
+        assert_eq!((renewed.changes.len(), renewed.changes[0].said.ends_with("until 2519-01-01T00:00:00Z")), (1, true));
+        assert_eq!(told(&before, &downtime("bob", LATER)).len(), 1, "it begins anew, and does not end");
+        assert_eq!(told(&over, &MysqlRegistrationSpec::default()).len(), 0, "nobody ended it");
+    }
+
+    #[test]
+    fn renewing_keeps_the_entry_of_a_longer_reason() {
+        let mut registered = MysqlRegistrationSpec::default();
+        for (reason, until) in [("disk 2", "2500"), ("disk", "2501"), ("disk", "2502")] {
+            let mut downtime = spec("downtimes", &rest("ada", &format!("{until}-01-01T00:00:00Z"))).downtimes;
+            reason.clone_into(&mut downtime[0].reason);
+            let register = |all: &mut MysqlRegistrationSpec| {
+                all.downtimes.clone_from(&downtime);
+                Ok(())
+            };
+            registered = registered.changed(now(), "ann", register).unwrap();
+        }
+        let said: Vec<_> = registered.changes.iter().map(|deed| &*deed.said).collect();
+        let line = |reason: &str, year: u16| format!("owner: ada, reason: {reason}, until {year}-01-01T00:00:00Z");
+        assert_eq!(said, [line("disk 2", 2500), line("disk", 2502)]);
+    }
+
+    #[test]
+    fn the_newest_are_kept() {
+        let mut registered = MysqlRegistrationSpec::default();
+        for number in 0..250 {
+            let name = |all: &mut MysqlRegistrationSpec| {
+                all.alias = Some(format!("web-{number}"));
+                Ok(())
+            };
+            registered = registered.changed(now(), &"a".repeat(1000), name).unwrap();
+        }
+        let (first, last) = (&registered.changes[0], &registered.changes[KEPT - 1]);
+        assert_eq!((registered.changes.len(), &*first.said, &*last.said), (KEPT, "web-150", "web-249"));
+        assert_eq!(last.by.len(), TEXT_LEN_MAX);
+        let refused = registered.changed(now(), "ann", |_| Err("no".to_owned()));
+        assert_eq!(refused, Err("no".to_owned()));
+    }
+}

@@ -1,0 +1,218 @@
+//! What each replica says about a source that does not answer us: the second opinion that a failover
+//! needs (safety.md, "Deciding", 2 and 3).
+
+use super::{
+    Context,
+    evidence::{Evidence, receiver},
+};
+use crate::{
+    id::ServerAddr,
+    observation::{Channel, FailureKind, Observation, Receiver},
+    snapshot::{ServerState, hearing::failed_again},
+    time::Mono,
+};
+
+/// A replica that had lost a living source before is asked no more whether that is dead, for so long after it fell silent, in
+/// milliseconds.
+const APART_MS: u64 = 10_000;
+/// A heartbeat interval above this proves silence too late to wait for it, in milliseconds.
+pub(super) const HEARTBEAT_MS_MAX: u64 = 10_000;
+/// How long a receiver that somebody restarted may take to connect, in milliseconds.
+const CONNECT_MS: u64 = 2000;
+
+/// What one replica says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Verdict {
+    /// It hears the source.
+    Hears,
+    /// It may hear it: its look is too old, or its silence not long enough to prove anything.
+    Waiting,
+    /// Its receiver runs, but nothing would show whether it hears anything.
+    Deaf,
+    /// It does not hear the source, for a reason that need not be the source's.
+    NoEvidence,
+    /// It lost the source by itself, or proved that it has gone silent.
+    Lost,
+    /// It does not answer us.
+    Absent,
+}
+
+/// One replica's statement.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Witness {
+    pub(super) verdict: Verdict,
+    pub(super) evidence: Evidence,
+}
+
+/// The source in question: since when it is mute, and when it last proved to be alive.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Suspect<'a> {
+    pub(super) addr: &'a ServerAddr,
+    pub(super) since: Mono,
+    pub(super) alive_at: Option<Mono>,
+}
+
+/// Asks every direct replica.
+pub(super) fn ask(cx: &Context<'_>, suspect: Suspect<'_>) -> Vec<Witness> {
+    let replicas = cx.topology.replicas(suspect.addr);
+    let states = replicas.filter_map(|addr| Some((addr, cx.snapshot.servers.get(addr)?)));
+    states.map(|(addr, state)| question(cx, suspect, addr, state)).collect()
+}
+
+fn question(cx: &Context<'_>, suspect: Suspect<'_>, addr: &ServerAddr, state: &ServerState) -> Witness {
+    let Some(seen) = state.answering() else {
+        let failed = Evidence::of_failure(addr, state).into_iter().next();
+        let evidence = failed.unwrap_or_else(|| Evidence::new(addr, cx.snapshot.at, "was not looked at yet"));
+        return Witness { verdict: Verdict::Absent, evidence };
+    };
+    // With several channels to one source, any that hears it settles the matter.
+    let channels = cx.channels_to(seen, suspect.addr);
+    let verdicts = channels.map(|channel| judge(cx, suspect, state, seen, channel));
+    let (verdict, saw) = verdicts.min().unwrap_or((Verdict::NoEvidence, "it does not replicate from it".to_owned()));
+    Witness { verdict, evidence: Evidence::new(addr, seen.at, saw) }
+}
+
+fn judge(
+    cx: &Context<'_>,
+    suspect: Suspect<'_>,
+    state: &ServerState,
+    seen: &Observation,
+    channel: &Channel,
+) -> (Verdict, String) {
+    let known = state.hearing.get(&channel.name).copied().unwrap_or_default();
+    let back = state.back_at.filter(|back| *back > suspect.since);
+    if seen.at < suspect.since {
+        return (Verdict::Waiting, "was not looked at since the failure began".to_owned());
+    }
+    let heard_since = known.heard_after >= Some(suspect.since);
+    if channel.receiver == Receiver::Running {
+        let heard_at = known.heard_at.unwrap_or(seen.at).max(cx.snapshot.watching_since).max(back.unwrap_or_default());
+        // A look that took long shows what was when it began.
+        return running(cx, channel, seen.began().since_ms(heard_at), heard_since);
+    }
+    let words = receiver(channel);
+    if heard_since && known.lost_at.is_none() && channel.receiver == Receiver::Connecting {
+        return (Verdict::Hears, format!("was refused by it after the failure began: {words}"));
+    }
+    let slack_ms = cx.policy.detection.answer_ms;
+    if let Some(back) = back
+        && known.lost_at <= Some(back)
+        && !failed_again(channel, seen.at, back, slack_ms)
+    {
+        return (Verdict::NoEvidence, format!("{words}, and it may have been cut off itself until a moment ago"));
+    }
+    if apart(cx, suspect, seen, channel, known.trying_since) {
+        return (Verdict::NoEvidence, format!("{words}, as it did for long while its source lived"));
+    }
+    let in_this_failure = |at: Option<Mono>| at.is_some_and(|at| Some(at.plus_ms(slack_ms)) >= suspect.alive_at);
+    if in_this_failure(known.lost_at) || failed_again(channel, seen.at, suspect.since, slack_ms) {
+        return (Verdict::Lost, format!("lost it: {words}"));
+    }
+    let left_at = known.left_at.filter(|_| channel.receiver == Receiver::Connecting && in_this_failure(known.left_at));
+    // One that began after the failure lost it, or was restarted in order to tell.
+    let patience_ms = if left_at < Some(suspect.since) { slack_ms.max(CONNECT_MS) } else { slack_ms };
+    match left_at {
+        // A receiver that was restarted a moment ago looks the same until it is connected again.
+        Some(left) if seen.at.since_ms(left) < patience_ms => (Verdict::Waiting, format!("{words} since a moment ago")),
+        Some(_) => (Verdict::Lost, format!("lost it: {words}")),
+        None if channel.receiver == Receiver::Stopped && known.lost_at.is_none() => {
+            (Verdict::NoEvidence, format!("{words} and was not stopped by the failure"))
+        }
+        None => (Verdict::NoEvidence, format!("{words} and proves nothing about this failure")),
+    }
+}
+
+fn running(cx: &Context<'_>, channel: &Channel, quiet_ms: u64, heard_since: bool) -> (Verdict, String) {
+    let interval_ms = channel.heartbeat_interval_ms.filter(|interval_ms| *interval_ms > 0);
+    match interval_ms {
+        Some(interval_ms) if quiet_ms >= cx.policy.detection.silence_ms(interval_ms) => (
+            Verdict::Lost,
+            format!("heard nothing from it for {quiet_ms} ms, heartbeats are due every {interval_ms} ms"),
+        ),
+        _ if heard_since => (Verdict::Hears, "heard it after the failure began".to_owned()),
+        Some(interval_ms) if interval_ms <= HEARTBEAT_MS_MAX => {
+            (Verdict::Waiting, format!("its receiver runs and has been quiet for only {quiet_ms} ms"))
+        }
+        Some(interval_ms) => {
+            (Verdict::Deaf, format!("its receiver runs, and a heartbeat is due only every {interval_ms} ms"))
+        }
+        None => (Verdict::Deaf, "its receiver runs, and no heartbeat would show whether it hears it".to_owned()),
+    }
+}
+
+/// Whether a receiver had tried for longer than an attempt takes when its source was still alive: then it is the way
+/// between them that is broken. A source whose process is gone is dead all the same, and so is one that nobody has heard
+/// for a while: its host may have died slowly.
+fn apart(
+    cx: &Context<'_>,
+    suspect: Suspect<'_>,
+    seen: &Observation,
+    channel: &Channel,
+    trying_since: Option<Mono>,
+) -> bool {
+    let failure = cx.snapshot.servers.get(suspect.addr).and_then(|state| state.failure.as_ref());
+    let silent = failure.is_some_and(|failure| failure.kind != FailureKind::Refused);
+    let attempt_s = channel.connect_retry_s.saturating_add(seen.settings.net_timeout_s);
+    let attempt_ms = attempt_s.saturating_mul(1000).saturating_add(cx.policy.detection.answer_ms);
+    let tried = trying_since.map(|since| since.plus_ms(attempt_ms));
+    let lately = cx.snapshot.at.since_ms(suspect.since) < APART_MS;
+    silent && lately && tried.is_some() && tried <= suspect.alive_at
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        analysis::{Analysis, analyse},
+        observation::{FailureKind, Receiver, ThreadError},
+        testing::snapshot::{Cluster, policy},
+    };
+
+    /// Looks every 500 ms, before each of which the replica tried again in vain; whether that is a failover then.
+    fn tries(cluster: &mut Cluster, looks: u32) -> bool {
+        for attempt in 0..looks {
+            let channel = &mut cluster.server("r1").observation.channels[0];
+            channel.receiver = Receiver::Connecting;
+            channel.receiver_error = Some(ThreadError { code: 2003, message: format!("{looks}, attempt {attempt}") });
+            cluster.advance(500);
+            cluster.look();
+        }
+        fails_over(cluster)
+    }
+
+    fn fails_over(cluster: &Cluster) -> bool {
+        analyse(&cluster.snapshot, &policy()).iter().any(Analysis::calls_for_failover)
+    }
+
+    /// It says so anew with each attempt, and means the way between them.
+    #[test]
+    fn who_could_not_reach_a_living_source_proves_nothing_when_that_falls_silent() {
+        for (before, kind, looks, dead) in [
+            (2, FailureKind::Silent, 3, true),
+            (40, FailureKind::Silent, 3, false),
+            (40, FailureKind::Silent, 22, true),
+            (40, FailureKind::Refused, 3, true),
+        ] {
+            let mut cluster = Cluster::primary_and_replicas(1);
+            cluster.look();
+            assert!(!tries(&mut cluster, before));
+            cluster.fail("p", kind);
+            assert_eq!(tries(&mut cluster, looks), dead, "{kind:?} for {looks} looks after {before}");
+        }
+    }
+
+    #[test]
+    fn a_receiver_that_was_restarted_before_the_failure_has_time_to_connect() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.look();
+        cluster.server("r1").observation.channels[0].receiver = Receiver::Connecting;
+        cluster.look();
+        cluster.fail("p", FailureKind::Silent);
+        for (looks, dead) in [(3, false), (1, true)] {
+            for _ in 0..looks {
+                cluster.advance(500);
+                cluster.look();
+            }
+            assert_eq!(fails_over(&cluster), dead, "{looks}");
+        }
+    }
+}

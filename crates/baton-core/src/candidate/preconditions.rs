@@ -1,0 +1,237 @@
+//! The one list of preconditions for a promotion. Both the failover and the `FailoverReady` condition evaluate it.
+//!
+//! There are three grades. An [`exclusion`] rules a server out. A [`handicap`] makes an equally complete server preferable. An
+//! [`incompatibility`] keeps one replica from following one candidate.
+
+use super::{Ballot, EMPTY, errant::errant, facts_of, rule_of};
+use crate::{
+    id::ServerAddr,
+    observation::{Channel, Facts, FilterKind, GtidMode, Login, Observation, Receiver, ThreadError},
+    policy::{PromotionRule, RelayLog, Within},
+    rules::{Rule, holds},
+    snapshot::hearing::no_connection,
+    version::Flavor,
+};
+
+/// Why a server cannot become the primary; `None` if it can.
+pub(super) fn exclusion(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    let rejected = ballot.rejected.get(addr).cloned();
+    rejected
+        .or_else(|| owned_elsewhere(ballot))
+        .or_else(|| unwanted(ballot, addr, seen))
+        .or_else(|| cannot_be_source(seen).map(str::to_owned))
+        .or_else(|| wrong_data(ballot, addr, seen))
+        .or_else(|| cannot_apply(ballot, seen))
+        .or_else(|| lagging(ballot, seen))
+        .or_else(|| distance(ballot, addr, seen))
+}
+
+/// The message for a server whose owner lock another `MysqlCluster` holds.
+#[must_use]
+pub fn other_owner(server: &ServerAddr, connection: u64) -> String {
+    format!(
+        "another MysqlCluster owns {server}: its connection {connection} holds the lock baton.owner; \
+         delete one of the two, or set its failover.mode to DetectOnly"
+    )
+}
+
+fn owned_elsewhere(ballot: &Ballot<'_>) -> Option<String> {
+    // The last probe of a dead primary may be outdated, so a user who names a candidate overrides it.
+    let old = ballot.old.filter(|_| ballot.wanted.is_none()).map(|seen| (ballot.old_primary, seen));
+    let replicas = ballot.replicas.iter().filter(|(_, seen)| seen.outside.channels.is_empty());
+    old.into_iter().chain(replicas).find_map(|(addr, seen)| Some(other_owner(addr, seen.setup.other_owner?)))
+}
+
+fn unwanted(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    let rule = rule_of(addr, seen, ballot.policy);
+    if rule == PromotionRule::MustNot {
+        return Some("its promotion rule is MustNot".to_owned());
+    }
+    let unknown = rule == PromotionRule::Neutral && seen.facts.promotion_rule.is_none();
+    let failed = failed_query(seen, Facts::PROMOTION_RULE).filter(|_| unknown);
+    let failed = failed.map(|error| format!("its promotion rule is unknown: {error}"));
+    ballot.policy.rests(addr).map(str::to_owned).or(failed)
+}
+
+fn failed_query(seen: &Observation, query: &str) -> Option<String> {
+    seen.facts.errors.get(query).map(|error| format!("{query} failed: {error}"))
+}
+
+fn cannot_be_source(seen: &Observation) -> Option<&'static str> {
+    let by_position = seen.channels.first().is_some_and(|channel| !channel.auto_position);
+    match () {
+        () if !seen.settings.log_bin => Some("it writes no binary log"),
+        () if !seen.settings.log_replica_updates => Some("it does not log replicated transactions"),
+        () if seen.settings.gtid_mode != GtidMode::On || by_position => Some("it does not replicate by GTID"),
+        () => None,
+    }
+}
+
+fn wrong_data(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    if holds(Rule::EmptyIsReset) && seen.total().is_empty() && somebody_wrote(ballot) {
+        return Some(EMPTY.to_owned());
+    }
+    let errant = errant(ballot, addr, seen);
+    if holds(Rule::ErrantOut) && !errant.is_empty() {
+        return Some(format!("it has {} errant transactions", errant.count()));
+    }
+    if let Some(channel) = seen.outside.channels.first().filter(|_| seen.is_multi_source()) {
+        return Some(format!("it also replicates another cluster, through {}", channel.label()));
+    }
+    let filtered = seen.channels.iter().any(|channel| channel.filtered);
+    filtered.then(|| match seen.filters() {
+        filters if filters.is_empty() => "its replication is filtered".to_owned(),
+        filters => format!("its replication is filtered, unlike the primary's: {filters}"),
+    })
+}
+
+/// Whether there is any transaction in the cluster. Only then is an empty server suspicious.
+fn somebody_wrote(ballot: &Ballot<'_>) -> bool {
+    let old = ballot.old_set.is_some_and(|old| !old.is_empty());
+    old || ballot.replicas.values().any(|seen| !seen.total().is_empty())
+}
+
+fn drained(seen: &Observation) -> bool {
+    seen.channels.iter().all(|channel| channel.drained(&seen.executed))
+}
+
+fn cannot_apply(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
+    let channel = seen.channels.first()?;
+    let discards = seen.identity.version.flavor == Flavor::MariaDb && channel.stopped();
+    let reason = match &channel.applier_error {
+        _ if channel.delay_s > 0 => "it is delayed on purpose",
+        _ if drained(seen) => return None,
+        Some(error) => return Some(format!("its applier stopped with error {}", error.code)),
+        None if discards => {
+            "both its threads are stopped, and MariaDB discards the unapplied relay log when one starts"
+        }
+        None if ballot.policy.promotion.relay_log == RelayLog::Refuse => {
+            "it has not applied everything and relayLog is Refuse"
+        }
+        None => return None,
+    };
+    Some(reason.to_owned())
+}
+
+fn lagging(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
+    let max = ballot.policy.promotion.max_lag_s?;
+    match (seen.facts.lag_s, failed_query(seen, Facts::LAG)) {
+        (Some(lag), _) => (lag >= max).then(|| format!("its lag is not below maxLag of {max} s")),
+        (None, Some(error)) => Some(format!("its lag is unknown and maxLag is set: {error}")),
+        // The query is not run while the primary is down, so a restarted operator has no sample.
+        (None, None) => (!drained(seen)).then(|| "its lag is unknown and it has not applied everything".to_owned()),
+    }
+}
+
+/// Why a server is, or may be, too far from the old primary.
+fn distance(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    let old = facts_of(ballot.old_primary, ballot.old, ballot.policy);
+    let own = facts_of(addr, Some(seen), ballot.policy);
+    let (what, query, old_place, own_place) = match ballot.policy.promotion.within {
+        Within::Anywhere => return None,
+        Within::Region => ("region", Facts::REGION, old.region, own.region),
+        Within::Zone => ("zone", Facts::ZONE, old.zone, own.zone),
+    };
+    let unknown = |whose: &str, seen: Option<&Observation>| {
+        let error = seen.and_then(|seen| failed_query(seen, query));
+        format!(
+            "{whose} {what} is unknown: {}",
+            error.unwrap_or_else(|| format!("set it in spec.servers or by {query}"))
+        )
+    };
+    match (old_place, own_place) {
+        (Some(old), Some(own)) => (old != own).then(|| format!("it is in another {what}")),
+        // No server has a place, and no query is there to give one.
+        (None, None) if !seen.facts.errors.contains_key(query) => None,
+        (_, None) => Some(unknown("its", Some(seen))),
+        (None, Some(_)) => Some(unknown("the primary's", ballot.old)),
+    }
+}
+
+/// Why most of the replicas that work could not replicate from a server. This only excludes it if another server is as complete.
+pub(super) fn too_new(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<&'static str> {
+    let others =
+        || ballot.replicas.iter().filter(|(other, it)| *other != addr && !is_broken(it)).map(|(_, other)| other);
+    let most = |count: usize| count * 2 > others().count();
+    let older = others().filter(|other| other.identity.version.series() < seen.identity.version.series());
+    let plainer = others().filter(|other| other.settings.binlog_format < seen.settings.binlog_format);
+    if most(older.count()) {
+        Some("most replicas have an older version and could not follow it")
+    } else if most(plainer.count()) {
+        Some("most replicas log in a format that cannot follow its own")
+    } else {
+        None
+    }
+}
+
+/// Whether a replica had stopped replicating for a reason of its own. The errors that a dying or fenced source causes do not count.
+pub(super) fn is_broken(seen: &Observation) -> bool {
+    // Too many connections, shutdown in progress, offline mode, and the retry messages that wrap them.
+    let of_source = |error: &ThreadError| no_connection(error) || matches!(error.code, 1040 | 1053 | 1927 | 3032);
+    let failed = |channel: &Channel| {
+        channel.receiver != Receiver::Running && channel.receiver_error.as_ref().is_some_and(|error| !of_source(error))
+    };
+    seen.channels.iter().any(|channel| !channel.applier_running || failed(channel))
+}
+
+/// Whether a promotion of this server would wait or might fail, or the server was not replicating faithfully.
+pub(super) fn handicap(seen: &Observation) -> bool {
+    seen.setup.skips_errors || seen.setup.lock.is_some() || !seen.lacks.is_empty() || is_broken(seen)
+}
+
+/// Why the configuration of `replica` and `source` keeps the one from following the other, and how to fix it. Versions are compared
+/// separately, because the user may prefer a newer server during an upgrade.
+#[must_use]
+pub fn incompatibility(replica: &Observation, source: &Observation) -> Option<String> {
+    let id = source.identity.server_id;
+    let channel = replica.channels.first();
+    let ignores =
+        |channel: &Channel| channel.setup.filters.rules(FilterKind::IgnoreServerIds).any(|it| it.parse() == Ok(id));
+    let host_len_max = replica.identity.version.source_host_len_max();
+    let reason = match channel {
+        _ if replica.identity.server_id == id => {
+            format!("both have server_id {id}; run SET GLOBAL server_id on one and change its configuration")
+        }
+        _ if replica.identity.uuid == source.identity.uuid => {
+            "both have the same server_uuid; delete auto.cnf on one and restart it".to_owned()
+        }
+        _ if replica.identity.version.flavor < source.identity.version.flavor => {
+            "MySQL cannot replicate from MariaDB by GTID".to_owned()
+        }
+        _ if source.setup.host_len > host_len_max => {
+            format!(
+                "it cuts MASTER_HOST at {host_len_max} characters; name the new primary by a shorter name or its IP address"
+            )
+        }
+        Some(channel) if ignores(channel) => {
+            format!("its channel ignores server_id {id}; run CHANGE REPLICATION SOURCE TO IGNORE_SERVER_IDS = ()")
+        }
+        Some(channel) if channel.tls && source.setup.no_tls => {
+            "its channel uses TLS and the new primary has no certificate; set ssl_cert and ssl_key there".to_owned()
+        }
+        Some(channel) if !channel.tls && source.setup.requires_tls => {
+            "the new primary has require_secure_transport on; run CHANGE REPLICATION SOURCE TO SOURCE_SSL = 1"
+                .to_owned()
+        }
+        Some(_) if replica.setup.unstored_account && source.setup.logins.is_empty() && !source.setup.pending => {
+            "its channel has no stored account; put replication-username and replication-password into the Secret"
+                .to_owned()
+        }
+        Some(channel) => return refused_account(channel, &source.setup.logins),
+        None => return None,
+    };
+    Some(reason)
+}
+
+/// Why a channel could not log in to a server. It gets the Secret's account if the server accepts that, and keeps its own otherwise.
+fn refused_account(channel: &Channel, logins: &[Login]) -> Option<String> {
+    let secret = logins.iter().find(|login| login.from_secret);
+    let user = channel.setup.user.as_deref().filter(|_| secret.is_none_or(|login| login.refusal.is_some()))?;
+    let own = logins.iter().find(|login| !login.from_secret && login.user == user);
+    let tried = own.or(secret.filter(|login| user.is_empty() || login.user == user))?;
+    let refusal = tried.refusal.as_ref().filter(|_| tried.accepted_elsewhere)?;
+    let user = &tried.user;
+    Some(format!(
+        "the new primary refuses the replication account {user} ({refusal}); run CREATE USER and GRANT REPLICATION SLAVE for it there"
+    ))
+}

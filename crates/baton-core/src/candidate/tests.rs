@@ -1,0 +1,286 @@
+//! Who may become primary: `r1`, which the owner prefers, unless something speaks against it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::*;
+use crate::{
+    observation::{BinlogFormat, SemiSyncSource, ThreadError},
+    policy::Within,
+    testing::snapshot::{Cluster, addr, policy, transactions},
+    version::Version,
+};
+
+const REPLICAS: [&str; 3] = ["r1", "r2", "r3"];
+
+type Change = fn(&mut Cluster, &mut Policy);
+
+/// Who is chosen, and what is said about `r1`.
+fn chosen(change: impl Fn(&mut Cluster, &mut Policy)) -> (Result<ServerAddr, NoCandidate>, String) {
+    chosen_by(true, change)
+}
+
+/// The same by whom the record alone tells what `p` had, or who `saw` it.
+fn chosen_by(saw: bool, change: impl Fn(&mut Cluster, &mut Policy)) -> (Result<ServerAddr, NoCandidate>, String) {
+    let mut cluster = Cluster::primary_and_replicas(REPLICAS.len());
+    let mut policy = policy();
+    policy.servers.entry(addr("r1")).or_default().promotion = Some(PromotionRule::Prefer);
+    change(&mut cluster, &mut policy);
+    let snapshot = cluster.look();
+    let old = snapshot.last(&addr("p"));
+    let seen = |name| (addr(name), snapshot.last(&addr(name)).unwrap().clone());
+    let decision = decide(&Ballot {
+        old_primary: &addr("p"),
+        old_uuid: old.map(|old| old.identity.uuid.as_str()),
+        old: old.filter(|_| saw),
+        old_set: old.map(|old| &old.executed),
+        replicas: &REPLICAS.into_iter().map(seen).collect(),
+        absent: &BTreeMap::new(),
+        rejected: &BTreeMap::new(),
+        chosen_before: &BTreeSet::new(),
+        wanted: None,
+        policy: &policy,
+        semi_sync: true,
+        lossless: true,
+    });
+    let first = decision.candidates.iter().find(|judged| judged.server == addr("r1")).unwrap();
+    (decision.outcome.map(|chosen| chosen.server), first.reason.clone())
+}
+
+/// Zones, or regions, of `p`, `r1`, `r2` and `r3`: the owner's word for `p` and `r1`, the servers' own for the others.
+fn place(cluster: &mut Cluster, policy: &mut Policy, within: Within, places: [&str; 4]) {
+    policy.promotion.within = within;
+    for (name, place) in ["p", "r1", "r2", "r3"].into_iter().zip(places) {
+        let place = Some(place.to_owned()).filter(|place| !place.is_empty());
+        let named = policy.servers.entry(addr(name)).or_default();
+        let facts = &mut cluster.server(name).observation.facts;
+        match (within, name) {
+            (Within::Region, "p" | "r1") => named.region = place,
+            (Within::Region, _) => facts.region = place,
+            (_, "p" | "r1") => named.zone = place,
+            _ => facts.zone = place,
+        }
+    }
+}
+
+fn versions(cluster: &mut Cluster, versions: [(u16, u16); 3]) {
+    for (name, (major, minor)) in REPLICAS.into_iter().zip(versions) {
+        cluster.server(name).observation.identity.version = Version::mysql(major, minor, 1);
+    }
+}
+
+fn formats(cluster: &mut Cluster, formats: [BinlogFormat; 3]) {
+    for (name, format) in REPLICAS.into_iter().zip(formats) {
+        cluster.server(name).observation.settings.binlog_format = format;
+    }
+}
+
+#[test]
+fn what_speaks_against_a_server_is_told_and_another_one_is_chosen() {
+    use BinlogFormat::{Mixed, Row, Statement};
+    use Within::{Region, Zone};
+    let cases: [(Change, &str); 12] = [
+        (|c, p| place(c, p, Zone, ["a", "b", "a", "b"]), "it is in another zone"),
+        (
+            |c, p| place(c, p, Zone, ["a", "", "a", "a"]),
+            "its zone is unknown: set it in spec.servers or by queries.zone",
+        ),
+        (|c, p| place(c, p, Region, ["a", "b", "a", "b"]), "it is in another region"),
+        (|c, _| c.server("r1").observation.channels[0].delay_s = 1, "it is delayed on purpose"),
+        (|c, _| c.server("r1").observation.channels[0].filtered = true, "its replication is filtered"),
+        (|c, _| c.server("r1").observation.channels[0].auto_position = false, "it does not replicate by GTID"),
+        (|c, _| c.server("r1").observation.settings.log_bin = false, "it writes no binary log"),
+        (
+            |c, _| c.server("r1").observation.settings.log_replica_updates = false,
+            "it does not log replicated transactions",
+        ),
+        (
+            |c, p| {
+                p.promotion.max_lag_s = Some(30.0);
+                c.server("r1").observation.facts.lag_s = Some(30.0);
+            },
+            "its lag is not below maxLag of 30 s",
+        ),
+        (|c, _| versions(c, [(9, 7), (8, 4), (8, 4)]), "most replicas have an older version and could not follow it"),
+        (|c, _| formats(c, [Row, Mixed, Statement]), "most replicas log in a format that cannot follow its own"),
+        (|c, _| formats(c, [Mixed, Statement, Statement]), "most replicas log in a format that cannot follow its own"),
+    ];
+    for (index, (change, reason)) in cases.into_iter().enumerate() {
+        assert_eq!(chosen(change), (Ok(addr("r2")), reason.to_owned()), "case {index}");
+    }
+}
+
+#[test]
+fn what_does_not_speak_against_it_leaves_the_choice_to_the_owners_rule() {
+    use BinlogFormat::{Row, Statement};
+    use Within::{Anywhere, Region, Zone};
+    let cases: [Change; 9] = [
+        |_, _| {},
+        |c, p| place(c, p, Anywhere, ["a", "b", "a", "a"]),
+        |c, p| place(c, p, Zone, ["a", "a", "b", "b"]),
+        // Nobody knows where the primary and this one are.
+        |c, p| place(c, p, Zone, ["", "", "a", "b"]),
+        |c, p| {
+            place(c, p, Zone, ["a", "b", "b", "b"]);
+            place(c, p, Region, ["x", "x", "x", "x"]);
+        },
+        // Half of the others could not follow it, and all could.
+        |c, _| versions(c, [(9, 7), (8, 4), (9, 7)]),
+        |c, _| versions(c, [(8, 4), (9, 7), (9, 7)]),
+        |c, _| formats(c, [Row, Statement, Row]),
+        |c, _| formats(c, [Statement, Row, Row]),
+    ];
+    for (index, change) in cases.into_iter().enumerate() {
+        let (winner, reason) = chosen(change);
+        assert_eq!(winner, Ok(addr("r1")), "case {index}");
+        assert!(reason.starts_with("rule Prefer"), "case {index}: {reason}");
+    }
+}
+
+#[test]
+fn what_is_registered_for_a_while_comes_first_but_for_must_not_of_the_owner() {
+    let (winner, _) = chosen(|_, p| p.promotion.registered = [(addr("r1"), PromotionRule::MustNot)].into());
+    assert_eq!(winner, Ok(addr("r2")));
+    let (winner, _) = chosen(|_, p| {
+        p.servers.entry(addr("r1")).or_default().promotion = Some(PromotionRule::MustNot);
+        p.promotion.registered = [(addr("r1"), PromotionRule::Must)].into();
+    });
+    assert_eq!(winner, Ok(addr("r2")));
+}
+
+#[test]
+fn among_servers_of_one_rule_the_nearest_is_chosen() {
+    let cases: [(Change, &str); 2] = [
+        (|c, p| place(c, p, Within::Zone, ["a", "b", "b", "a"]), "r3"),
+        (|c, p| place(c, p, Within::Region, ["x", "y", "x", "y"]), "r2"),
+    ];
+    for (places, nearest) in cases {
+        let change = |cluster: &mut Cluster, policy: &mut Policy| {
+            places(cluster, policy);
+            policy.promotion.within = Within::Anywhere;
+            policy.servers.entry(addr("r1")).or_default().promotion = None;
+        };
+        assert_eq!(chosen(change).0, Ok(addr(nearest)));
+    }
+}
+
+/// They are of a release that names transactions by position. Of `p`'s 100 `r1` has 90, and `last` is what its binary log ends
+/// with; the others have all.
+fn mariadb(cluster: &mut Cluster, last: &str) {
+    let set = |text: &str| text.parse::<GtidSet>().unwrap();
+    for (name, number) in ["p", "r1", "r2", "r3"].into_iter().zip(1..) {
+        let (position, last) = if name == "r1" { ("0-1-90", last) } else { ("0-1-100", "0-1-100") };
+        let seen = &mut cluster.server(name).observation;
+        seen.identity.version = Version::mariadb(10, 11, 6);
+        seen.identity.uuid = format!("server-id:{number}");
+        seen.executed = set(position).union(&set(last));
+        seen.written = GtidSet::of_binlog_state(&format!("{position},{last}")).unwrap();
+        for channel in &mut seen.channels {
+            (channel.source_uuid, channel.received, channel.applied) = (None, set(position), Some(set(position)));
+        }
+    }
+}
+
+#[test]
+fn what_somebody_wrote_on_a_replica_of_mariadb_does_not_make_it_the_most_advanced() {
+    for saw in [true, false] {
+        let (winner, reason) = chosen_by(saw, |cluster, _| mariadb(cluster, "0-2-120"));
+        assert_eq!(winner, Ok(addr("r2")), "{saw}: {reason}");
+        assert!(reason.ends_with("errant transactions"), "{saw}: {reason}");
+    }
+    let (winner, reason) = chosen(|cluster, _| mariadb(cluster, "0-1-90"));
+    assert!(winner == Ok(addr("r2")) && reason.starts_with("rule Prefer"), "it is only behind: {reason}");
+}
+
+/// The last probe of `p` shows a feed that is still connecting, so the `server_id` of its source is unknown.
+#[test]
+fn mariadb_transactions_of_a_feed_that_has_just_started_are_not_errant() {
+    let fed = |cluster: &mut Cluster, written: &str| {
+        mariadb(cluster, "0-1-90");
+        let mut feed = cluster.server("r2").observation.channels[0].clone();
+        (feed.name, feed.source, feed.received) = ("feed".to_owned(), Some(addr("legacy")), GtidSet::default());
+        cluster.snapshot.scope.feeds.insert(addr("legacy"));
+        cluster.server("p").observation.channels.push(feed);
+        let position: GtidSet = "0-1-100,9-7-3".parse().unwrap();
+        for name in REPLICAS {
+            let seen = &mut cluster.server(name).observation;
+            seen.written = GtidSet::of_binlog_state(if name == "r1" { written } else { "0-1-100,9-7-3" }).unwrap();
+            seen.executed = position.clone();
+            (seen.channels[0].received, seen.channels[0].applied) = (position.clone(), Some(position.clone()));
+        }
+    };
+    let (winner, reason) = chosen(|cluster, _| fed(cluster, "0-1-100,9-7-3"));
+    assert_eq!(winner, Ok(addr("r1")), "{reason}");
+    for errant in ["0-1-100,9-7-3,9-2-2", "0-1-100,9-7-4"] {
+        let (winner, reason) = chosen(|cluster, _| fed(cluster, errant));
+        assert!(winner == Ok(addr("r2")) && reason.ends_with("errant transactions"), "{errant}: {reason}");
+    }
+}
+
+/// `r3` lacks what `r1` has no binary log of any more.
+#[test]
+fn among_equals_who_has_the_logs_that_others_need_is_chosen() {
+    let purged = |cluster: &mut Cluster, policy: &mut Policy, wanted| {
+        policy.servers.entry(addr("r1")).or_default().promotion = wanted;
+        let lagging = &mut cluster.server("r3").observation;
+        lagging.executed = transactions(1, 50);
+        lagging.channels[0].received = transactions(1, 50);
+        cluster.server("r1").observation.purged = transactions(1, 60);
+    };
+    assert_eq!(chosen(|c, p| purged(c, p, None)).0, Ok(addr("r2")));
+    assert_eq!(chosen(|c, p| purged(c, p, Some(PromotionRule::Prefer))).0, Ok(addr("r1")), "the owner's rule counts");
+    let behind = |cluster: &mut Cluster, policy: &mut Policy| {
+        purged(cluster, policy, None);
+        cluster.server("r2").observation.executed = transactions(1, 99);
+    };
+    assert_eq!(chosen(behind).0, Ok(addr("r1")), "clients would wait for the other, which may alter a large table");
+    let broken: [Change; 4] = [
+        |cluster, _| cluster.server("r3").observation.channels[0].applier_running = false,
+        |cluster, _| {
+            let error = ThreadError { code: 1236, message: String::new() };
+            cluster.server("r3").observation.channels[0].receiver_error = Some(error);
+        },
+        |cluster, _| cluster.server("r3").observation.channels.clear(),
+        |_, policy| assert!(policy.maintenance.insert(addr("r3"))),
+    ];
+    for (change, number) in broken.into_iter().zip(1..) {
+        let lost = |cluster: &mut Cluster, policy: &mut Policy| {
+            purged(cluster, policy, None);
+            change(cluster, policy);
+        };
+        assert_eq!(chosen(lost).0, Ok(addr("r1")), "{number}: the third had lost its source before");
+    }
+}
+
+#[test]
+fn nobody_is_promoted_out_of_the_zone_that_the_owner_wants() {
+    let (winner, reason) = chosen(|c, p| place(c, p, Within::Zone, ["a", "b", "b", "b"]));
+    assert_eq!((winner, reason.as_str()), (Err(NoCandidate::NobodyEligible), "it is in another zone"));
+}
+
+/// Left for another, it would have an epoch beside that one's.
+#[test]
+fn of_those_that_were_chosen_before_the_one_goes_first_whose_epoch_waits() {
+    for waits in ["r1", "r2"] {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        let source = cluster.server("p").observation.semi_sync.source.clone();
+        cluster.server(waits).observation.semi_sync.source = source.map(|it| SemiSyncSource { waiting: 1, ..it });
+        let replicas: BTreeMap<_, _> =
+            ["r1", "r2"].map(|name| (addr(name), cluster.server(name).observation.clone())).into();
+        let decision = decide(&Ballot {
+            old_primary: &addr("p"),
+            old_uuid: None,
+            old: None,
+            old_set: None,
+            replicas: &replicas,
+            absent: &BTreeMap::new(),
+            rejected: &BTreeMap::new(),
+            chosen_before: &replicas.values().map(|seen| seen.identity.uuid.clone()).collect(),
+            wanted: None,
+            policy: &policy(),
+            semi_sync: true,
+            lossless: true,
+        });
+        assert_eq!(decision.outcome.map(|chosen| chosen.server), Ok(addr(waits)));
+    }
+}

@@ -1,0 +1,122 @@
+//! A cluster as it would be seen if the process of one of its servers ended now: the looks that would come, folded in as
+//! all looks are. So "what if" is answered by the very rules that the real death would meet.
+
+use super::{
+    id::ServerAddr,
+    observation::{Failure, FailureKind, Observation, Receiver, ThreadError},
+    readiness,
+    snapshot::{ServerState, Snapshot},
+    time::Mono,
+};
+
+/// Looks in vain after which nobody doubts it.
+const LOOKS: usize = 2;
+/// A receiver's error when nobody listens at its source.
+const NO_CONNECTION: u32 = 2003;
+
+/// The snapshot after the death of `dead`. What was on its way to its replicas has arrived.
+#[must_use]
+pub fn after(snapshot: &Snapshot, dead: &ServerAddr) -> Snapshot {
+    let mut after = snapshot.clone();
+    for _ in 0..LOOKS {
+        let at = next(&mut after);
+        let failure = Failure { at, kind: FailureKind::Refused, message: "connection refused".to_owned() };
+        after.apply(dead, Err(failure));
+    }
+    let arrived = readiness::arrived(snapshot, dead);
+    // The primary first: only a later look at it would prove what others have alone, and it shows nothing new here.
+    let primary = snapshot.servers.get_key_value(snapshot.primary.as_ref().unwrap_or(dead));
+    let others = snapshot.servers.iter().filter(|(addr, _)| Some(*addr) != snapshot.primary.as_ref());
+    for (addr, state) in primary.into_iter().chain(others).filter(|(addr, _)| *addr != dead) {
+        let Some(seen) = arrived.get(addr).or_else(|| state.answering()) else { continue };
+        let at = next(&mut after);
+        let look = Observation { at, took_ms: 0, ..bereaved(snapshot, addr, seen, dead) };
+        after.apply(addr, Ok(Box::new(look)));
+    }
+    for (addr, state) in &mut after.servers {
+        let Some(before) = snapshot.servers.get(addr) else { continue };
+        // Nobody writes anything by dying.
+        let ServerState { errant, errant_since, forgot, .. } = before.clone();
+        (state.errant, state.errant_since, state.forgot) = (errant, errant_since, forgot);
+    }
+    after
+}
+
+fn next(snapshot: &mut Snapshot) -> Mono {
+    snapshot.at = snapshot.at.plus_ms(1);
+    snapshot.at
+}
+
+/// A server as it is without `dead`: its receivers have lost it, and it acknowledges nothing any more.
+fn bereaved(snapshot: &Snapshot, addr: &ServerAddr, seen: &Observation, dead: &ServerAddr) -> Observation {
+    let mut seen = seen.clone();
+    for channel in &mut seen.channels {
+        if channel.receiver != Receiver::Stopped && snapshot.source_of(channel) == Some(dead) {
+            channel.receiver = Receiver::Connecting;
+            let message = format!("error connecting to {dead}: nobody listens there any more");
+            channel.receiver_error = Some(ThreadError { code: NO_CONNECTION, message });
+        }
+    }
+    let follows = |lost: &&Observation| lost.channels.iter().any(|channel| snapshot.source_of(channel) == Some(addr));
+    let acker = snapshot.servers.get(dead).and_then(ServerState::answering).filter(follows);
+    if let (Some(source), Some(lost)) = (&mut seen.semi_sync.source, acker.filter(|it| it.semi_sync.replica_active)) {
+        source.clients = source.clients.saturating_sub(1);
+        if let Some(replicas) = &mut source.replicas {
+            replicas.remove(&lost.identity.uuid);
+        }
+    }
+    seen
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        analysis::{Analysis, Code, analyse},
+        testing::snapshot::{Cluster, addr, policy, transactions},
+    };
+
+    fn found(snapshot: &Snapshot) -> Vec<(Code, String)> {
+        let name = |it: &Analysis| (it.code, it.server.host().to_owned());
+        analyse(snapshot, &policy()).iter().map(name).collect()
+    }
+
+    #[test]
+    fn a_death_is_seen_as_one_that_happened() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        let foretold = after(&cluster.look(), &addr("p"));
+        cluster.fail("p", FailureKind::Refused);
+        ["r1", "r2"].into_iter().for_each(|name| cluster.lose_source(name));
+        cluster.look();
+        let happened = cluster.look();
+        assert_eq!(found(&foretold), found(&happened));
+        assert_eq!(found(&foretold)[0], (Code::DeadPrimary, "p".to_owned()));
+        assert!(analyse(&foretold, &policy())[0].calls_for_failover());
+    }
+
+    #[test]
+    fn looks_of_different_moments_make_nobody_errant() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        // The replica was looked at when it had more than the newest look at the primary showed.
+        cluster.server("r1").observation.executed = transactions(1, 140);
+        cluster.advance(10);
+        cluster.look_at("r1");
+        for dead in ["p", "r2"] {
+            let errant = |(code, _): &(Code, String)| *code == Code::ErrantTransactions;
+            let found = found(&after(&cluster.snapshot, &addr(dead)));
+            assert!(!found.iter().any(errant), "{dead}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn a_primary_misses_the_acknowledgements_of_a_dead_replica() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.semi_sync(1);
+        let snapshot = cluster.look();
+        let clients =
+            |snapshot: &Snapshot| snapshot.last(&addr("p")).unwrap().semi_sync.source.as_ref().unwrap().clients;
+        assert_eq!((clients(&snapshot), clients(&after(&snapshot, &addr("r1")))), (1, 0));
+    }
+}

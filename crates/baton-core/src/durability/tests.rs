@@ -1,0 +1,251 @@
+//! What found settings guarantee, and how many stopped replicas prove a fence.
+
+use super::*;
+use crate::{
+    membership::Membership,
+    observation::FailureKind,
+    testing::snapshot::{Cluster, addr, transactions, uuid},
+};
+
+fn durability(known: u16, unknown: u32, wait_count: u32) -> Durability {
+    let ackers = (1..=known).map(|port| ServerAddr::new("r", port).unwrap()).collect();
+    Durability { ackers, unknown_ackers: unknown, wait_count, lossless: true, ..Durability::default() }
+}
+
+#[test]
+fn the_quorum_follows_the_rule() {
+    // N, unknown, W, needed: F09, F10 of the fault scenarios among them.
+    for (known, unknown, wait_count, needed) in
+        [(2, 0, 1, 2), (4, 0, 2, 3), (3, 0, 1, 3), (2, 1, 1, 3), (1, 0, 1, 1), (1, 0, 2, 1), (3, 0, 0, 0)]
+    {
+        assert_eq!(durability(known, unknown, wait_count).fence_needs(), needed, "N={known}+{unknown} W={wait_count}");
+    }
+}
+
+/// A replica that connected anew counts twice at the primary; the fence must not wait for its ghost.
+#[test]
+fn a_lingering_connection_is_no_other_acker() {
+    let world = |named: Option<&[u32]>| {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        let source = cluster.server("p").observation.semi_sync.source.as_mut().unwrap();
+        source.clients = 4;
+        source.replicas = named.map(|named| named.iter().copied().map(uuid).collect());
+        Durability::found(&cluster.look(), &addr("p"))
+    };
+    assert_eq!(world(None).ackers_count(), 4, "only counted");
+    assert_eq!(world(Some(&[2, 3])).ackers_count(), 2, "all of them known");
+    assert_eq!(world(Some(&[2, 3, 9])).ackers_count(), 3, "one of them not known");
+}
+
+/// The primary named it a moment before: it is switched off since, and the others have what it acknowledged.
+#[test]
+fn who_has_ceased_to_acknowledge_is_no_other_acker() {
+    let mut cluster = Cluster::primary_and_replicas(3);
+    cluster.semi_sync(1);
+    let source = cluster.server("p").observation.semi_sync.source.as_mut().unwrap();
+    source.replicas = Some([2, 3, 4].map(uuid).into());
+    let seen = &mut cluster.server("r3").observation.semi_sync;
+    (seen.replica_active, seen.replica_enabled) = (false, Some(false));
+    cluster.look();
+    cluster.look_at("r3");
+    cluster.advance(10);
+    cluster.look_at("p");
+    let count = |cluster: &Cluster| Durability::found(&cluster.snapshot, &addr("p")).ackers_count();
+    assert_eq!(count(&cluster), 3, "the primary was looked at last");
+    assert_eq!(
+        Durability::strangers(&cluster.snapshot, &addr("p")),
+        0,
+        "people are not told of a server that is known"
+    );
+    cluster.server("p").observation.semi_sync.source.as_mut().unwrap().replicas = Some([2, 3, 4, 9].map(uuid).into());
+    cluster.look_at("p");
+    assert_eq!(Durability::strangers(&cluster.snapshot, &addr("p")), 1);
+    cluster.server("p").observation.semi_sync.source.as_mut().unwrap().replicas = Some([2, 3, 4].map(uuid).into());
+    cluster.look_at("p");
+    cluster.advance(10);
+    cluster.look_at("r3");
+    assert_eq!(count(&cluster), 2);
+    cluster.server("r3").observation.executed = transactions(1, 500);
+    cluster.advance(10);
+    cluster.look_at("r3");
+    assert_eq!(count(&cluster), 3, "it alone has what it may have acknowledged");
+}
+
+#[test]
+fn a_known_acker_that_is_not_connected_hides_no_stranger() {
+    let mut cluster = Cluster::primary_and_replicas(3);
+    cluster.semi_sync(1);
+    cluster.look();
+    cluster.server("r3").observation.channels[0].receiver = Receiver::Stopped;
+    cluster.server("r3").observation.semi_sync.replica_active = false;
+    cluster.advance(10_000);
+    // r1, r2 and somebody else.
+    let snapshot = cluster.look();
+    let found = Durability::found(&snapshot, &addr("p"));
+    assert_eq!((found.ackers.len(), found.unknown_ackers, found.fence_needs()), (3, 1, 4));
+    // Replicas that lost the primary when it died were connected when it was last looked at.
+    cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 2;
+    cluster.look();
+    cluster.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|name| cluster.lose_source(name));
+    for _ in 0..100 {
+        cluster.advance(100);
+        cluster.look();
+    }
+    assert_eq!(Durability::found(&cluster.snapshot, &addr("p")).unknown_ackers, 0);
+}
+
+/// A restart leaves what the configuration says; what was acknowledged before was acknowledged with what was set.
+#[test]
+fn what_a_closed_primary_acknowledged_it_acknowledged_as_it_was_set_then() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(1);
+    cluster.look();
+    cluster.fail("p", FailureKind::Refused);
+    cluster.look();
+    cluster.server("p").failure = None;
+    let primary = &mut cluster.server("p").observation;
+    (primary.settings.read_only, primary.settings.super_read_only) = (true, true);
+    primary.semi_sync.source.as_mut().unwrap().enabled = false;
+    for _ in 0..3 {
+        let found = Durability::found(&cluster.look(), &addr("p"));
+        assert_eq!((found.wait_count, found.lossless, found.fence_needs()), (1, true, 2));
+    }
+    let primary = &mut cluster.server("p").observation;
+    (primary.settings.read_only, primary.settings.super_read_only) = (false, false);
+    assert_eq!(Durability::found(&cluster.look(), &addr("p")).wait_count, 0, "from now on it acknowledges alone");
+}
+
+/// A new process knows what Baton had set from what is written down.
+#[test]
+fn a_closed_primary_was_set_as_it_is_written_down() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(1);
+    let primary = &mut cluster.server("p").observation;
+    (primary.settings.read_only, primary.semi_sync.source) = (true, None);
+    let ackers = ["r1", "r2"].map(addr).into();
+    cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+    let found = Durability::found(&cluster.look(), &addr("p"));
+    assert_eq!((found.wait_count, found.lossless, found.fence_needs()), (1, false, 2));
+}
+
+/// A new disk has no source either: whom it may have acknowledged for is remembered.
+#[test]
+fn who_lost_its_source_with_its_data_still_could_have_acknowledged() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(1);
+    cluster.look();
+    cluster.fail("p", FailureKind::Silent);
+    cluster.look();
+    let seen = &mut cluster.server("r1").observation;
+    (seen.executed, seen.channels, seen.semi_sync) = Default::default();
+    let found = Durability::found(&cluster.look(), &addr("p"));
+    assert_eq!(found.ackers, ["r1", "r2"].map(addr).into());
+    // The primary named it by the UUID that went with its data: it is one acker, not two.
+    let snapshot = &mut cluster.snapshot;
+    let known = snapshot.servers.get_mut(&addr("p")).unwrap().last.as_mut().unwrap();
+    known.semi_sync.source.as_mut().unwrap().replicas = Some([2, 3].map(uuid).into());
+    snapshot.servers.get_mut(&addr("r1")).unwrap().last.as_mut().unwrap().identity.uuid = uuid(9);
+    assert_eq!(Durability::found(snapshot, &addr("p")).ackers_count(), 2);
+    let both = ["r1", "r2"].map(addr);
+    assert!(!found.fenced_by(vouching(&cluster.snapshot, &both).into_iter()));
+    cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 1;
+    cluster.server("p").failure = None;
+    let found = Durability::found(&cluster.look(), &addr("p"));
+    assert_eq!(found.ackers, [addr("r2")].into(), "the other has all that the primary had since");
+}
+
+/// One that lost its data is among those that could have acknowledged. Whether the others have what it lost shows
+/// what the primary had after that.
+#[test]
+fn who_lost_something_vouches_for_what_the_others_have() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let mut looks = |primary: u64, other: u64| {
+        cluster.server("p").observation.executed = transactions(1, primary);
+        let seen = &mut cluster.server("r2").observation;
+        (seen.executed, seen.channels[0].received) = (transactions(1, other), transactions(1, other));
+        let seen = &mut cluster.server("r1").observation;
+        (seen.executed, seen.channels[0].received) = Default::default();
+        let snapshot = cluster.look();
+        let replicas = ["r1", "r2"].map(addr);
+        vouching(&snapshot, &replicas).into_iter().map(|addr| addr.host().to_owned()).collect::<Vec<_>>()
+    };
+    assert_eq!(looks(120, 110), ["r2"]);
+    assert_eq!(looks(300, 119), ["r2"]);
+    assert_eq!(looks(300, 120), ["r1", "r2"]);
+}
+
+/// Whom the primary counted is not known when it was never seen.
+#[test]
+fn every_server_that_was_never_seen_may_be_an_acker_of_such_a_primary() {
+    let mut cluster = Cluster::primary_and_replicas(3);
+    cluster.semi_sync(1);
+    cluster.fail("p", FailureKind::Refused);
+    cluster.fail("r3", FailureKind::Refused);
+    let found = Durability::found(&cluster.look(), &addr("p"));
+    assert_eq!((found.ackers.len(), found.unknown_ackers, found.fence_needs()), (2, 1, 3));
+}
+
+#[test]
+fn who_is_gone_for_good_need_not_be_stopped_and_what_it_had_may_be_lost() {
+    for seen in [true, false] {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        cluster.semi_sync(1);
+        if seen {
+            cluster.look();
+        }
+        ["p", "r3"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Silent));
+        let snapshot = cluster.look();
+        let found = Durability::found(&snapshot, &addr("p"));
+        assert_eq!((found.fence_needs(), found.lossless), (3, seen));
+        let same = found.clone().without(&[addr("p")], &snapshot, &addr("p"));
+        assert_eq!(same, found, "it acknowledges nothing for itself");
+        let left = found.without(&["p", "r3"].map(addr), &snapshot, &addr("p"));
+        assert_eq!((left.fence_needs(), left.lossless, left.wait_count), (2, false, 1));
+    }
+}
+
+/// Commits wait for two of five. What one of those that are gone acknowledged is on one of the others, at least.
+#[test]
+fn who_is_left_may_have_what_those_that_are_gone_acknowledged() {
+    let mut cluster = Cluster::primary_and_replicas(5);
+    cluster.semi_sync(2);
+    let snapshot = cluster.look();
+    let all = ["p", "r1", "r2", "r3", "r4", "r5"].map(addr);
+    for (gone, needs) in [(1, 4), (2, 4), (3, 3), (5, 1), (6, 0)] {
+        let left = Durability::found(&snapshot, &addr("p")).without(&all[..gone], &snapshot, &addr("p"));
+        assert_eq!(left.fence_needs(), needs, "{gone}");
+    }
+}
+
+#[test]
+fn only_ackers_count() {
+    let two = durability(2, 0, 1);
+    let stopped: Vec<_> = [1, 9].map(|port| ServerAddr::new("r", port).unwrap()).into();
+    assert!(!two.fenced_by(stopped.iter()));
+    assert!(two.fenced_by(two.ackers.iter()));
+}
+
+/// The primary was frozen for longer than its replicas wait, and does not name the stranger yet when it is back.
+#[test]
+fn a_stranger_that_acknowledged_before_the_primary_was_away_may_come_back() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(1);
+    let uuids = |all: &[u32]| Some(all.iter().map(|number| uuid(*number)).collect());
+    let source = |cluster: &mut Cluster, all: &[u32]| {
+        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().replicas = uuids(all);
+    };
+    source(&mut cluster, &[2, 3, 9]);
+    let unknown = |cluster: &mut Cluster| Durability::found(&cluster.look(), &addr("p")).unknown_ackers;
+    assert_eq!(unknown(&mut cluster), 1);
+    cluster.fail("p", FailureKind::Silent);
+    (0..3).for_each(|_| drop(cluster.look()));
+    cluster.server("p").failure = None;
+    source(&mut cluster, &[2, 3]);
+    assert_eq!(unknown(&mut cluster), 1);
+    cluster.advance(9_000);
+    assert_eq!(unknown(&mut cluster), 1);
+    cluster.advance(2_000);
+    assert_eq!(unknown(&mut cluster), 0);
+}

@@ -1,0 +1,190 @@
+//! Hooks: what the owner of a cluster wants to run when something happens to it, as far as a recovery has to know.
+//!
+//! A recovery carries the runs that it calls for from its first write on: a hook that is added later does not run for
+//! what happened before it, and whoever leads next knows what is still to be run.
+
+#[doc(hidden)]
+pub mod text;
+pub mod variables;
+pub mod wanted;
+
+use super::recovery::{Cause, Part, Phase, Recovery};
+pub use wanted::{Event, Run, Wanted};
+
+/// Sent with all that people have Baton ask for: its own API, which trusts this machine, refuses it. Who may edit a cluster would
+/// have the power of the operator otherwise.
+pub const ON_BEHALF: &str = "x-baton-on-behalf-of";
+
+/// The runs that a recovery may call for, in the owner's order.
+#[must_use]
+pub fn plan(wanted: &[Wanted], part: Part, cause: &Cause) -> Vec<Run> {
+    let may = |event: Event| match event {
+        Event::OnFailureDetection => !cause.is_forced() && !cause.hands_over(),
+        // Before a switchover there is no record yet.
+        Event::PreSwitchover => false,
+        Event::PostSwitchover => cause.hands_over(),
+        // The primary there is is opened again: nobody takes its place.
+        _ if cause.reopens() => false,
+        Event::PreFailover => !cause.hands_over(),
+        Event::PostPrimaryFailover => part == Part::Primary,
+        Event::PostIntermediateFailover => part == Part::IntermediatePrimary,
+        Event::PostFailover | Event::PostUnsuccessfulFailover => true,
+    };
+    runs(wanted, may)
+}
+
+/// The runs for the events that `may` happen.
+#[must_use]
+pub fn runs(wanted: &[Wanted], may: impl Fn(Event) -> bool) -> Vec<Run> {
+    let of = |hook: &Wanted| {
+        let events = hook.on.iter().copied().filter(|event| may(*event));
+        events.map(|on| Run { hook: hook.name.clone(), on }).collect::<Vec<_>>()
+    };
+    wanted.iter().flat_map(of).collect()
+}
+
+/// Whether an event that a recovery calls hooks for has happened.
+#[must_use]
+pub fn happened(recovery: &Recovery, event: Event) -> bool {
+    match event {
+        Event::OnFailureDetection | Event::PreSwitchover | Event::PreFailover => true,
+        Event::PostPrimaryFailover => recovery.phase.promoted(),
+        Event::PostIntermediateFailover | Event::PostFailover | Event::PostSwitchover => {
+            recovery.phase == Phase::Succeeded
+        }
+        Event::PostUnsuccessfulFailover => matches!(recovery.phase, Phase::Failed | Phase::Refused),
+    }
+}
+
+/// Whether a run, `runs[index]`, is not to be made any more: one that it had to wait for refused what both are for. `ended`:
+/// how each run ended, `None`: not yet.
+#[must_use]
+pub fn moot(wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
+    let Some(run) = runs.get(index) else { return false };
+    // One that nobody waits for lets the next begin at once, unless that may refuse, too.
+    let held_by = |other: &Run| gates(wanted, other) && (gates(wanted, run) || waits(wanted, other));
+    let mut earlier = runs.iter().zip(ended).take(index).filter(|(other, _)| other.on == run.on && held_by(other));
+    earlier.any(|(_, ended)| *ended == Some(false))
+}
+
+fn waits(wanted: &[Wanted], run: &Run) -> bool {
+    wanted.iter().any(|hook| hook.name == run.hook && hook.waits)
+}
+
+/// Whether a run, `runs[index]`, is to exist now. `ended` as for [`moot`].
+#[must_use]
+pub fn due(recovery: &Recovery, wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
+    let Some(run) = runs.get(index) else { return false };
+    let mut earlier = runs.iter().zip(ended).take(index).filter(|(other, _)| other.on == run.on);
+    // What may refuse the operation is held up by nothing else.
+    let holds = |other: &Run| waits(wanted, other) && (!gates(wanted, run) || gates(wanted, other));
+    let held = earlier.any(|(other, ended)| ended.is_none() && holds(other));
+    happened(recovery, run.on) && !held && !moot(wanted, runs, ended, index)
+}
+
+/// Whether what a run is for has to wait for it.
+#[must_use]
+pub fn gates(wanted: &[Wanted], run: &Run) -> bool {
+    wanted.iter().any(|hook| hook.name == run.hook && hook.gates(run.on))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        recovery::{FORCED, SWITCHOVER},
+        testing::{record::recovery, snapshot::addr},
+    };
+
+    const ALL: [Event; 8] = [
+        Event::OnFailureDetection,
+        Event::PreSwitchover,
+        Event::PreFailover,
+        Event::PostPrimaryFailover,
+        Event::PostIntermediateFailover,
+        Event::PostFailover,
+        Event::PostUnsuccessfulFailover,
+        Event::PostSwitchover,
+    ];
+
+    fn hook(name: &str, on: &[Event], aborts: bool, waits: bool) -> Wanted {
+        Wanted { name: name.to_owned(), on: on.to_vec(), aborts, waits, never: None }
+    }
+
+    fn planned(analysis: &str, part: Part) -> Vec<Event> {
+        let cause = Cause { analysis: analysis.to_owned(), server: addr("p"), reason: String::new() };
+        plan(&[hook("all", &ALL, false, true)], part, &cause).into_iter().map(|run| run.on).collect()
+    }
+
+    #[test]
+    fn each_kind_of_recovery_has_its_events() {
+        use Event::{
+            OnFailureDetection, PostFailover, PostIntermediateFailover, PostPrimaryFailover, PostSwitchover,
+            PostUnsuccessfulFailover, PreFailover,
+        };
+        let primary = [OnFailureDetection, PreFailover, PostPrimaryFailover, PostFailover, PostUnsuccessfulFailover];
+        assert_eq!(planned("DeadPrimary", Part::Primary), primary);
+        assert_eq!(planned(FORCED, Part::Primary), primary[1..]);
+        let moved = [OnFailureDetection, PreFailover, PostIntermediateFailover, PostFailover, PostUnsuccessfulFailover];
+        assert_eq!(planned("DeadIntermediatePrimary", Part::IntermediatePrimary), moved);
+        let switched = [PostPrimaryFailover, PostFailover, PostUnsuccessfulFailover, PostSwitchover];
+        assert_eq!(planned(SWITCHOVER, Part::Primary), switched);
+        assert_eq!(planned("NoWritablePrimary", Part::Primary), [OnFailureDetection]);
+    }
+
+    #[test]
+    fn an_event_has_happened_when_the_record_says_so() {
+        let happens = |phase: Phase| {
+            let mut record = recovery(7, "a", &addr("p"));
+            record.phase = phase;
+            let posts = ALL.into_iter().filter(|event| *event >= Event::PostPrimaryFailover);
+            posts.filter(|event| happened(&record, *event)).collect::<Vec<_>>()
+        };
+        assert_eq!(happens(Phase::Promoting), []);
+        assert_eq!(happens(Phase::Writable), [Event::PostPrimaryFailover]);
+        assert_eq!(happens(Phase::Succeeded).len(), 4);
+        assert_eq!(happens(Phase::Refused), [Event::PostUnsuccessfulFailover]);
+    }
+
+    /// Names of the hooks that are to run, by how each ended.
+    fn running(wanted: &[Wanted], ended: &[Option<bool>]) -> Vec<String> {
+        let record = recovery(7, "a", &addr("p"));
+        let runs = runs(wanted, |event| event == Event::PreFailover);
+        let due = |index: &usize| due(&record, wanted, &runs, ended, *index) && ended[*index].is_none();
+        (0..runs.len()).filter(due).map(|index| runs[index].hook.clone()).collect()
+    }
+
+    #[test]
+    fn hooks_run_in_order_where_they_are_waited_for() {
+        let on = [Event::PreFailover];
+        let wanted = [hook("note", &on, false, true), hook("aside", &on, false, false), hook("last", &on, false, true)];
+        assert_eq!(running(&wanted, &[None, None, None]), ["note"]);
+        assert_eq!(running(&wanted, &[Some(false), None, None]), ["aside", "last"], "a failure holds nobody up");
+    }
+
+    #[test]
+    fn nothing_holds_up_a_hook_that_may_refuse_and_a_refusal_is_the_end() {
+        let on = [Event::PreFailover];
+        let wanted = [hook("note", &on, false, true), hook("ask", &on, true, true), hook("again", &on, true, true)];
+        assert_eq!(running(&wanted, &[None, None, None]), ["note", "ask"]);
+        assert_eq!(running(&wanted, &[None, Some(true), None]), ["note", "again"]);
+        assert_eq!(running(&wanted, &[Some(true), Some(false), None]), Vec::<String>::new());
+        let runs = runs(&wanted, |event| event == Event::PreFailover);
+        let moot = |ended: &[Option<bool>]| (0..3).map(|index| moot(&wanted, &runs, ended, index)).collect::<Vec<_>>();
+        assert_eq!(moot(&[Some(true), Some(false), None]), [false, false, true], "nobody waits for it");
+        assert_eq!(moot(&[Some(false), Some(true), None]), [false; 3]);
+    }
+
+    #[test]
+    fn after_a_refusal_nobody_says_that_it_begins() {
+        let on = [Event::PreFailover];
+        let running = |ask_waits, ended: &[Option<bool>]| {
+            running(&[hook("ask", &on, true, ask_waits), hook("tell", &on, false, true)], ended)
+        };
+        assert_eq!(running(true, &[None, None]), ["ask"]);
+        assert_eq!(running(true, &[Some(true), None]), ["tell"]);
+        assert_eq!(running(true, &[Some(false), None]), Vec::<String>::new());
+        assert_eq!(running(false, &[None, None]), ["ask", "tell"], "nobody waits for the answer");
+        assert_eq!(running(false, &[Some(false), None]), ["tell"]);
+    }
+}

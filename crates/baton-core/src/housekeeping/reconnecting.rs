@@ -1,0 +1,138 @@
+//! Replicas of a pod that was made anew: it has another address, and they ask for it at the old one, which Baton told them. That is
+//! set right also where replicas are not repaired, but not where Baton has only ever looked on.
+
+use super::Duty;
+use crate::{
+    id::ServerAddr,
+    observation::{Channel, Observation, Receiver},
+    pods::misses,
+    policy::Policy,
+    recovery::Recovery,
+    snapshot::{Snapshot, hearing::failed_again},
+    step::Action,
+};
+
+/// The new address of the source of a replica that cannot connect to the old one.
+pub(super) fn due(
+    snapshot: &Snapshot,
+    policy: &Policy,
+    last: Option<&Recovery>,
+    (addr, seen): (&ServerAddr, &Observation),
+    primary: &ServerAddr,
+) -> Option<Duty> {
+    // One action concerns all channels.
+    let [channel] = &seen.channels[..] else { return None };
+    let source = snapshot.source_of(channel)?;
+    let acts = policy.tends_primary() || policy.repair_replicas || last.is_some();
+    // Whoever stopped it may have had a reason.
+    let tries = channel.receiver == Receiver::Connecting && channel.applier_running && channel.auto_position;
+    let keeps = seen.identity.version.can_repoint_receiver_alone() || channel.drained(&seen.executed);
+    let missed = misses(addr, channel, source, policy)
+        && in_vain(snapshot, (addr, seen), channel, source, policy.detection.answer_ms);
+    // Nobody is led back to a primary that was replaced.
+    (acts && tries && keeps && missed && snapshot.leads_to(source, primary)).then(|| Duty {
+        server: addr.clone(),
+        action: Action::Repoint { source: source.clone(), semi_sync: None },
+        reason: "its source is a pod that has another address now",
+    })
+}
+
+/// Whether a replica has tried again since its source was there, and did not find it: after a pause of the network it does, also at
+/// an address that somebody else gave it.
+fn in_vain(
+    snapshot: &Snapshot,
+    (addr, seen): (&ServerAddr, &Observation),
+    channel: &Channel,
+    source: &ServerAddr,
+    slack_ms: u64,
+) -> bool {
+    let there = snapshot.servers.get(source).filter(|state| state.answering().is_some());
+    let known = snapshot.servers.get(addr).and_then(|state| state.hearing.get(&channel.name));
+    let tries = known.and_then(|known| known.trying_since);
+    let since = there.zip(tries).map(|(there, tries)| tries.max(there.back_at.unwrap_or_default()));
+    since.is_some_and(|since| failed_again(channel, seen.at, since, slack_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        observation::{FailureKind, ThreadError},
+        policy::{Mode, ServerFacts},
+        testing::{
+            record::recovery,
+            snapshot::{Cluster, addr, policy},
+        },
+    };
+
+    /// Longer than it takes a replica to try again.
+    const AGAIN_MS: u64 = 5000;
+
+    /// `r1` lost `p` when that was made anew; both are pods. After `change`.
+    fn astray(change: impl Fn(&mut Cluster, &mut Policy, &mut Channel)) -> (Cluster, Policy) {
+        let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
+        policy.servers = ["p", "r1"].map(|name| (addr(name), ServerFacts { pod: true, ..Default::default() })).into();
+        let mut channel = cluster.server("r1").observation.channels[0].clone();
+        (channel.source, channel.receiver) = (Some(addr("10.0.0.9")), Receiver::Connecting);
+        channel.receiver_error = Some(ThreadError { code: 2003, message: String::new() });
+        change(&mut cluster, &mut policy, &mut channel);
+        cluster.server("r1").observation.channels[0] = channel;
+        (cluster, policy)
+    }
+
+    /// Where `r1` is led after one more look.
+    fn next(cluster: &mut Cluster, policy: &Policy, last: Option<&Recovery>) -> Option<ServerAddr> {
+        let due = super::super::due(&cluster.look(), policy, last);
+        due.into_iter().find_map(|duty| match duty.action {
+            Action::Repoint { source, .. } if duty.server == addr("r1") => Some(source),
+            _ => None,
+        })
+    }
+
+    fn led(last: Option<&Recovery>, change: impl Fn(&mut Cluster, &mut Policy, &mut Channel)) -> Option<ServerAddr> {
+        let (mut cluster, policy) = astray(change);
+        cluster.look();
+        cluster.advance(AGAIN_MS);
+        next(&mut cluster, &policy, last)
+    }
+
+    #[test]
+    fn replicas_follow_a_pod_to_its_new_address() {
+        assert_eq!(led(None, |_, _, _| {}), Some(addr("p")));
+        let only_looks =
+            |_: &mut Cluster, policy: &mut Policy, _: &mut Channel| policy.failover.mode = Mode::DetectOnly;
+        assert_eq!(led(None, only_looks), None, "Baton never told it an address");
+        let mut last = recovery(1, "a", &addr("x"));
+        last.phase = crate::recovery::Phase::Succeeded;
+        assert_eq!(led(Some(&last), only_looks), Some(addr("p")));
+    }
+
+    #[test]
+    fn what_people_configured_or_stopped_stays() {
+        assert_eq!(led(None, |_, _, channel| channel.source = Some(addr("name-of-p"))), None);
+        assert_eq!(led(None, |_, _, channel| channel.receiver = Receiver::Stopped), None);
+        assert_eq!(led(None, |_, _, channel| channel.receiver = Receiver::Running), None);
+        for name in ["p", "r1"] {
+            let outside = |_: &mut Cluster, policy: &mut Policy, _: &mut Channel| {
+                policy.servers.remove(&addr(name));
+            };
+            assert_eq!(led(None, outside), None, "{name} is no pod, and the address may lead there all the same");
+        }
+        assert_eq!(led(None, |_, policy, _| assert!(policy.maintenance.insert(addr("r1")))), None);
+    }
+
+    #[test]
+    fn after_a_pause_of_the_network_a_replica_tries_again_first() {
+        let (mut cluster, policy) = astray(|cluster, _, _| cluster.fail("p", FailureKind::Silent));
+        for _ in 0..3 {
+            cluster.look();
+            cluster.advance(AGAIN_MS);
+        }
+        cluster.server("p").failure = None;
+        assert_eq!(next(&mut cluster, &policy, None), None, "the way may be free since a moment ago");
+        cluster.advance(100);
+        assert_eq!(next(&mut cluster, &policy, None), None);
+        cluster.advance(AGAIN_MS);
+        assert_eq!(next(&mut cluster, &policy, None), Some(addr("p")));
+    }
+}

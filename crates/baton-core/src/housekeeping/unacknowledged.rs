@@ -1,0 +1,65 @@
+//! Commits that wait although enough replicas are there to acknowledge them. What a replica had received before it
+//! connected it never acknowledges; the next commit does for all before it. When all clients wait there is no next one.
+//! MariaDB logs nothing any more then, so that nothing helps there.
+
+use super::{
+    Duty,
+    admission::{attached, wait},
+};
+use crate::{
+    id::ServerAddr, observation::Observation, policy::Policy, snapshot::Snapshot, step::Action, version::Flavor,
+};
+
+/// A commit of Baton's own.
+pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, primary: &Observation) -> Option<Duty> {
+    let logs = primary.identity.version.flavor == Flavor::MySql;
+    let due = logs && wait(snapshot, addr, primary) && attached(primary) && policy.rests(addr).is_none();
+    let reason = "commits wait, and what its replicas had before they connected they do not acknowledge";
+    due.then(|| Duty { server: addr.clone(), action: Action::EmptyCommit, reason })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        observation::SemiSyncSource,
+        policy::Mode,
+        step::Action,
+        testing::snapshot::{Cluster, addr, policy, transactions},
+    };
+
+    /// Whether a commit of Baton's own is due once commits have waited for `ms`.
+    fn due(ms: u64, change: impl FnOnce(&mut SemiSyncSource), mode: Mode) -> bool {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        let source = cluster.server("p").observation.semi_sync.source.as_mut().unwrap();
+        source.waiting = 3;
+        change(source);
+        cluster.look();
+        cluster.advance(ms);
+        let mut policy = policy();
+        policy.failover.mode = mode;
+        let due = super::super::due(&cluster.look(), &policy, None);
+        due.iter().any(|duty| duty.action == Action::EmptyCommit && duty.server == addr("p"))
+    }
+
+    #[test]
+    fn commits_that_nobody_will_acknowledge_are_helped_along() {
+        assert!(due(1000, |_| {}, Mode::Automatic));
+        assert!(!due(300, |_| {}, Mode::Automatic), "they may just be on their way");
+        assert!(!due(1000, |source| source.clients = 0, Mode::Automatic), "nobody could acknowledge it");
+        assert!(!due(1000, |source| source.waiting = 0, Mode::Automatic));
+        assert!(!due(1000, |_| {}, Mode::DetectOnly), "Baton only looks");
+    }
+
+    #[test]
+    fn nothing_is_done_while_others_are_acknowledged() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().waiting = 3;
+        for last in 100..130 {
+            cluster.server("p").observation.executed = transactions(1, last);
+            cluster.advance(100);
+            assert_eq!(super::super::due(&cluster.look(), &policy(), None), []);
+        }
+    }
+}

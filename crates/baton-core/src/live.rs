@@ -1,0 +1,137 @@
+//! What changes all the time about a server and is written down nowhere: how far it is behind, what it has alone, and
+//! its part in semi-synchronous replication.
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    id::ServerAddr,
+    observation::{Observation, SemiSyncSource},
+    snapshot::Snapshot,
+};
+
+/// A server's part in semi-synchronous replication.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Acks {
+    /// Its commits wait for so many replicas.
+    WaitsFor(u32),
+    /// Its commits were to wait, and do not.
+    FellBack,
+    /// It acknowledges to its source.
+    Acknowledges,
+}
+
+impl fmt::Display for Acks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::WaitsFor(count) => write!(f, "waits for {count}"),
+            Self::FellBack => f.write_str("fell back"),
+            Self::Acknowledges => f.write_str("acknowledges"),
+        }
+    }
+}
+
+/// One server at this moment.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Live {
+    /// Seconds behind its source.
+    pub lag_s: Option<u64>,
+    /// Transactions that the primary has and it has not.
+    pub missing: Option<u64>,
+    /// Transactions that it has and the primary has not.
+    pub errant: Option<u64>,
+    /// Its part in semi-synchronous replication.
+    pub semi_sync: Option<Acks>,
+}
+
+/// How far a server is behind, in seconds: by the owner's query, else by its own word.
+#[must_use]
+pub fn lag_s(seen: &Observation) -> Option<u64> {
+    // Whole seconds, as people have them; no lag has more of them than fit.
+    let asked = seen.facts.lag_s.filter(|lag| *lag >= 0.0).map(|lag| lag as u64);
+    asked.or_else(|| seen.channels.iter().filter_map(|channel| channel.seconds_behind).max())
+}
+
+impl Live {
+    /// A server as the newest look shows it; `None`: it does not answer.
+    #[must_use]
+    pub fn of(snapshot: &Snapshot, addr: &ServerAddr) -> Option<Self> {
+        let state = snapshot.servers.get(addr)?;
+        let own = state.answering()?;
+        let primary = snapshot.primary.as_ref().filter(|primary| *primary != addr);
+        let primary = primary.and_then(|primary| snapshot.last(primary)).filter(|_| !own.channels.is_empty());
+        // What the primary wrote itself it may be committing.
+        let errant = |primary: &Observation| primary.not_originated(&state.errant).count();
+        Some(Self {
+            lag_s: lag_s(own).filter(|_| !own.channels.is_empty()),
+            missing: primary.map(|primary| primary.executed.subtract(&own.executed).count()),
+            errant: primary.map(errant),
+            semi_sync: acks(snapshot, own),
+        })
+    }
+}
+
+/// Every server that answers.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Servers {
+    /// By address.
+    pub servers: BTreeMap<ServerAddr, Live>,
+}
+
+impl Servers {
+    /// As the newest looks show them.
+    #[must_use]
+    pub fn of(snapshot: &Snapshot) -> Self {
+        let live = |addr: &ServerAddr| Some((addr.clone(), Live::of(snapshot, addr)?));
+        Self { servers: snapshot.servers.keys().filter_map(live).collect() }
+    }
+}
+
+fn acks(snapshot: &Snapshot, own: &Observation) -> Option<Acks> {
+    let on = |seen: &Observation| seen.semi_sync.source.as_ref().is_some_and(|source| source.enabled);
+    if own.channels.is_empty() {
+        let source = own.semi_sync.source.as_ref().filter(|source| source.enabled)?;
+        let SemiSyncSource { active, wait_count, .. } = *source;
+        return Some(if active { Acks::WaitsFor(wait_count) } else { Acks::FellBack });
+    }
+    let mut sources = own.channels.iter().filter_map(|channel| snapshot.last(snapshot.source_of(channel)?));
+    (own.semi_sync.acknowledges() && sources.any(on)).then_some(Acks::Acknowledges)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        observation::FailureKind,
+        testing::snapshot::{Cluster, addr, transactions},
+    };
+
+    #[test]
+    fn each_server_is_shown_as_it_is_now() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        cluster.semi_sync(1);
+        cluster.server("p").observation.executed = transactions(1, 120);
+        let behind = &mut cluster.server("r1").observation;
+        (behind.channels[0].seconds_behind, behind.semi_sync.replica_active) = (Some(7), false);
+        behind.semi_sync.replica_enabled = Some(false);
+        let own = transactions(1, 120).union(&transactions(3, 2));
+        cluster.server("r2").observation.executed = own;
+        cluster.fail("r3", FailureKind::Refused);
+        let snapshot = cluster.look();
+        let told = |name: &str| Live::of(&snapshot, &addr(name));
+        let primary = Live { semi_sync: Some(Acks::WaitsFor(1)), ..Live::default() };
+        let behind = Live { lag_s: Some(7), missing: Some(20), errant: Some(0), semi_sync: None };
+        let errant = Live { lag_s: Some(0), missing: Some(0), errant: Some(2), semi_sync: Some(Acks::Acknowledges) };
+        assert_eq!([told("p"), told("r1"), told("r2"), told("r3")], [Some(primary), Some(behind), Some(errant), None]);
+        assert_eq!(Servers::of(&snapshot).servers.len(), 3);
+    }
+
+    #[test]
+    fn nobody_acknowledges_to_a_source_that_does_not_wait() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.server("r1").observation.semi_sync.replica_enabled = Some(true);
+        assert_eq!(Live::of(&cluster.look(), &addr("r1")).unwrap().semi_sync, None);
+    }
+}

@@ -1,0 +1,83 @@
+//! Transactions that stand in the way: one that cannot be applied, and those that one server alone has.
+
+use super::{
+    Course, Next,
+    goal::{Scene, act, compared, done, never},
+};
+use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, step::Action, version::Flavor};
+
+/// More are not the mishap that this is for.
+const INJECTED_MAX: u64 = 1000;
+/// As many as can be committed in one action, each with its acknowledgement.
+const INJECTED_AT_ONCE: u64 = 50;
+
+impl Scene<'_> {
+    pub(super) fn skip(&self, addr: &ServerAddr, seen: &Observation, course: &Course) -> Next {
+        let stopped = seen.channels.iter().any(|channel| !channel.applier_running && channel.applier_error.is_some());
+        match () {
+            () if stopped && course.acted => Next::Done("its applier stopped again, at another transaction".to_owned()),
+            // Nobody knows whether that was done: it may be the next one by now.
+            () if stopped && course.failures > 0 => Next::Never(course.error.clone()),
+            () if stopped && course.operation.begun => {
+                never("whoever began it did not say whether it was done: look, and ask again")
+            }
+            () if stopped => act(addr, Action::SkipTransaction),
+            () if course.acted || course.operation.begun => done(),
+            () => never("its applier did not stop with an error"),
+        }
+    }
+
+    /// Transactions that the primary lacks; its own are left out, for it may be committing them.
+    pub(super) fn errant(&self, addr: &ServerAddr) -> GtidSet {
+        let errant = self.snapshot.servers.get(addr).map(|state| state.errant.clone()).unwrap_or_default();
+        self.primary.1.not_originated(&errant)
+    }
+
+    /// Why the server that the newest failover replaced may have some of these transactions alone, too.
+    fn quarantined(&self, set: &GtidSet) -> Option<&'static str> {
+        let last = self.last.filter(|last| last.phase.promoted())?;
+        let has = |seen: &Observation| set.subtract(&seen.executed) != *set;
+        if self.snapshot.last(&last.old_primary).is_some_and(has) {
+            return Some("the old primary has them too, and would follow without their rows");
+        }
+        // No look has shown what it wrote last.
+        let answers = self.snapshot.servers.get(&last.old_primary)?.answering().is_some();
+        let wrote = last.old_primary_uuid.as_ref().is_some_and(|uuid| !set.of_source(uuid).is_empty());
+        (wrote && !answers).then_some("the old primary may have them too, and does not answer")
+    }
+
+    /// The names of what a server alone has are taken on the primary, by nothing; the rows stay where they are.
+    pub(super) fn inject_empty(&self, addr: &ServerAddr, seen: &Observation, course: &Course) -> Next {
+        let (primary, at_primary) = self.primary;
+        let set = self.errant(addr);
+        let count = set.count();
+        let unmatched = seen.executed.subtract(&at_primary.executed);
+        match () {
+            () if addr == primary => never("it is the primary"),
+            () if at_primary.identity.version.flavor == Flavor::MariaDb => never("MariaDB has no such transactions"),
+            () if at_primary.at < seen.at => compared(),
+            // Overlapping probes prove nothing, so the server may have errant transactions that are not recorded yet.
+            () if set.is_empty() && !at_primary.not_originated(&unmatched).is_empty() => compared(),
+            () if set.is_empty() => done(),
+            () if self.replaced(addr) => never("it was the primary, and clients may know of them: see its quarantine"),
+            () if let Some(reason) = self.quarantined(&set) => never(reason),
+            // What was injected before looks as if it had been.
+            () if !course.begun() && self.former(addr, seen) && !self.policy.maintenance.contains(addr) => never(
+                "it may have been the primary, and clients may know of them: put it under maintenance if you are sure",
+            ),
+            () if count > INJECTED_MAX => {
+                Next::Never(format!("it has {count} transactions that the primary lacks: too many for that"))
+            }
+            () => act(primary, Action::InjectEmpty { set: first(&set) }),
+        }
+    }
+}
+
+/// Some of a set's transactions.
+fn first(set: &GtidSet) -> GtidSet {
+    let first = set.runs().next().map(|(source, first, last)| {
+        let last = last.min(first.saturating_add(INJECTED_AT_ONCE - 1));
+        format!("{source}:{first}-{last}")
+    });
+    first.and_then(|text| text.parse().ok()).unwrap_or_default()
+}

@@ -1,0 +1,308 @@
+//! When the threads and settings of one server are as they were asked for, and what is missing.
+
+use super::{Course, Next, OPENING_MS, Task};
+use crate::{
+    durability::Durability,
+    housekeeping::{Duty, has_rejoined},
+    id::ServerAddr,
+    observation::{Channel, Observation, Receiver, SemiSyncSource},
+    policy::{Mode, Policy},
+    quarantine,
+    recovery::Recovery,
+    relocation, reopen,
+    snapshot::{ServerState, Snapshot},
+    step::Action,
+    topology::Topology,
+};
+
+/// Why nobody switches it.
+const KEPT: &str = "Baton keeps semi-sync here: durability.mode";
+/// Why actions are done.
+const ASKED: &str = "it was asked for";
+
+/// What an operation is judged by.
+#[derive(Clone, Copy)]
+pub(super) struct Scene<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) topology: &'a Topology,
+    pub(super) policy: &'a Policy,
+    /// The newest failover.
+    pub(super) last: Option<&'a Recovery>,
+    /// The primary, which answers.
+    pub(super) primary: (&'a ServerAddr, &'a Observation),
+    /// The server that it is about.
+    pub(super) server: &'a ServerAddr,
+}
+
+pub(super) fn act(server: &ServerAddr, action: Action) -> Next {
+    Next::Do(vec![Duty { server: server.clone(), action, reason: ASKED }])
+}
+
+pub(super) fn never(reason: &str) -> Next {
+    Next::Never(reason.to_owned())
+}
+
+pub(super) fn done() -> Next {
+    Next::Done(String::new())
+}
+
+/// Looks at the primary tell what it lacks.
+pub(super) fn compared() -> Next {
+    Next::Wait("it is being compared with the primary".to_owned())
+}
+
+impl<'a> Scene<'a> {
+    /// What comes next; the error too, where that is told by whether a server answers.
+    pub(super) fn next(self, task: Task, course: &mut Course) -> Result<Next, Next> {
+        let addr = self.server;
+        self.known(addr)?;
+        let seen = || self.answering(addr);
+        Ok(match task {
+            Task::Relocate(source) => self.relocate(addr, &self.source(source)),
+            // The server may be lost.
+            Task::RelocateReplicas(source) => self.relocate_replicas(&self.source(source), course),
+            Task::Regroup => self.regroup(course),
+            Task::MakeCoPrimary => self.make_co_primary(addr, seen()?),
+            Task::Detach => self.detach(addr, seen()?),
+            Task::StartReplica => start(addr, seen()?, course.acted),
+            Task::StopReplica => self.stop(addr, seen()?),
+            Task::RestartReplica => restart(addr, seen()?, course.acted),
+            Task::SetReadOnly => self.close(addr, seen()?, course.operation.asked_ms),
+            // One that was left fenced, too.
+            Task::SetWritable => self.open(addr, course),
+            Task::AwaitAcknowledgements(on) => self.await_acknowledgements(addr, seen()?, on),
+            Task::Acknowledge(on) => self.acknowledge(addr, seen()?, on, course.acted),
+            Task::SkipTransaction => self.skip(addr, seen()?, course),
+            Task::InjectEmpty => self.inject_empty(addr, seen()?, course),
+            Task::ResetErrant => self.reset_errant(addr, seen()?, course),
+            Task::PurgeBinaryLogs(to) => self.purge(addr, seen()?, to, course.acted),
+            Task::FlushBinaryLogs(to) => flush(addr, seen()?, to, course.acted),
+            Task::DelayReplication(seconds) => self.delay(addr, seen()?, seconds, course),
+        })
+    }
+
+    fn source(&self, asked: Option<ServerAddr>) -> ServerAddr {
+        asked.unwrap_or_else(|| self.primary.0.clone())
+    }
+
+    /// A server of the cluster, which may be lost.
+    fn known(&self, addr: &ServerAddr) -> Result<&'a ServerState, Next> {
+        let state = self.snapshot.servers.get(addr);
+        state.ok_or_else(|| Next::Never(format!("{addr} is no server of this cluster")))
+    }
+
+    /// A server that something can be done to.
+    pub(super) fn answering(&self, addr: &ServerAddr) -> Result<&'a Observation, Next> {
+        let state = self.known(addr)?;
+        let Some(seen) = state.answering() else { return Err(Next::Wait(format!("{addr} does not answer"))) };
+        match () {
+            () if self.policy.rebuilding.contains(addr) => Err(Next::Never(format!("{addr} is being rebuilt"))),
+            () if seen.settings.offline_mode => Err(Next::Never(format!("{addr} is fenced"))),
+            () => Ok(seen),
+        }
+    }
+
+    /// That commits on the primary would wait for ever without the acknowledgements of a server.
+    pub(super) fn needed(&self, addr: &ServerAddr) -> Option<Next> {
+        let waits = |source: &&SemiSyncSource| {
+            source.wait_no_replica && source.timeout_ms >= SemiSyncSource::TIMEOUT_LOSSLESS_MS
+        };
+        self.primary.1.semi_sync.source.as_ref().filter(waits)?;
+        let durability = Durability::found(self.snapshot, self.primary.0);
+        let others = durability.ackers.iter().filter(|other| *other != addr && self.acknowledges(other)).count();
+        let few = u32::try_from(others).unwrap_or(u32::MAX) < durability.wait_count;
+        let needed = few && durability.ackers.contains(addr) && self.acknowledges(addr);
+        needed.then(|| {
+            never("commits on the primary wait for its acknowledgements: let another replica acknowledge first")
+        })
+    }
+
+    /// Whether a server acknowledges what the primary sends.
+    fn acknowledges(&self, addr: &ServerAddr) -> bool {
+        let connected = |channel: &Channel| {
+            channel.receiver == Receiver::Running && self.snapshot.source_of(channel) == Some(self.primary.0)
+        };
+        let seen = self.snapshot.servers.get(addr).and_then(|state| state.answering());
+        seen.is_some_and(|seen| seen.semi_sync.replica_active && seen.channels.iter().any(connected))
+    }
+
+    /// Why nobody should replicate from a server.
+    pub(super) fn unfit(&self, addr: &ServerAddr) -> Option<String> {
+        // Nobody else can be followed while the primary is under maintenance.
+        let exempt = addr == self.primary.0 && self.policy.maintenance.contains(addr);
+        relocation::unfit(self.snapshot, self.topology, self.policy, self.primary, addr).filter(|_| !exempt)
+    }
+
+    /// Whether housekeeping would have a server replicate from the primary again that is to replicate from `source`, or from
+    /// nobody.
+    pub(super) fn undone(&self, addr: &ServerAddr, source: Option<&ServerAddr>) -> bool {
+        let Some(last) = self.last.filter(|last| last.phase.promoted()) else { return false };
+        let left = |addr: &ServerAddr| last.left().any(|left| left == addr);
+        let expected = last.pending_replicas.contains(addr) || last.lost_replicas.contains(addr) || left(addr);
+        let behind = source.is_none_or(|source| *source == last.old_primary || left(source));
+        let rejoined = self.snapshot.last(addr).is_some_and(|seen| has_rejoined(self.snapshot, last, seen));
+        let unsettled = self.replaced(addr) && !(rejoined && source.is_some());
+        !self.policy.maintenance.contains(addr) && (unsettled || expected && behind)
+    }
+
+    /// Whether the newest failover or switchover replaced a server.
+    pub(super) fn replaced(&self, addr: &ServerAddr) -> bool {
+        self.last.is_some_and(|last| last.phase.promoted() && last.old_primary == *addr)
+    }
+
+    /// Whether a server was ever the primary, as far as can be told.
+    pub(super) fn former(&self, addr: &ServerAddr, seen: &Observation) -> bool {
+        self.replaced(addr) || quarantine::reigned(seen, Some(self.primary.1))
+    }
+
+    fn stop(&self, addr: &ServerAddr, seen: &Observation) -> Next {
+        if seen.channels.iter().all(Channel::stopped) {
+            return done();
+        }
+        match self.needed(addr) {
+            Some(needed) => needed,
+            None if self.policy.repair_replicas && !self.policy.maintenance.contains(addr) => {
+                never("Baton would start it again: put it under maintenance first")
+            }
+            None => act(addr, Action::StopReplication),
+        }
+    }
+
+    fn close(&self, addr: &ServerAddr, seen: &Observation, asked_ms: u64) -> Next {
+        // One that this process has just made has no time yet.
+        let since = |last: &Recovery| last.began_ms.is_none_or(|began_ms| began_ms >= asked_ms);
+        let made = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(addr);
+        match () {
+            () if seen.settings.closed() => done(),
+            () if addr == self.primary.0 && self.last.filter(made).is_some_and(since) => {
+                never("it became the primary after that was asked for")
+            }
+            () if addr == self.primary.0 && self.policy.failover.read_only != Mode::DetectOnly => {
+                never("Baton would make the primary writable again: failover.readOnlyPrimary")
+            }
+            () => act(addr, Action::SetReadOnly),
+        }
+    }
+
+    /// It is no action but a recovery of its own, which proves that no other server has more and writes down a reign.
+    fn open(&self, addr: &ServerAddr, course: &mut Course) -> Next {
+        let (primary, seen) = self.primary;
+        match () {
+            () if addr != primary => never("only the primary accepts writes: replace it with a MysqlSwitchover"),
+            () if seen.settings.writable() => done(),
+            // Somebody may have closed it again since.
+            () if course.operation.begun => {
+                never("whoever began it did not say whether it was done: look, and ask again")
+            }
+            () => match reopen::objection(self.snapshot, self.policy, addr, true) {
+                Some(reason) if course.recorded => Next::Never(reason),
+                Some(reason) => Next::Wait(reason),
+                None if self.snapshot.at.since_ms(course.since) >= OPENING_MS => {
+                    never("the recovery that makes it writable did not: see the newest MysqlFailover")
+                }
+                None => {
+                    course.opening = true;
+                    Next::Wait("it was not made writable in time".to_owned())
+                }
+            },
+        }
+    }
+
+    fn await_acknowledgements(&self, addr: &ServerAddr, seen: &Observation, on: bool) -> Next {
+        let Some(source) = &seen.semi_sync.source else { return never("it has no plugin for that") };
+        let acking = self.snapshot.servers.keys().filter(|other| self.acknowledges(other)).count();
+        let enough = u32::try_from(acking).unwrap_or(u32::MAX) >= source.wait_count;
+        match () {
+            () if self.policy.semi_sync.is_some() => never(KEPT),
+            () if source.enabled == on => done(),
+            () if on && addr != self.primary.0 => never("nobody acknowledges what a replica applies"),
+            () if on && !enough => never("too few replicas acknowledge: commits would wait"),
+            // Switched off, it would tell clients whose commits wait that all is well.
+            () if !on && (source.waiting > 0 || !enough && seen.settings.writable()) => {
+                never("commits wait for acknowledgements, and would be acknowledged without")
+            }
+            () => act(addr, Action::SemiSyncSource { on, wait_count: source.wait_count }),
+        }
+    }
+
+    fn acknowledge(&self, addr: &ServerAddr, seen: &Observation, on: bool, acted: bool) -> Next {
+        match seen.semi_sync.replica_enabled {
+            _ if self.policy.semi_sync.is_some() => never(KEPT),
+            None => never("it has no plugin for that"),
+            // Switched on it acknowledges from its next connection on.
+            Some(is) if is == on && (!on || acted || seen.semi_sync.replica_active) => done(),
+            Some(_) if on => act(addr, Action::Acknowledge { on }),
+            Some(_) => self.needed(addr).unwrap_or_else(|| act(addr, Action::Acknowledge { on })),
+        }
+    }
+
+    /// The server itself keeps what a connected replica still reads; one that is away could not go on. What the server alone
+    /// has is saved from its binary logs.
+    fn purge(&self, addr: &ServerAddr, seen: &Observation, to: String, acted: bool) -> Next {
+        let reads = |replica: &&ServerAddr| {
+            let seen = self.snapshot.servers.get(*replica).and_then(|state| state.answering());
+            seen.is_some_and(|seen| seen.channels.iter().all(|channel| channel.receiver == Receiver::Running))
+        };
+        match self.topology.replicas(addr).find(|replica| !reads(replica)) {
+            _ if acted => done(),
+            _ if addr != self.primary.0 && self.primary.1.at < seen.at => compared(),
+            _ if addr != self.primary.0 && !self.errant(addr).is_empty() => {
+                never("it has transactions that the primary lacks, and they are nowhere but in its binary logs")
+            }
+            Some(away) => Next::Never(format!("{away}, a replica of it, is not connected and may need them")),
+            None => act(addr, Action::PurgeBinaryLogs { to }),
+        }
+    }
+
+    fn delay(&self, addr: &ServerAddr, seen: &Observation, seconds: u32, course: &Course) -> Next {
+        let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped || !channel.applier_running;
+        match () {
+            () if addr == self.primary.0 => never("it is the primary"),
+            // Once that is begun, they are stopped for it.
+            () if !course.begun() && seen.channels.iter().any(stopped) => never("it is stopped: start it first"),
+            () if seen.channels.iter().all(|channel| channel.delay_s == u64::from(seconds)) => {
+                start(addr, seen, course.acted)
+            }
+            // No failover could count on what it alone has. Baton itself has another one acknowledge then, if there is one.
+            () if seconds > 0 && self.policy.semi_sync.is_none() && self.acknowledges(addr) => {
+                never("it acknowledges for the primary: switch that off first (DisableSemiSyncReplica)")
+            }
+            () if let Some(needed) = self.needed(addr).filter(|_| seconds > 0) => needed,
+            // An applier that was told to stop in the middle of something long does so after that.
+            () if course.failures == 1 && !course.acted => act(addr, Action::StartReplication),
+            () if course.failures > 0 => Next::Never(course.error.clone()),
+            () => act(addr, Action::DelayReplication { seconds }),
+        }
+    }
+}
+
+/// Once too often costs a file.
+fn flush(addr: &ServerAddr, seen: &Observation, to: Option<String>, acted: bool) -> Next {
+    match () {
+        () if acted => done(),
+        () if !seen.settings.log_bin => never("it has no binary log"),
+        () => act(addr, Action::FlushBinaryLogs { to }),
+    }
+}
+
+pub(super) fn start(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next {
+    let runs = |channel: &Channel| channel.receiver != Receiver::Stopped && channel.applier_running;
+    let errors = seen.channels.iter().flat_map(|channel| channel.applier_error.iter().chain(&channel.receiver_error));
+    match errors.map(|error| format!("it stopped with error {}: {}", error.code, error.message)).next() {
+        _ if seen.channels.is_empty() => never("it replicates from nobody: relocate it"),
+        _ if seen.channels.iter().all(runs) => done(),
+        Some(error) if acted => Next::Never(error),
+        _ => act(addr, Action::StartReplication),
+    }
+}
+
+fn restart(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next {
+    match () {
+        () if seen.channels.is_empty() => never("it replicates from nobody"),
+        () if acted => done(),
+        () if seen.channels.iter().any(|channel| !channel.applier_running) => {
+            never("its applier is stopped: start it first")
+        }
+        () => act(addr, Action::RestartReceiver),
+    }
+}

@@ -1,0 +1,176 @@
+//! Who is to replicate from whom, and whether it can.
+
+use std::collections::BTreeSet;
+
+use super::{
+    Course, Next,
+    goal::{Scene, act, done, never},
+};
+use crate::{
+    housekeeping::Duty,
+    id::ServerAddr,
+    observation::{Channel, Observation, Receiver},
+    relocation::{Obstacle, obstacle, silenced, toward},
+    snapshot::hearing::no_connection,
+    step::Action,
+};
+
+/// Replicas that are moved at the same time.
+const AT_ONCE: usize = 5;
+pub(super) const BROUGHT_BACK: &str =
+    "Baton would have it replicate from the primary again: put it under maintenance first";
+
+impl Scene<'_> {
+    pub(super) fn relocate(&self, addr: &ServerAddr, source: &ServerAddr) -> Next {
+        let (seen, other) = match (self.answering(addr), self.answering(source)) {
+            (Ok(seen), Ok(other)) => (seen, other),
+            (Err(next), _) | (_, Err(next)) => return next,
+        };
+        if let [channel] = &seen.channels[..]
+            && self.snapshot.source_of(channel) == Some(source)
+            && !astray(channel, source)
+        {
+            return arrived(addr, channel);
+        }
+        match () {
+            () if addr == self.primary.0 => return never("it is the primary: make a MysqlSwitchover"),
+            () if self.snapshot.leads_to(source, addr) => return Next::Never(format!("{source} replicates from it")),
+            () if let Some(reason) = self.unfit(source) => return Next::Never(format!("{source}: {reason}")),
+            () if source == self.primary.0 => {}
+            () if let Some(needed) = self.needed(addr) => return needed,
+            () if self.undone(addr, Some(source)) => return never(BROUGHT_BACK),
+            () => {}
+        }
+        match obstacle(seen, other, self.primary.1) {
+            Some(Obstacle::Never(reason)) => return Next::Never(reason),
+            Some(Obstacle::NotYet(reason)) => return Next::Wait(reason),
+            None => {}
+        }
+        let go = |action| act(addr, silenced(action, self.policy));
+        // A source that lives has what would be discarded, and the action waits for what was received.
+        if seen.channels.is_empty() || seen.channels.len() == 1 && seen.channels.iter().all(|one| one.applier_running) {
+            return go(Action::Repoint { source: source.clone(), semi_sync: None });
+        }
+        toward(seen, source).map_or_else(Next::Never, |(action, _)| go(action))
+    }
+
+    /// Moves the replicas that the server had when this began.
+    pub(super) fn relocate_replicas(&self, source: &ServerAddr, course: &mut Course) -> Next {
+        let server = self.server;
+        let known = || self.topology.replicas(server).filter(|addr| *addr != source).cloned().collect();
+        let wanted: &BTreeSet<_> = course.wanted.get_or_insert_with(known);
+        if source == server {
+            return never("they replicate from it");
+        }
+        let (mut due, mut waits, mut left, mut moved) = (Vec::new(), None, Vec::new(), 0);
+        for addr in wanted {
+            if let Err(Next::Wait(reason)) = self.answering(addr) {
+                left.push(reason);
+                continue;
+            }
+            match self.relocate(addr, source) {
+                Next::Do(duties) => due.extend(duties),
+                Next::Wait(reason) => waits = waits.or(Some(reason)),
+                Next::Done(_) => moved += 1,
+                Next::Never(reason) => left.push(format!("{addr} ({reason})")),
+            }
+        }
+        // Whether a commit waits for somebody is known of one at a time.
+        let acks = |duty: &Duty| self.snapshot.last(&duty.server).is_some_and(|seen| seen.semi_sync.acknowledges());
+        let first = due.iter().find(|duty| acks(duty)).map(|duty| duty.server.clone());
+        due.retain(|duty| !acks(duty) || first.as_ref() == Some(&duty.server));
+        due.truncate(AT_ONCE);
+        let left = if left.is_empty() { String::new() } else { format!("not moved: {}", left.join(", ")) };
+        match waits {
+            _ if !due.is_empty() => Next::Do(due),
+            Some(reason) => Next::Wait(reason),
+            None if moved == 0 && !left.is_empty() => Next::Never(left),
+            None => Next::Done(left),
+        }
+    }
+
+    /// The replica that most of the others can follow has them, of several the most advanced.
+    pub(super) fn regroup(&self, course: &mut Course) -> Next {
+        let replicas: Vec<_> =
+            self.topology.replicas(self.server).filter(|addr| self.answering(addr).is_ok()).collect();
+        let follows = |addr: &ServerAddr, leader: &ServerAddr| {
+            let pair = self.answering(addr).ok().zip(self.answering(leader).ok());
+            pair.is_some_and(|(seen, leader)| obstacle(seen, leader, self.primary.1).is_none())
+        };
+        let followers =
+            |leader: &ServerAddr| replicas.iter().filter(|addr| **addr != leader && follows(addr, leader)).count();
+        let has = |addr: &ServerAddr| self.answering(addr).map_or(0, |seen| seen.total().count());
+        let best = replicas.iter().rev().filter(|addr| self.unfit(addr).is_none());
+        // Of equals the first by address.
+        let best = best.max_by_key(|addr| (followers(addr), has(addr)));
+        let best = best.filter(|addr| followers(addr) > 0).map(|addr| (*addr).clone());
+        match course.leader.clone().or(best) {
+            Some(leader) => {
+                course.leader = Some(leader.clone());
+                self.relocate_replicas(&leader, course)
+            }
+            None if self.answering(self.server).is_err() => {
+                never("it does not answer: RelocateReplicas moves them away")
+            }
+            None if replicas.len() < 2 => done(),
+            None => never("none of its replicas can follow another"),
+        }
+    }
+
+    pub(super) fn make_co_primary(&self, addr: &ServerAddr, seen: &Observation) -> Next {
+        let (primary, at_primary) = self.primary;
+        let below = |channel: &Channel| self.snapshot.source_of(channel) == Some(primary);
+        match &at_primary.channels[..] {
+            _ if addr == primary => return never("it is the primary"),
+            [channel] if self.snapshot.source_of(channel) == Some(addr) => {
+                if !astray(channel, addr) {
+                    return arrived(primary, channel);
+                }
+            }
+            [] => {}
+            _ => return never("the primary replicates from another server"),
+        }
+        match () {
+            () if !matches!(&seen.channels[..], [channel] if below(channel)) => {
+                never("it does not replicate from the primary alone")
+            }
+            () if !seen.settings.closed() => never("it accepts writes: both would"),
+            // The primary would take them over.
+            () if let Some(reason) = self.unfit(addr) => Next::Never(reason),
+            () => match obstacle(at_primary, seen, at_primary) {
+                Some(obstacle) => Next::Never(format!("the primary cannot follow it: {}", obstacle.reason())),
+                None => act(primary, Action::Repoint { source: addr.clone(), semi_sync: None }),
+            },
+        }
+    }
+
+    pub(super) fn detach(&self, addr: &ServerAddr, seen: &Observation) -> Next {
+        if seen.channels.is_empty() {
+            return done();
+        }
+        match self.needed(addr) {
+            Some(needed) => needed,
+            None if addr == self.primary.0 || self.policy.maintenance.contains(addr) => act(addr, Action::ForgetSource),
+            None if self.undone(addr, None) || self.former(addr, seen) => never(BROUGHT_BACK),
+            None => act(addr, Action::ForgetSource),
+        }
+    }
+}
+
+/// Whether a replica looks for its source in vain at an address where that is not: a pod that was made anew has another.
+fn astray(channel: &Channel, source: &ServerAddr) -> bool {
+    let vain = channel.receiver == Receiver::Connecting && channel.receiver_error.as_ref().is_some_and(no_connection);
+    vain && channel.source.as_ref() != Some(source)
+}
+
+/// A replica points at its source.
+fn arrived(addr: &ServerAddr, channel: &Channel) -> Next {
+    match (&channel.receiver_error, channel.receiver) {
+        (_, Receiver::Running) => done(),
+        (Some(error), Receiver::Stopped) => {
+            Next::Never(format!("its receiver stopped with error {}: {}", error.code, error.message))
+        }
+        (None, Receiver::Stopped) => act(addr, Action::StartReplication),
+        (_, Receiver::Connecting) => Next::Wait("it is not connected to its source yet".to_owned()),
+    }
+}

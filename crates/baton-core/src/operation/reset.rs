@@ -1,0 +1,112 @@
+//! A replica forgets the GTIDs that it alone has. MySQL can only forget all of them, with the binary logs, and be told the
+//! others again: in between it would ask its source for everything. So it is stopped and under maintenance, where nothing starts
+//! it, and what it is to be told is written down first, for whoever has to go on.
+
+use super::{
+    Course, Next,
+    goal::{Scene, act, compared, done, never, start},
+};
+use crate::{
+    gtid::GtidSet,
+    id::ServerAddr,
+    observation::{Channel, Observation},
+    snapshot::extra,
+    step::Action,
+    version::Flavor,
+};
+
+/// Ends the reason of every failure that may have left the server so.
+pub(super) const BY_HAND: &str =
+    " (if it has its data and no GTIDs, set gtid_purged to status.kept.gtids before it starts)";
+
+/// What a server is to have after a reset.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Kept {
+    /// Its `server_uuid`: an empty server at its address must not pass for one that has all that.
+    pub uuid: String,
+    /// All that it had, but for what it alone had.
+    pub gtids: GtidSet,
+}
+
+impl Scene<'_> {
+    pub(super) fn reset_errant(&self, addr: &ServerAddr, seen: &Observation, course: &mut Course) -> Next {
+        let (primary, at_primary) = self.primary;
+        let has = &seen.executed;
+        let reset = |to: &GtidSet| act(addr, Action::ResetGtids { from: has.clone(), to: to.clone() });
+        let stopped = seen.channels.iter().all(Channel::stopped);
+        let maria = [seen, at_primary].iter().any(|one| one.identity.version.flavor == Flavor::MariaDb);
+        match &course.operation.kept {
+            _ if addr == primary => return never("it is the primary"),
+            _ if maria => return never("MariaDB has no such transactions"),
+            Some(kept) if kept.uuid != seen.identity.uuid => return never("another server is at its address now"),
+            Some(kept) if has.contains(&kept.gtids) => {}
+            Some(kept) if has.is_empty() && stopped => return reset(&kept.gtids),
+            Some(_) if has.is_empty() => return act(addr, Action::StopReplication),
+            Some(_) => return never("it has lost its GTIDs, and has committed others since: rebuild it"),
+            None if has.is_empty() && !at_primary.executed.is_empty() => {
+                return never("it has no GTIDs: where a reset took them, status.kept.gtids of that has them");
+            }
+            None => {}
+        }
+        let Some(extra) = extra(seen, at_primary) else { return compared() };
+        // The primary may be committing its own.
+        let errant = at_primary.not_originated(&extra);
+        if errant.is_empty() {
+            return self.go_on(addr, seen, course);
+        }
+        let gtids = has.subtract(&errant);
+        match (self.against_reset(addr, seen, &errant), &course.operation.kept) {
+            (Some(objection), _) => return objection,
+            // Written once, so that nobody can have read an older one.
+            (_, Some(kept)) if kept.gtids != gtids => {
+                return never("it or the primary has changed meanwhile: ask again");
+            }
+            _ if !stopped => return act(addr, Action::StopReplication),
+            (_, Some(_)) => {}
+            (_, None) => course.keep(Kept { uuid: seen.identity.uuid.clone(), gtids: gtids.clone() }),
+        }
+        reset(&gtids)
+    }
+
+    fn against_reset(&self, addr: &ServerAddr, seen: &Observation, errant: &GtidSet) -> Option<Next> {
+        let last = self.last.filter(|last| last.phase.promoted());
+        let old = last.and_then(|last| last.old_primary_uuid.as_ref());
+        let lacks = |set: &GtidSet| errant.subtract(set) == *errant;
+        let brings_none = |channel: &Channel| {
+            let source = self.snapshot.source_of(channel).and_then(|source| self.snapshot.last(source));
+            source.is_some_and(|source| lacks(&source.total())) && lacks(&channel.received)
+        };
+        Some(never(match () {
+            () if self.replaced(addr) || last.is_some_and(|last| last.left().any(|left| left == addr)) => {
+                "it was the primary, or was to be, and clients may know of them: see its quarantine"
+            }
+            () if old.is_some_and(|uuid| !errant.of_source(uuid).is_empty()) => {
+                "the old primary wrote them, and clients may know of them: see its quarantine"
+            }
+            () if self.topology.replicas(addr).next().is_some() || !seen.downstream.is_empty() => {
+                "it has replicas, which need its binary logs: move them first"
+            }
+            () if !seen.channels.iter().all(brings_none) => "its source may have them too, and would send them again",
+            () if !seen.settings.closed() => "it accepts writes: make it read-only first",
+            () if !self.policy.maintenance.contains(addr) => {
+                "nothing may start it while it has no GTIDs: put it under maintenance or downtime first"
+            }
+            () => return self.needed(addr),
+        }))
+    }
+
+    /// It has nothing of its own any more. A failover may have left it with an old primary, for which it must not acknowledge.
+    fn go_on(&self, addr: &ServerAddr, seen: &Observation, course: &Course) -> Next {
+        let started = course.steps.iter().any(|step| step.step == Action::StartReplication.name());
+        let below = |channel: &Channel| {
+            self.snapshot.source_of(channel).is_some_and(|source| self.snapshot.leads_to(source, self.primary.0))
+        };
+        match () {
+            () if !course.begun() => done(),
+            () if seen.channels.is_empty() || !seen.channels.iter().all(below) => {
+                Next::Done("it is not started, as it is not below the primary: relocate it".to_owned())
+            }
+            () => start(addr, seen, started),
+        }
+    }
+}

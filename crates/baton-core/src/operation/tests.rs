@@ -1,0 +1,376 @@
+//! Operations carried out on servers that do what they are told.
+
+mod astray;
+mod lagging;
+mod reset;
+mod unseen;
+
+use super::*;
+use crate::{
+    observation::{FailureKind, Receiver, ThreadError},
+    policy::{Mode, SemiSync},
+    testing::{
+        record::recovery,
+        snapshot::{Cluster, addr, policy, transactions},
+    },
+};
+
+/// What an action makes of the servers.
+fn done(cluster: &mut Cluster, server: &str, action: &Action) {
+    let seen = &mut cluster.server(server).observation;
+    match action {
+        Action::Repoint { source, .. } => {
+            seen.channels.clear();
+            let writable = !seen.settings.closed();
+            cluster.follow(server, source.host());
+            // A co-primary that is one stays open.
+            let settings = &mut cluster.server(server).observation.settings;
+            (settings.read_only, settings.super_read_only) = (!writable, !writable);
+        }
+        Action::StartReplication => {
+            seen.channels.iter_mut().for_each(|one| (one.receiver, one.applier_running) = (Receiver::Running, true));
+        }
+        Action::StopReplication => {
+            seen.channels.iter_mut().for_each(|one| (one.receiver, one.applier_running) = (Receiver::Stopped, false));
+        }
+        Action::SkipTransaction => seen.channels.iter_mut().for_each(|one| {
+            (one.applier_error, one.applier_running) = (None, true);
+        }),
+        Action::ForgetSource => seen.channels.clear(),
+        Action::SetReadOnly => seen.settings.read_only = true,
+        Action::SemiSyncSource { on, .. } => seen.semi_sync.source.as_mut().unwrap().enabled = *on,
+        Action::Acknowledge { on } => seen.semi_sync.replica_enabled = Some(*on),
+        Action::InjectEmpty { set } => seen.executed = seen.executed.union(set),
+        Action::ResetGtids { to, .. } => seen.executed = to.clone(),
+        Action::DelayReplication { seconds } => seen.channels[0].delay_s = u64::from(*seconds),
+        _ => {}
+    }
+}
+
+fn course(server: &str, task: Task) -> Course {
+    Course::new(Operation::new("a".to_owned(), "1".to_owned(), addr(server), task), Mono(0))
+}
+
+/// Carries an operation out to its end: how it ended, what is told, and what was done.
+fn carry(cluster: &mut Cluster, policy: &Policy, server: &str, task: Task) -> (Phase, String, Vec<String>) {
+    let mut course = course(server, task);
+    course.since = cluster.snapshot.at;
+    for _ in 0..1000 {
+        cluster.advance(200);
+        let snapshot = cluster.look();
+        let due = course.pass(&snapshot, &Topology::of(&snapshot), policy, None);
+        if course.finished() {
+            let Report { phase, message, steps, .. } = course.report();
+            return (phase, message, steps.into_iter().map(|step| format!("{} {}", step.step, step.server)).collect());
+        }
+        if !due.is_empty() {
+            course.record();
+        }
+        for Duty { server, action, .. } in due {
+            course.started(snapshot.at, &server, action.clone());
+            done(cluster, server.host(), &action);
+            course.acted(snapshot.at, &server, None);
+        }
+    }
+    panic!("it never ends: {course:?}");
+}
+
+fn succeeds(cluster: &mut Cluster, server: &str, task: Task) -> Vec<String> {
+    let (phase, message, steps) = carry(cluster, &policy(), server, task);
+    assert_eq!((phase, message.as_str()), (Phase::Succeeded, ""));
+    steps
+}
+
+fn refused(cluster: &mut Cluster, server: &str, task: Task) -> String {
+    let (phase, message, steps) = carry(cluster, &policy(), server, task);
+    assert_eq!((phase, steps), (Phase::Refused, Vec::new()), "{message}");
+    message
+}
+
+fn source_of(cluster: &Cluster, server: &str) -> Option<String> {
+    let seen = cluster.snapshot.last(&addr(server)).unwrap();
+    seen.channels.first().and_then(|channel| Some(channel.source.as_ref()?.host().to_owned()))
+}
+
+#[test]
+fn replicas_are_moved_where_they_can_go() {
+    let mut cluster = Cluster::primary_and_replicas(3);
+    assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(Some(addr("r2")))), ["Repoint r1:3306"]);
+    assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(Some(addr("r2")))), [""; 0], "it is there");
+    let ring = refused(&mut cluster, "r2", Task::Relocate(Some(addr("r1"))));
+    assert_eq!(ring, "r1:3306 replicates from it");
+    assert_eq!(succeeds(&mut cluster, "r2", Task::RelocateReplicas(None)), ["Repoint r1:3306"]);
+    assert_eq!(source_of(&cluster, "r1").as_deref(), Some("p"));
+    assert!(refused(&mut cluster, "p", Task::Relocate(Some(addr("r1")))).contains("MysqlSwitchover"));
+    for task in [Task::Relocate(None), Task::RelocateReplicas(None)] {
+        assert_eq!(refused(&mut cluster, "x", task), "x:3306 is no server of this cluster");
+    }
+    cluster.server("r3").observation.settings.log_replica_updates = false;
+    assert_eq!(
+        refused(&mut cluster, "r1", Task::Relocate(Some(addr("r3")))),
+        "r3:3306: it does not log replicated transactions"
+    );
+    cluster.fail("r3", FailureKind::Silent);
+    assert_eq!(refused(&mut cluster, "r1", Task::Relocate(Some(addr("r3")))), "r3:3306 does not answer");
+}
+
+#[test]
+fn the_most_advanced_replica_gets_the_others_and_who_cannot_follow_is_named() {
+    let mut cluster = Cluster::primary_and_replicas(4);
+    for (name, last) in [("r1", 90), ("r2", 95), ("r3", 80)] {
+        let seen = &mut cluster.server(name).observation;
+        (seen.executed, seen.channels[0].received) = (transactions(1, last), transactions(1, last));
+    }
+    let old = &mut cluster.server("r4").observation;
+    old.identity.version = crate::version::Version::mysql(5, 7, 40);
+    old.settings.log_replica_updates = false;
+    let (phase, left, steps) = carry(&mut cluster, &policy(), "p", Task::Regroup);
+    assert_eq!((phase, steps), (Phase::Succeeded, vec!["Repoint r1:3306".to_owned(), "Repoint r3:3306".to_owned()]));
+    assert_eq!(left, "not moved: r4:3306 (its version is older than the new source's)");
+    assert_eq!(source_of(&cluster, "r3").as_deref(), Some("r2"));
+}
+
+#[test]
+fn nobody_is_taken_away_for_whom_commits_wait() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(2);
+    for task in [Task::StopReplica, Task::Detach, Task::Relocate(Some(addr("r2"))), Task::Acknowledge(false)] {
+        let why = refused(&mut cluster, "r1", task);
+        assert!(why.starts_with("commits on the primary wait for its acknowledgements"), "{why}");
+    }
+    cluster.semi_sync(1);
+    assert_eq!(succeeds(&mut cluster, "r1", Task::StopReplica), ["StopReplication r1:3306"]);
+    assert!(refused(&mut cluster, "r2", Task::StopReplica).starts_with("commits on the primary wait"));
+    assert_eq!(succeeds(&mut cluster, "r1", Task::StartReplica), ["StartReplication r1:3306"]);
+    // Of several that could go one goes first, and then none.
+    let (phase, left, steps) = carry(&mut cluster, &policy(), "p", Task::RelocateReplicas(Some(addr("r2"))));
+    assert_eq!((phase, left.as_str(), steps.len()), (Phase::Succeeded, "", 1));
+}
+
+#[test]
+fn who_is_moved_does_not_acknowledge_where_baton_keeps_semi_sync() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let snapshot = cluster.look();
+    let kept = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy() };
+    let mut course = course("r1", Task::Relocate(Some(addr("r2"))));
+    let due = course.pass(&snapshot, &Topology::of(&snapshot), &kept, None);
+    assert_eq!(due[0].action, Action::Repoint { source: addr("r2"), semi_sync: Some(false) });
+}
+
+#[test]
+fn threads_and_settings_become_as_they_are_asked_for() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    assert_eq!(succeeds(&mut cluster, "r1", Task::RestartReplica), ["RestartReceiver r1:3306"]);
+    assert_eq!(succeeds(&mut cluster, "r1", Task::Detach), ["ForgetSource r1:3306"]);
+    assert_eq!(refused(&mut cluster, "r1", Task::StartReplica), "it replicates from nobody: relocate it");
+    assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(None)), ["Repoint r1:3306"]);
+    assert_eq!(succeeds(&mut cluster, "r1", Task::SetReadOnly), [""; 0]);
+    assert_eq!(refused(&mut cluster, "r1", Task::Acknowledge(true)), "it has no plugin for that");
+    let mut wants = policy();
+    wants.repair_replicas = true;
+    assert!(carry(&mut cluster, &wants, "r1", Task::StopReplica).1.contains("under maintenance first"));
+    wants.maintenance.insert(addr("r1"));
+    assert_eq!(carry(&mut cluster, &wants, "r1", Task::StopReplica).0, Phase::Succeeded);
+    wants.failover.read_only = Mode::Automatic;
+    assert!(carry(&mut cluster, &wants, "p", Task::SetReadOnly).1.contains("failover.readOnlyPrimary"));
+    cluster.server("r2").observation.settings.offline_mode = true;
+    assert_eq!(refused(&mut cluster, "r2", Task::SetReadOnly), "r2:3306 is fenced");
+}
+
+/// The newest failover: `old` was replaced by `new`, when the calendar showed `began_ms`.
+fn failover(old: &str, new: &str, began_ms: u64) -> Recovery {
+    let phase = crate::recovery::Phase::Succeeded;
+    Recovery { phase, new_primary: Some(addr(new)), began_ms: Some(began_ms), ..recovery(7, "a", &addr(old)) }
+}
+
+/// What `course` comes to at once.
+fn judged(cluster: &mut Cluster, mut course: Course, last: &Recovery) -> String {
+    course.since = cluster.snapshot.at;
+    let snapshot = cluster.look();
+    let due = course.pass(&snapshot, &Topology::of(&snapshot), &policy(), Some(last));
+    if due.is_empty() { course.report().message } else { due[0].action.name().to_owned() }
+}
+
+#[test]
+fn a_replica_that_has_become_the_primary_since_is_not_closed() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.advance(200);
+    let mut asked = course("p", Task::SetReadOnly);
+    asked.operation.asked_ms = 5_000;
+    let after = judged(&mut cluster, asked.clone(), &failover("r1", "p", 6_000));
+    assert_eq!(after, "it became the primary after that was asked for");
+    assert_eq!(judged(&mut cluster, asked, &failover("r1", "p", 4_000)), "SetReadOnly");
+}
+
+/// It would follow the primary, and nobody would see that it has other rows.
+#[test]
+fn what_the_old_primary_has_too_is_not_made_up_for() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let strays = transactions(99, 3);
+    for name in ["r1", "r2"] {
+        let executed = &mut cluster.server(name).observation.executed;
+        *executed = executed.union(&strays);
+    }
+    cluster.look();
+    cluster.advance(200);
+    let message = judged(&mut cluster, course("r1", Task::InjectEmpty), &failover("r2", "p", 1));
+    assert_eq!(message, "the old primary has them too, and would follow without their rows");
+}
+
+#[test]
+fn only_the_primary_is_made_writable_and_not_by_an_action() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    assert_eq!(succeeds(&mut cluster, "p", Task::SetWritable), [""; 0]);
+    assert!(refused(&mut cluster, "r1", Task::SetWritable).contains("MysqlSwitchover"));
+    cluster.server("p").observation.settings.read_only = true;
+    cluster.server("r1").observation.channels[0].received = transactions(1, 101);
+    assert!(refused(&mut cluster, "p", Task::SetWritable).starts_with("r1:3306 has transactions that it lacks"));
+    cluster.server("r1").observation.channels[0].received = transactions(1, 100);
+    // Asked for another server it never counts as asked for the primary.
+    for server in ["r1", "p"] {
+        let mut course = course(server, Task::SetWritable);
+        course.since = cluster.snapshot.at;
+        for recorded in [false, true] {
+            cluster.advance(200);
+            let snapshot = cluster.look();
+            let due = course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
+            assert_eq!((due.len(), course.needs_record(&due)), (0, server == "p" && !recorded));
+            let opens = course.opens(snapshot.at);
+            assert_eq!(opens, Some(&addr("p")).filter(|_| server == "p" && recorded));
+            assert_eq!(course.opens(snapshot.at.plus_ms(OPENING_MS)), None, "nobody waits for it for ever");
+            course.record();
+        }
+    }
+}
+
+#[test]
+fn who_finds_it_begun_does_not_open_a_primary_that_somebody_may_have_closed_since() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.server("p").observation.settings.read_only = true;
+    cluster.look();
+    cluster.advance(200);
+    let mut course = course("p", Task::SetWritable);
+    course.operation.begun = true;
+    let snapshot = cluster.look();
+    assert!(course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty());
+    assert_eq!((course.report().phase, course.opens(snapshot.at)), (Phase::Failed, None));
+}
+
+#[test]
+fn commits_wait_only_for_acknowledgements_that_come() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let (on, off) = (Task::AwaitAcknowledgements(true), Task::AwaitAcknowledgements(false));
+    assert_eq!(refused(&mut cluster, "p", on.clone()), "it has no plugin for that");
+    cluster.semi_sync(1);
+    assert_eq!(succeeds(&mut cluster, "p", off.clone()), ["SemiSyncSource p:3306"]);
+    assert_eq!(succeeds(&mut cluster, "p", on.clone()), ["SemiSyncSource p:3306"]);
+    assert_eq!(succeeds(&mut cluster, "p", off), ["SemiSyncSource p:3306"]);
+    ["r1", "r2"].into_iter().for_each(|name| cluster.server(name).observation.semi_sync.replica_active = false);
+    assert_eq!(refused(&mut cluster, "p", on), "too few replicas acknowledge: commits would wait");
+    cluster.server("p").observation.semi_sync.source.as_mut().unwrap().enabled = true;
+    let off = refused(&mut cluster, "p", Task::AwaitAcknowledgements(false));
+    assert_eq!(off, "commits wait for acknowledgements, and would be acknowledged without");
+}
+
+#[test]
+fn the_primary_replicates_from_a_replica_that_refuses_writes() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.server("r2").observation.settings.super_read_only = false;
+    cluster.server("r2").observation.settings.read_only = false;
+    assert_eq!(refused(&mut cluster, "r2", Task::MakeCoPrimary), "it accepts writes: both would");
+    assert_eq!(succeeds(&mut cluster, "r1", Task::MakeCoPrimary), ["Repoint p:3306"]);
+    assert_eq!(source_of(&cluster, "p").as_deref(), Some("r1"));
+    assert_eq!(refused(&mut cluster, "r2", Task::MakeCoPrimary), "the primary replicates from another server");
+}
+
+#[test]
+fn transactions_in_the_way_are_left_out_or_taken_by_nothing() {
+    let errant = |cluster: &mut Cluster| {
+        let seen = &mut cluster.server("r1").observation;
+        seen.executed = seen.executed.union(&transactions(2, 3));
+    };
+    let mut cluster = Cluster::primary_and_replicas(2);
+    assert_eq!(refused(&mut cluster, "r1", Task::SkipTransaction), "its applier did not stop with an error");
+    let channel = &mut cluster.server("r1").observation.channels[0];
+    channel.applier_running = false;
+    channel.applier_error = Some(ThreadError { code: 1062, message: "Duplicate entry".to_owned() });
+    assert_eq!(succeeds(&mut cluster, "r1", Task::SkipTransaction), ["SkipTransaction r1:3306"]);
+    errant(&mut cluster);
+    assert_eq!(succeeds(&mut cluster, "r1", Task::InjectEmpty), ["InjectEmpty p:3306"]);
+    // Clients may have been told of what a server had that was the primary once.
+    let again = |cluster: &mut Cluster, last| {
+        let seen = &mut cluster.server("r1").observation;
+        seen.executed = seen.executed.union(&transactions(2, last));
+    };
+    again(&mut cluster, 4);
+    assert!(refused(&mut cluster, "r1", Task::InjectEmpty).contains("may have been the primary"));
+    let mut sure = policy();
+    sure.maintenance.insert(addr("r1"));
+    again(&mut cluster, 100);
+    let (phase, left, steps) = carry(&mut cluster, &sure, "r1", Task::InjectEmpty);
+    assert_eq!((phase, left.as_str(), steps.len()), (Phase::Succeeded, "", 2), "a few at a time");
+}
+
+#[test]
+fn a_skip_that_somebody_else_began_is_not_done_twice() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    let channel = &mut cluster.server("r1").observation.channels[0];
+    channel.applier_running = false;
+    channel.applier_error = Some(ThreadError { code: 1062, message: "Duplicate entry".to_owned() });
+    let mut course = course("r1", Task::SkipTransaction);
+    course.operation.begun = true;
+    let snapshot = cluster.look();
+    assert!(course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty());
+    assert_eq!(course.report().phase, Phase::Failed);
+}
+
+#[test]
+fn former_primary_can_be_relocated_once_it_has_rejoined_but_not_detached() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let snapshot = cluster.look();
+    let mut last = recovery(1, "a", &addr("r1"));
+    (last.phase, last.new_primary) = (crate::recovery::Phase::Succeeded, Some(addr("p")));
+    let mut wants = policy();
+    let told = |wants: &Policy, task: Task| {
+        let mut course = course("r1", task);
+        let due = course.pass(&snapshot, &Topology::of(&snapshot), wants, Some(&last));
+        (due.len(), course.report().message)
+    };
+    let relocate = Task::Relocate(Some(addr("r2")));
+    assert_eq!(told(&wants, relocate.clone()), (1, String::new()));
+    assert_eq!(told(&wants, Task::Detach), (0, moves::BROUGHT_BACK.to_owned()));
+    wants.maintenance.insert(addr("r1"));
+    assert_eq!(told(&wants, Task::Detach).0, 1);
+    cluster.server("r1").observation.channels.clear();
+    assert_eq!(judged(&mut cluster, course("r1", relocate), &last), moves::BROUGHT_BACK);
+}
+
+#[test]
+fn binary_logs_stay_while_a_replica_that_is_away_may_need_them() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let purge = || Task::PurgeBinaryLogs("binlog.000007".to_owned());
+    assert_eq!(succeeds(&mut cluster, "p", purge()), ["PurgeBinaryLogs p:3306"]);
+    let seen = &mut cluster.server("r1").observation;
+    seen.executed = seen.executed.union(&transactions(2, 3));
+    assert!(refused(&mut cluster, "r1", purge()).contains("nowhere but in its binary logs"));
+    cluster.lose_source("r2");
+    assert!(refused(&mut cluster, "p", purge()).starts_with("r2:3306, a replica of it, is not connected"));
+}
+
+#[test]
+fn what_fails_again_and_again_is_given_up_with_the_reason() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    let mut course = course("r1", Task::StopReplica);
+    let snapshot = cluster.look();
+    course.record();
+    let reason = || ActionError::Precondition { server: addr("r1"), reason: "not now".to_owned() };
+    for _ in 0..FAILURES_MAX {
+        let due = course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
+        course.started(snapshot.at, &due[0].server, due[0].action.clone());
+        assert!(course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty(), "one at a time");
+        course.acted(snapshot.at, &addr("r1"), Some(&reason()));
+    }
+    course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
+    let Report { phase, message, steps, .. } = course.report();
+    assert_eq!((phase, message.as_str(), steps.len()), (Phase::Failed, "r1:3306: not now", 3));
+}

@@ -1,0 +1,165 @@
+//! A replica forgets the GTIDs that it alone has.
+
+use super::*;
+use crate::{gtid::GtidSet, testing::snapshot::uuid};
+
+/// r1 has three transactions of its own, and is under maintenance; what it has besides.
+fn strayed() -> (Cluster, Policy, Kept) {
+    let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
+    policy.maintenance.insert(addr("r1"));
+    let executed = &mut cluster.server("r1").observation.executed;
+    let kept = Kept { uuid: uuid(2), gtids: executed.clone() };
+    *executed = executed.union(&transactions(2, 3));
+    (cluster, policy, kept)
+}
+
+/// What is due after the next look.
+fn due(cluster: &mut Cluster, policy: &Policy, course: &mut Course, last: Option<&Recovery>) -> Vec<Duty> {
+    cluster.advance(200);
+    ["p", "r1", "r2", "p"].into_iter().for_each(|name| {
+        cluster.advance(10);
+        cluster.look_at(name);
+    });
+    course.pass(&cluster.snapshot, &Topology::of(&cluster.snapshot), policy, last)
+}
+
+/// Goes on as the engine does until it ends: what is written down, and what is done.
+fn told(cluster: &mut Cluster, policy: &Policy, mut course: Course) -> (Vec<String>, Report) {
+    let mut told = Vec::new();
+    while !course.finished() {
+        let due = due(cluster, policy, &mut course, None);
+        if course.needs_record(&due) {
+            let Report { steps, kept, .. } = course.report();
+            told.push(format!("{} steps written, GTIDs: {}", steps.len(), kept.is_some()));
+            course.record();
+            continue;
+        }
+        for Duty { server, action, .. } in due {
+            told.push(action.name().to_owned());
+            course.started(cluster.snapshot.at, &server, action.clone());
+            done(cluster, server.host(), &action);
+            course.acted(cluster.snapshot.at, &server, None);
+        }
+    }
+    (told, course.report())
+}
+
+#[test]
+fn what_it_keeps_is_written_down_after_it_stopped_and_before_it_forgets() {
+    let (mut cluster, policy, kept) = strayed();
+    let (told, end) = told(&mut cluster, &policy, course("r1", Task::ResetErrant));
+    let first = ["0 steps written, GTIDs: false", "StopReplication", "1 steps written, GTIDs: true"];
+    assert_eq!(told, [&first[..], &["ResetGtids", "StartReplication"]].concat());
+    assert_eq!((end.phase, end.steps.len(), end.kept.as_ref()), (Phase::Succeeded, 2, Some(&kept)));
+    assert_eq!(cluster.server("r1").observation.executed, kept.gtids);
+    assert_eq!(succeeds(&mut cluster, "r1", Task::ResetErrant), [""; 0], "nothing is left to do");
+}
+
+#[test]
+fn a_replica_that_was_left_without_gtids_is_never_started_so() {
+    let written = "0 steps written, GTIDs: true";
+    for (has, read, runs, wanted, end) in [
+        (0, true, false, vec![written, "ResetGtids", "StartReplication"], ""),
+        (0, true, true, vec![written, "StopReplication", "ResetGtids", "StartReplication"], ""),
+        (0, false, false, vec![], "it has no GTIDs"),
+        (7, true, false, vec![], "it has lost its GTIDs"),
+    ] {
+        let (mut cluster, _, kept) = strayed();
+        done(&mut cluster, "r1", if runs { &Action::StartReplication } else { &Action::StopReplication });
+        cluster.server("r1").observation.executed = if has == 0 { GtidSet::default() } else { transactions(1, has) };
+        let mut course = course("r1", Task::ResetErrant);
+        (course.operation.begun, course.operation.kept) = (true, read.then_some(kept));
+        // Its maintenance has ended meanwhile.
+        let (told, Report { message, .. }) = told(&mut cluster, &policy(), course);
+        assert_eq!(told, wanted, "{message}");
+        assert!(message.starts_with(end) && message.is_empty() == end.is_empty(), "{message}");
+    }
+}
+
+/// It is begun, and what is kept is written down; then something happens.
+fn meanwhile(change: impl FnOnce(&mut Cluster, &Kept)) -> (Vec<String>, Report) {
+    let (mut cluster, policy, kept) = strayed();
+    done(&mut cluster, "r1", &Action::StopReplication);
+    change(&mut cluster, &kept);
+    let mut course = course("r1", Task::ResetErrant);
+    (course.operation.begun, course.operation.kept) = (true, Some(kept));
+    told(&mut cluster, &policy, course)
+}
+
+#[test]
+fn an_empty_server_at_its_address_is_given_nothing() {
+    let (told, end) = meanwhile(|cluster, _| {
+        let seen = &mut cluster.server("r1").observation;
+        (seen.identity.uuid, seen.executed) = (uuid(9), GtidSet::default());
+    });
+    assert!(told.is_empty() && end.message.starts_with("another server"), "{told:?} {end:?}");
+}
+
+#[test]
+fn what_was_written_down_is_not_replaced() {
+    let (told, end) = meanwhile(|cluster, _| {
+        let executed = &mut cluster.server("r1").observation.executed;
+        *executed = executed.union(&transactions(1, 5000));
+    });
+    assert!(told.is_empty() && end.message.contains("changed meanwhile"), "{told:?} {end:?}");
+}
+
+/// It would acknowledge for that one beside the new one.
+#[test]
+fn it_is_not_started_towards_a_primary_that_was_replaced() {
+    let (told, end) = meanwhile(|cluster, kept| {
+        cluster.server("r1").observation.executed = kept.gtids.clone();
+        let seen = &mut cluster.server("r2").observation;
+        (seen.settings.read_only, seen.settings.super_read_only) = (false, false);
+        seen.channels.clear();
+        cluster.snapshot.primary = Some(addr("r2"));
+    });
+    assert!(told.is_empty() && end.message.starts_with("it is not started"), "{told:?} {end:?}");
+}
+
+#[test]
+fn nothing_is_forgotten_that_somebody_may_need() {
+    type Change = fn(&mut Cluster, &mut Policy, &mut Option<Recovery>);
+    fn failover(old: &str, number: u32) -> Option<Recovery> {
+        Some(Recovery { old_primary_uuid: Some(uuid(number)), ..super::failover(old, "p", 1) })
+    }
+    let cases: [(Change, &str); 6] = [
+        (|_, policy, _| policy.maintenance.clear(), "nothing may start it"),
+        (|_, _, last| *last = failover("r1", 9), "it was the primary"),
+        (|_, _, last| *last = failover("gone", 2), "the old primary wrote them"),
+        (
+            |cluster, _, _| {
+                cluster.server("r2").observation.channels.clear();
+                cluster.follow("r2", "r1");
+            },
+            "it has replicas",
+        ),
+        (
+            |cluster, _, _| {
+                cluster.server("r2").observation.executed = cluster.server("r1").observation.executed.clone();
+                cluster.server("r1").observation.channels.clear();
+                cluster.follow("r1", "r2");
+            },
+            "its source may have them",
+        ),
+        (
+            |cluster, _, _| {
+                let settings = &mut cluster.server("r1").observation.settings;
+                (settings.read_only, settings.super_read_only) = (false, false);
+            },
+            "it accepts writes",
+        ),
+    ];
+    for (change, reason) in cases {
+        let ((mut cluster, mut policy, _), mut last) = (strayed(), None);
+        change(&mut cluster, &mut policy, &mut last);
+        let mut course = course("r1", Task::ResetErrant);
+        assert_eq!(due(&mut cluster, &policy, &mut course, last.as_ref()), [], "{reason}");
+        let Report { phase, message, .. } = course.report();
+        assert!(phase == Phase::Refused && message.starts_with(reason), "{reason}: {phase:?} {message}");
+    }
+    let mut empty = strayed().0;
+    empty.server("r1").observation.executed = GtidSet::default();
+    assert!(refused(&mut empty, "r1", Task::ResetErrant).starts_with("it has no GTIDs"));
+    assert_eq!(refused(&mut strayed().0, "p", Task::ResetErrant), "it is the primary");
+}

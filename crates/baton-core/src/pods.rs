@@ -1,0 +1,257 @@
+//! Servers that are pods: one that is made anew has another IP address, and replicas go on asking for it at the old one.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
+
+use super::{
+    id::ServerAddr,
+    membership::Membership,
+    observation::{Channel, Failure, FailureKind, Identity, Observation, Receiver},
+    policy::Policy,
+    snapshot::Snapshot,
+    time::Mono,
+    version::Flavor,
+};
+
+/// Where the server with this UUID is by now that was at `was`: in a pod that was made anew. `None`: it is nowhere else, or may be there
+/// still, and who shows its UUID is a copy. That is so while Kubernetes knows a pod with that address and nobody else was seen there.
+#[must_use]
+pub fn moved<'a>(was: &ServerAddr, uuid: &str, snapshot: &Snapshot, policy: &'a Policy) -> Option<&'a ServerAddr> {
+    let shown = |addr: &ServerAddr| Some(snapshot.servers.get(addr)?.answering()?.identity.uuid.as_str());
+    let left = taken(was, uuid, snapshot) || shown(was).is_none() && !policy.servers.contains_key(was);
+    if !left {
+        return None;
+    }
+    let mut there = policy.servers.keys().filter(|addr| policy.is_pod(addr) && shown(addr) == Some(uuid));
+    let now = there.next()?;
+    there.next().is_none().then_some(now)
+}
+
+/// Whether the newest look at an address that was answered showed another server than the one with this UUID.
+fn taken(addr: &ServerAddr, uuid: &str, snapshot: &Snapshot) -> bool {
+    snapshot.last(addr).is_some_and(|seen| seen.identity.uuid != uuid)
+}
+
+/// The server with this UUID as it was last seen, and where, if it is at one address alone and does not answer there.
+fn away<'a>(uuid: &str, snapshot: &'a Snapshot) -> Option<(&'a ServerAddr, &'a Observation)> {
+    let known = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state, state.last.as_ref()?)));
+    let mut same = known.filter(|(_, _, seen)| seen.identity.uuid == uuid);
+    let (addr, state, seen) = same.next()?;
+    (same.next().is_none() && state.answering().is_none()).then_some((addr, seen))
+}
+
+/// The same by the UUID that this process saw last at `was`; where it saw none, by that in the newest failover, `last`, or in the list of ackers,
+/// or as its replicas know it.
+#[must_use]
+pub fn moved_away<'a, 'b>(
+    was: &ServerAddr,
+    last: impl Iterator<Item = (&'b ServerAddr, &'b String)>,
+    snapshot: &'b Snapshot,
+    policy: &'a Policy,
+) -> Option<&'a ServerAddr> {
+    if policy.servers.contains_key(was) {
+        return None;
+    }
+    if let Some((state, seen)) = snapshot.servers.get(was).and_then(|state| Some((state, state.last.as_ref()?))) {
+        // One that the owner never named was no pod, and MariaDB has nothing that nobody else can have.
+        let sure = state.named && seen.identity.version.flavor == Flavor::MySql;
+        return moved(was, &seen.identity.uuid, snapshot, policy).filter(|_| sure);
+    }
+    let channels = snapshot.servers.values().filter_map(|state| state.last.as_ref()).flat_map(|seen| &seen.channels);
+    let told = channels.filter_map(|channel| Some((channel.source.as_ref()?, channel.source_uuid.as_ref()?)));
+    let written = snapshot.ledger.uuids().chain(last);
+    let known: BTreeSet<_> = told.chain(written).filter(|(addr, _)| *addr == was).map(|(_, uuid)| uuid).collect();
+    // An address may have been one server's and then another's.
+    let uuid = known.first().filter(|_| known.len() == 1)?;
+    moved(was, uuid, snapshot, policy)
+}
+
+/// Where servers are by now that are written down at other addresses as the primary or its ackers, by UUID. One that is away while another
+/// one has its address is where [`exchange`] has put it.
+#[must_use]
+pub fn whereabouts(snapshot: &Snapshot, policy: &Policy) -> BTreeMap<String, ServerAddr> {
+    let now = |(was, uuid): (&ServerAddr, &String)| {
+        let put = || away(uuid, snapshot).filter(|_| taken(was, uuid, snapshot)).map(|(addr, _)| addr);
+        Some((uuid.clone(), moved(was, uuid, snapshot, policy).or_else(put)?.clone()))
+    };
+    snapshot.ledger.uuids().filter_map(now).collect()
+}
+
+/// By what the pod at `addr` is known when it is made anew: the UUID that it shows, or that is `written` down. `None` also where a copy shows the
+/// same. MariaDB has nothing that nobody else can have. `here`: it is there still; else another one may be by now.
+#[must_use]
+pub fn uuid(
+    addr: &ServerAddr,
+    here: bool,
+    written: Option<&Membership>,
+    snapshot: &Snapshot,
+    policy: &Policy,
+) -> Option<(ServerAddr, String)> {
+    let seen = snapshot.last(addr);
+    if seen.is_some_and(|seen| seen.identity.version.flavor != Flavor::MySql) {
+        return None;
+    }
+    // One that is being made anew just now is none of the owner's at this address any more.
+    let named = snapshot.servers.get(addr).is_some_and(|state| state.named);
+    let was_pod = named && !policy.servers.contains_key(addr) && policy.has_pods();
+    let shown = seen.filter(|_| policy.is_pod(addr) || was_pod).map(|seen| &seen.identity.uuid);
+    let written = written.and_then(|known| known.uuids.get(addr));
+    let uuid = if here { shown.or(written) } else { written.or(shown) }?;
+    let shows = |seen: &&Observation| seen.identity.uuid == *uuid;
+    let copies = snapshot.servers.values().filter_map(|state| state.last.as_ref()).filter(shows).count();
+    (copies <= 1).then(|| (addr.clone(), uuid.clone()))
+}
+
+/// Where the server was before that a look at `now` shows, if another one was there until now: it is in a pod that was made anew. `None`
+/// also where it may be a copy. MariaDB has nothing that nobody else can have.
+#[must_use]
+pub fn came_from<'a>(
+    now: &ServerAddr,
+    seen: &Observation,
+    snapshot: &'a Snapshot,
+    policy: &Policy,
+) -> Option<&'a ServerAddr> {
+    let Identity { uuid, hostname, version, .. } = &seen.identity;
+    if !policy.is_pod(now) || version.flavor != Flavor::MySql || !taken(now, uuid, snapshot) {
+        return None;
+    }
+    let (was, before) = away(uuid, snapshot)?;
+    // A copy has another host.
+    let left = before.identity.hostname == *hostname || !policy.servers.contains_key(was);
+    left.then_some(was)
+}
+
+/// What is known of the server at `was` goes on at `now`, where a look that ended `at` that moment found it. Whoever was known there gets
+/// what is left.
+pub fn exchange(snapshot: &mut Snapshot, was: &ServerAddr, now: &ServerAddr, at: Mono) {
+    rename(&mut snapshot.servers, was, now);
+    if let Some(state) = snapshot.servers.get_mut(now) {
+        // It was away, whether a look shows that or not.
+        state.mute_looks = state.mute_looks.max(1);
+    }
+    // That look did not find the other one.
+    let failure = Failure { at, kind: FailureKind::Silent, message: "another server has its address".to_owned() };
+    snapshot.apply(was, Err(failure));
+    if let Some(primary) = &mut snapshot.primary {
+        *primary = swapped(primary, was, now);
+    }
+}
+
+/// An address once the server at `was` is at `now`. Whoever was known there is there no more, and gets what is left.
+#[must_use]
+pub fn swapped(addr: &ServerAddr, was: &ServerAddr, now: &ServerAddr) -> ServerAddr {
+    match () {
+        () if addr == was => now.clone(),
+        () if addr == now => was.clone(),
+        () => addr.clone(),
+    }
+}
+
+/// The same of what is known by address.
+pub fn rename<T>(known: &mut BTreeMap<ServerAddr, T>, was: &ServerAddr, now: &ServerAddr) {
+    let before = std::mem::take(known).into_iter();
+    known.extend(before.map(|(addr, value)| (swapped(&addr, was, now), value)));
+}
+
+/// Whether a channel of `replica` that is not connected names an IP address that its source, a pod which is at `source` now, has not.
+/// Names are people's, and lead to wherever it is. So may the address that a replica from outside was told.
+#[must_use]
+pub fn misses(replica: &ServerAddr, channel: &Channel, source: &ServerAddr, policy: &Policy) -> bool {
+    let ip = |addr: &ServerAddr| addr.host().parse::<IpAddr>().ok();
+    let elsewhere = channel.source.as_ref().and_then(ip).is_some_and(|named| ip(source) != Some(named));
+    policy.is_pod(source) && policy.is_pod(replica) && elsewhere && channel.receiver != Receiver::Running
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        policy::ServerFacts,
+        testing::snapshot::{Cluster, addr, policy, uuid},
+        version::Version,
+    };
+
+    /// Kubernetes has pods with these addresses.
+    fn of(pods: &[&str]) -> Policy {
+        let pod = |name: &&str| (addr(name), ServerFacts { pod: true, ..ServerFacts::default() });
+        Policy { servers: pods.iter().map(pod).collect(), ..policy() }
+    }
+
+    /// `r1` is dead, and `new` shows its UUID.
+    #[test]
+    fn a_pod_has_moved_if_nothing_is_left_of_it_where_it_was() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.add("new").observation.identity.uuid = uuid(2);
+        cluster.fail("r1", FailureKind::Silent);
+        let moved = |pods: &[&str], cluster: &mut Cluster| {
+            super::moved(&addr("r1"), &uuid(2), &cluster.look(), &of(pods)).cloned()
+        };
+        assert_eq!(moved(&["p", "new"], &mut cluster), Some(addr("new")));
+        assert_eq!(moved(&["p", "new", "r1"], &mut cluster), None, "it may be out of reach");
+        assert_eq!(moved(&["p"], &mut cluster), None, "it is no pod");
+        cluster.server("r1").failure = None;
+        assert_eq!(moved(&["p", "new"], &mut cluster), None, "it is a copy");
+        cluster.server("r1").observation.identity.uuid = uuid(9);
+        assert_eq!(moved(&["p", "new", "r1"], &mut cluster), Some(addr("new")), "another server has its address");
+        cluster.fail("r1", FailureKind::Silent);
+        assert_eq!(moved(&["p", "new", "r1"], &mut cluster), Some(addr("new")), "the other one is silent, too");
+        cluster.add("copy").observation.identity.uuid = uuid(2);
+        assert_eq!(moved(&["p", "new", "copy"], &mut cluster), None, "either may be the copy");
+    }
+
+    /// The UUID of `r1` is shown where `r2` was.
+    #[test]
+    fn a_pod_is_known_again_where_another_one_was_unless_it_may_be_a_copy() {
+        let came_from = |host: &str, pods: &[&str], answers: bool| {
+            let mut cluster = Cluster::primary_and_replicas(2);
+            cluster.look();
+            let mut seen = cluster.server("r1").observation.clone();
+            host.clone_into(&mut seen.identity.hostname);
+            cluster.server("r1").failure = (!answers).then_some(FailureKind::Silent);
+            super::came_from(&addr("r2"), &seen, &cluster.look(), &of(pods)).cloned()
+        };
+        assert_eq!(came_from("r1", &["r1", "r2"], false), Some(addr("r1")), "another pod may be there by now");
+        assert_eq!(came_from("r3", &["r2"], false), Some(addr("r1")), "nobody is there any more");
+        assert_eq!(came_from("r3", &["r1", "r2"], false), None, "it may be there, and out of reach");
+        assert_eq!(came_from("r1", &["r2"], true), None, "it is there");
+        assert_eq!(came_from("r1", &["r1"], false), None, "this is no pod");
+    }
+
+    #[test]
+    fn a_pod_is_known_by_what_nobody_else_can_have() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let (ackers, uuids) = ([addr("r1")].into(), [(addr("r1"), uuid(2))].into());
+        let written = Membership { source: addr("p"), acks: 1, ackers, uuids };
+        let known = |cluster: &mut Cluster| {
+            super::uuid(&addr("r1"), true, Some(&written), &cluster.look(), &of(&["r1"])).map(|(_, uuid)| uuid)
+        };
+        assert_eq!(known(&mut cluster), Some(uuid(2)));
+        cluster.snapshot.adopt([&addr("r1")]);
+        let deleted = |pods| super::uuid(&addr("r1"), false, None, &cluster.snapshot, &of(pods)).is_some();
+        assert!(deleted(&["p"]) && !deleted(&[]), "it was deleted before it was written down, or never was a pod");
+        cluster.add("copy").observation.identity.uuid = uuid(2);
+        assert_eq!(known(&mut cluster), None, "either may be the copy");
+        cluster.server("copy").observation.identity.uuid = uuid(9);
+        cluster.server("r1").observation.identity.version = Version::mariadb(10, 11, 6);
+        assert_eq!(known(&mut cluster), None, "it is a number, whatever is written");
+    }
+
+    #[test]
+    fn a_pod_is_missed_at_another_ip_address_alone() {
+        let mut channel = Cluster::primary_and_replicas(1).server("r1").observation.channels[0].clone();
+        channel.receiver = Receiver::Connecting;
+        let source = addr("10.0.0.1");
+        let pod = ServerFacts { pod: true, ..ServerFacts::default() };
+        let servers = [(source.clone(), pod.clone()), (addr("r1"), pod)].into();
+        let policy = Policy { servers, ..policy() };
+        let mut missed = |named: &str| {
+            channel.source = Some(named.parse().unwrap());
+            misses(&addr("r1"), &channel, &source, &policy)
+        };
+        assert!(missed("10.0.0.9:3306"));
+        assert!(!missed("10.0.0.1:3307"), "it is there, behind another port");
+        assert!(!missed("name-of-p:3306"));
+    }
+}

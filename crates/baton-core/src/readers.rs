@@ -1,0 +1,248 @@
+//! Which replicas reading clients are sent to. A replica that lags at the limit, or misses one look, does not come and go.
+
+use std::collections::BTreeSet;
+
+use super::{
+    id::ServerAddr,
+    observation::{FailureKind, Observation},
+    policy::Policy,
+    snapshot::{Reach, ServerState, Snapshot},
+    status::{Quarantined, Role},
+    topology::Topology,
+};
+
+/// One that was left out comes back when it lags no more than this part of the limit.
+const BACK: f64 = 0.5;
+/// One that does not answer is kept for so long, in milliseconds, unless nobody listens there.
+const SILENT_MS: u64 = 3000;
+
+/// What the choice is made from.
+#[derive(Debug, Clone, Copy)]
+pub struct Scene<'a> {
+    /// What is known of the servers.
+    pub snapshot: &'a Snapshot,
+    /// Who replicates from whom.
+    pub topology: &'a Topology,
+    /// The owner's wishes.
+    pub policy: &'a Policy,
+    /// Servers with transactions of their own.
+    pub quarantined: &'a [Quarantined],
+    /// A recovery is under way: receivers are stopped for it, and replicas cannot tell their lag.
+    pub moving: bool,
+}
+
+impl Scene<'_> {
+    fn excluded(&self, addr: &ServerAddr) -> bool {
+        let replica = matches!(self.topology.role_of(addr), Role::Replica | Role::IntermediatePrimary);
+        let alone = self.quarantined.iter().any(|one| one.server == *addr);
+        !replica || alone || self.policy.maintenance.contains(addr) || self.policy.rebuilding.contains(addr)
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = (&ServerAddr, &ServerState)> {
+        self.snapshot.servers.iter().filter(|(addr, _)| !self.excluded(addr))
+    }
+
+    /// Whether replicas can be expected to tell how far they are behind.
+    fn tells_lag(&self) -> bool {
+        let primary = self.snapshot.primary.as_ref().and_then(|addr| self.snapshot.servers.get(addr));
+        !self.moving && primary.is_some_and(|state| state.answering().is_some())
+    }
+}
+
+/// The replicas that clients may read from. `before`: those of the last time; they stay when no replica answers, for
+/// clients may see more than Baton does. `None`: not every server was looked at yet.
+#[must_use]
+pub fn readers(scene: &Scene<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
+    if !scene.replicas().any(|(_, state)| state.answering().is_some()) {
+        return before.map(|before| before.iter().filter(|addr| !scene.excluded(addr)).cloned().collect());
+    }
+    if before.is_none() && scene.snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
+        return None;
+    }
+    let reading = &scene.policy.reading;
+    let mut found = BTreeSet::new();
+    let mut late = Vec::new();
+    for (addr, state) in scene.replicas() {
+        let was = before.is_some_and(|before| before.contains(addr));
+        let Some(seen) = present(scene.snapshot, state, was) else { continue };
+        // One that is late on purpose.
+        if seen.channels.iter().any(|channel| channel.delay_s > 0) {
+            continue;
+        }
+        match (lag_s(seen), reading.max_lag_s) {
+            (Some(lag), Some(most)) if lag > if was { most } else { most * BACK } => late.push((!was, lag, addr)),
+            (Some(_), _) => drop(found.insert(addr.clone())),
+            (None, _) if was && !scene.tells_lag() => drop(found.insert(addr.clone())),
+            (None, _) => late.push((!was, f64::INFINITY, addr)),
+        }
+    }
+    late.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
+    let missing = reading.min.saturating_sub(found.len());
+    found.extend(late.into_iter().take(missing).map(|(.., addr)| addr.clone()));
+    Some(found)
+}
+
+/// What was last seen of a server that clients can talk to, as far as is known.
+fn present<'a>(snapshot: &Snapshot, state: &'a ServerState, was: bool) -> Option<&'a Observation> {
+    let seen = match state.reach() {
+        Reach::Answering(seen) => Some(seen),
+        Reach::Failing(failure) if failure.kind != FailureKind::Refused && was => {
+            let since = state.failing_since.unwrap_or(failure.at);
+            state.last.as_ref().filter(|_| failure.kind.alive() || snapshot.at.since_ms(since) < SILENT_MS)
+        }
+        _ => None,
+    };
+    seen.filter(|seen| !seen.settings.offline_mode)
+}
+
+/// How far a replica is behind: by the owner's query, else by what the server says. `None`: it cannot tell, as when it
+/// does not replicate.
+#[expect(clippy::cast_precision_loss, reason = "a lag beyond 2^53 s is one")]
+fn lag_s(seen: &Observation) -> Option<f64> {
+    let told = seen.channels.iter().map(|channel| channel.seconds_behind.map(|lag| lag as f64));
+    let replicates = told.collect::<Option<Vec<_>>>().filter(|told| !told.is_empty());
+    let worst = replicates.map(|told| told.into_iter().fold(0.0, f64::max));
+    worst.map(|worst| seen.facts.lag_s.unwrap_or(worst))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        policy::Reading,
+        status::Acknowledged,
+        testing::snapshot::{Cluster, addr, policy},
+    };
+
+    /// Who is read from, by name, when `before` were.
+    fn read(cluster: &mut Cluster, policy: &Policy, before: &[&str]) -> Vec<String> {
+        let snapshot = cluster.look();
+        let (before, topology) = (before.iter().map(|name| addr(name)).collect(), Topology::of(&snapshot));
+        let scene = Scene { snapshot: &snapshot, topology: &topology, policy, quarantined: &[], moving: false };
+        let found = readers(&scene, Some(&before)).unwrap();
+        found.iter().map(|addr| addr.host().to_owned()).collect()
+    }
+
+    fn wished(max_lag_s: Option<f64>, min: usize) -> Policy {
+        Policy { reading: Reading { max_lag_s, min }, ..policy() }
+    }
+
+    fn lag(cluster: &mut Cluster, name: &str, lag: Option<u64>) {
+        cluster.server(name).observation.channels[0].seconds_behind = lag;
+    }
+
+    #[test]
+    fn replicas_are_read_from_and_the_primary_is_not() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        assert_eq!(read(&mut cluster, &wished(None, 1), &[]), ["r1", "r2", "r3"]);
+        let mut kept_out = wished(None, 1);
+        kept_out.maintenance.insert(addr("r2"));
+        kept_out.rebuilding.insert(addr("r3"));
+        assert_eq!(read(&mut cluster, &kept_out, &["r2", "r3"]), ["r1"]);
+    }
+
+    #[test]
+    fn one_that_lags_at_the_limit_does_not_come_and_go() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        let policy = wished(Some(10.0), 1);
+        for (behind, was, is) in [(10, true, true), (11, true, false), (10, false, false), (5, false, true)] {
+            lag(&mut cluster, "r2", Some(behind));
+            let before = if was { &["r1", "r2"][..] } else { &["r1"] };
+            let found = read(&mut cluster, &policy, before);
+            assert_eq!(found.len() == 2, is, "{behind} {was}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn the_least_late_stay_when_too_few_would_be_left() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        for (name, behind) in [("r1", Some(500)), ("r2", Some(60)), ("r3", None)] {
+            lag(&mut cluster, name, behind);
+        }
+        assert_eq!(read(&mut cluster, &wished(Some(10.0), 1), &[]), ["r2"]);
+        assert_eq!(read(&mut cluster, &wished(Some(10.0), 2), &[]), ["r1", "r2"]);
+        assert_eq!(read(&mut cluster, &wished(Some(10.0), 1), &["r1"]), ["r1"], "who is read from stays");
+        assert!(read(&mut cluster, &wished(Some(10.0), 0), &["r1"]).is_empty());
+    }
+
+    #[test]
+    fn replicas_are_read_from_while_the_primary_is_dead() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        cluster.fail("p", FailureKind::Refused);
+        lag(&mut cluster, "r1", None);
+        lag(&mut cluster, "r2", None);
+        assert_eq!(read(&mut cluster, &wished(Some(10.0), 1), &["r1", "r2"]), ["r1", "r2"]);
+    }
+
+    #[test]
+    fn one_missed_look_costs_nobody_a_reader() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        cluster.look();
+        cluster.fail("r1", FailureKind::Silent);
+        cluster.fail("r2", FailureKind::Refused);
+        let policy = wished(None, 1);
+        assert_eq!(read(&mut cluster, &policy, &["r1", "r2", "r3"]), ["r1", "r3"], "nobody listens at r2");
+        assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "it has to answer first");
+        cluster.advance(SILENT_MS);
+        assert_eq!(read(&mut cluster, &policy, &["r1", "r3"]), ["r3"]);
+        cluster.fail("r3", FailureKind::Silent);
+        cluster.advance(SILENT_MS);
+        assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "Baton may be the one who is cut off");
+    }
+
+    #[test]
+    fn one_that_is_late_on_purpose_is_not_read_from() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.server("r2").observation.channels[0].delay_s = 3600;
+        for limit in [None, Some(9000.0)] {
+            assert_eq!(read(&mut cluster, &wished(limit, 2), &[]), ["r1"]);
+        }
+    }
+
+    #[test]
+    fn while_clients_are_moved_replicas_cannot_tell_their_lag() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        lag(&mut cluster, "r1", None);
+        lag(&mut cluster, "r2", None);
+        let (snapshot, policy, before) = (cluster.look(), wished(Some(10.0), 0), [addr("r1"), addr("r2")].into());
+        let topology = Topology::of(&snapshot);
+        let scene = Scene { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: true };
+        assert_eq!(readers(&scene, Some(&before)), Some(before.clone()));
+        assert_eq!(readers(&Scene { moving: false, ..scene }, Some(&before)), Some(BTreeSet::new()));
+    }
+
+    #[test]
+    fn nobody_reads_from_a_quarantined_replica_however_few_are_left() {
+        let (snapshot, policy) = (Cluster::primary_and_replicas(2).look(), wished(None, 2));
+        let quarantined = &[Quarantined {
+            server: addr("r2"),
+            version: snapshot.last(&addr("r2")).unwrap().identity.version,
+            record: None,
+            extra: None,
+            acknowledged: Acknowledged::Possible,
+            reason: String::new(),
+        }];
+        let topology = &Topology::of(&snapshot);
+        let scene = Scene { snapshot: &snapshot, topology, policy: &policy, quarantined, moving: false };
+        assert_eq!(readers(&scene, Some(&[addr("r1"), addr("r2")].into())), Some([addr("r1")].into()));
+    }
+
+    /// A process that has just begun must not lead everybody away.
+    #[test]
+    fn nobody_can_say_before_every_server_was_looked_at() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.server("r2").looked_at = false;
+        let (snapshot, policy) = (cluster.look(), wished(None, 1));
+        let topology = Topology::of(&snapshot);
+        let scene =
+            Scene { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: false };
+        assert_eq!(readers(&scene, None), None);
+        cluster.server("r2").looked_at = true;
+        for name in ["r1", "r2"] {
+            cluster.fail(name, FailureKind::Credentials);
+        }
+        let snapshot = cluster.look();
+        assert_eq!(readers(&Scene { snapshot: &snapshot, ..scene }, None), None, "none lets Baton in");
+    }
+}

@@ -1,0 +1,71 @@
+//! What a recovery leaves behind when its record is gone: whoever carried it out stops at once, and nobody carries it on.
+
+use super::{Phase, machine::Machine};
+use crate::id::ServerAddr;
+
+impl Machine {
+    /// Replicas whose receivers this recovery has stopped, or may have, and not started since. None once another server may have
+    /// taken the place of the old primary: for that one nobody is to acknowledge any more.
+    #[must_use]
+    pub fn left_stopped(&self) -> Vec<ServerAddr> {
+        let replaced = self.members.values().any(|member| member.opened) || self.has_begun();
+        // Who opens the primary again starts receivers that others had stopped.
+        let held = self.members.iter().filter(|(_, member)| member.held && !replaced && !self.record.cause.reopens());
+        held.map(|(addr, _)| addr.clone()).collect()
+    }
+
+    /// Whether it is neither to be undone by starting receivers nor to be begun anew: replicas were led to the server that was to take
+    /// over, which may have been let in, or the old primary refuses clients for a switchover. The record of a failover that a person
+    /// forces is that person's: nobody else makes it again.
+    #[must_use]
+    pub fn left_halfway(&self) -> bool {
+        let led = self.members.values().any(|member| member.moved || member.opened || member.reigned);
+        // Whoever executed this before may have let clients in, though that server is closed by now.
+        let begun = led || self.has_begun();
+        let cause = &self.record.cause;
+        let handing_over = cause.hands_over() && self.record.phase != Phase::Pending;
+        (begun || handing_over) && !cause.is_forced() && !cause.reopens()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        id::Epoch,
+        observation::FailureKind,
+        recovery::{
+            Cause,
+            machine::{Event, Gate},
+        },
+        testing::snapshot::{Cluster, addr, policy, transactions},
+    };
+
+    #[test]
+    fn receivers_are_left_stopped_until_another_server_may_be_the_primary() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        cluster.fail("p", FailureKind::Silent);
+        let snapshot = cluster.look();
+        let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
+        let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(7), "a", snapshot.at);
+        let gate = Gate { now: snapshot.at, leader_until: snapshot.at.plus_ms(2000) };
+        machine.step(gate, Event::Start);
+        assert!(machine.left_stopped().is_empty());
+        machine.step(gate, Event::Begun(Ok(())));
+        assert_eq!(machine.left_stopped(), [addr("r1"), addr("r2")]);
+        assert!(!machine.left_halfway());
+        machine.members.get_mut(&addr("r1")).unwrap().opened = true;
+        assert!(machine.left_stopped().is_empty() && machine.left_halfway());
+        let mut record = machine.record().clone();
+        (record.phase, record.new_primary) = (Phase::Fencing, Some(addr("r1")));
+        let mut next = Machine::resume(record, &snapshot, &policy(), "b", (snapshot.at, 0));
+        for last in [0, 1] {
+            let chosen = next.members.get_mut(&addr("r1")).unwrap();
+            (chosen.stopped, chosen.opened) = (true, false);
+            let seen = chosen.seen.as_mut().unwrap();
+            seen.executed = seen.executed.union(&transactions(2, last));
+            assert_eq!(next.left_halfway(), last > 0, "{last} transactions of its own");
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! After the new primary is writable and routed: the other replicas follow it, what cannot follow is
+//! listed, the record is closed.
+
+use super::{
+    Phase,
+    machine::{ACTION_MS, Effect, Gate, Machine},
+    member::Member,
+    stage::Stage,
+};
+use crate::{id::ServerAddr, observation::Observation, step::Action};
+
+/// How long the other replicas are waited for before the rest is left to housekeeping, in milliseconds.
+const COMPLETE_MS: u64 = 30_000;
+
+impl Machine {
+    pub(super) fn enter_completing(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        self.enter(Stage::Complete, Phase::Writable, gate);
+        self.record.message = String::new();
+        effects.push(Effect::Save);
+        // Also before it is left: who starts again with a source looks like a replica of it.
+        if let Some(winner) = self.record.new_primary.clone() {
+            self.act(gate, &winner, Action::ForgetSource, ACTION_MS, effects);
+        }
+        self.detach_lost(gate, effects);
+        if self.leaves_when_writable() {
+            self.stage = Stage::Leave;
+            return;
+        }
+        for member in self.members.values_mut() {
+            member.failures = 0;
+        }
+    }
+
+    /// Who cannot follow the new primary forgets the old one too: it would acknowledge for that one when both start again.
+    fn detach_lost(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let due = |addr: &ServerAddr, member: &Member| {
+            let done = member.seen.as_ref().is_some_and(Observation::done_with_source);
+            member.stopped && done && self.record.new_primary.as_ref() != Some(addr) && self.lost_reason(addr).is_some()
+        };
+        let lost = self.members.iter().filter(|(addr, member)| due(addr, member));
+        for addr in lost.map(|(addr, _)| addr.clone()).collect::<Vec<_>>() {
+            self.act(gate, &addr, Action::ForgetSource, ACTION_MS, effects);
+        }
+    }
+
+    pub(super) fn advance_completion(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        self.advance_routing(gate, effects);
+        let winner = self.record.new_primary.clone();
+        let others: Vec<_> = self.members.keys().filter(|addr| Some(*addr) != winner.as_ref()).cloned().collect();
+        for addr in &others {
+            self.move_replica(addr, gate, effects);
+        }
+        let busy = self.busy.keys().any(|addr| *addr != self.record.old_primary);
+        let in_doubt = self.members.values_mut().any(|member| member.in_doubt(gate.now));
+        if (busy || in_doubt) && gate.now.since_ms(self.stage_since) < COMPLETE_MS {
+            return;
+        }
+        let follows = |addr: &ServerAddr| self.members.get(addr).is_some_and(|member| member.follows);
+        let left: Vec<_> = others.into_iter().filter(|addr| !follows(addr)).collect();
+        let (lost, pending): (_, Vec<_>) = left.into_iter().partition(|addr| self.lost_reason(addr).is_some());
+        self.record.lost_replicas = lost;
+        self.record.pending_replicas.retain(|carried| !self.members.contains_key(carried));
+        self.record.pending_replicas.extend(pending);
+        self.record.timings.completed = Some(self.elapsed(gate));
+        // A replica that was waited for is pending now.
+        self.record.message = String::new();
+        self.enter(Stage::Done, Phase::Succeeded, gate);
+        effects.push(Effect::Save);
+        effects.push(Effect::Finish);
+    }
+}

@@ -1,0 +1,55 @@
+//! Servers of which a person says that they are gone for good: nobody waits for them.
+
+use super::{Evidence, machine::Machine, stage::Stage};
+use crate::{id::ServerAddr, policy::Policy, snapshot::Snapshot};
+
+impl Machine {
+    /// Need not stop these servers any more. What they alone had acknowledged is lost, as far as the owner wants that now. False: it
+    /// is too late for that, or a healthy primary hands over.
+    pub fn give_up_on(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
+        if !matches!(self.stage, Stage::Begin | Stage::Fence) || self.record.cause.hands_over() {
+            return false;
+        }
+        let old = self.record.old_primary.clone();
+        self.durability = std::mem::take(&mut self.durability).without(gone, snapshot, &old);
+        self.record.ackers = self.durability.ackers.iter().cloned().collect();
+        self.record.gone_ackers = self.durability.gone.iter().cloned().collect();
+        self.record.unknown_ackers = self.durability.unknown_ackers;
+        self.record.lossless = self.durability.lossless;
+        let at_ms = i64::try_from(snapshot.at.since_ms(self.first_sign)).unwrap_or(i64::MAX);
+        let saw = "is gone for good, as a person vouches".to_owned();
+        let vouched = |server: &ServerAddr| Evidence { server: server.clone(), saw: saw.clone(), at_ms };
+        self.record.evidence.extend(gone.iter().map(vouched));
+        self.policy = policy.clone();
+        if self.stage == Stage::Fence {
+            self.save_again_at.get_or_insert(self.stage_since);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        id::Epoch,
+        observation::FailureKind,
+        recovery::Cause,
+        testing::snapshot::{Cluster, addr, policy},
+        time::Mono,
+    };
+
+    #[test]
+    fn whoever_takes_over_does_without_them_too() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        cluster.semi_sync(2);
+        cluster.look();
+        ["p", "r1"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Refused));
+        let snapshot = cluster.look();
+        let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
+        let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(7), "a", Mono(0));
+        assert!(machine.give_up_on(&[addr("r1")], &snapshot, &policy()));
+        assert_eq!(machine.durability.fence_needs(), 2);
+        assert_eq!(machine.record().durability(), machine.durability);
+    }
+}

@@ -1,0 +1,48 @@
+//! A recovery as it is first written down.
+
+use std::collections::BTreeMap;
+
+use super::{Cause, Part, Phase, Recovery, Timings};
+use crate::id::Epoch;
+
+impl Recovery {
+    /// The recovery of `cause.server`: nothing was done yet, and nothing else is known.
+    #[must_use]
+    pub fn intent(part: Part, epoch: Epoch, executor: &str, cause: Cause) -> Self {
+        Self {
+            record: String::new(),
+            part,
+            phase: Phase::Pending,
+            epoch,
+            executor: executor.to_owned(),
+            job: None,
+            old_primary: cause.server.clone(),
+            cause,
+            candidate: None,
+            switchover: None,
+            evidence: Vec::new(),
+            candidates: Vec::new(),
+            old_primary_uuid: None,
+            server_uuids: BTreeMap::new(),
+            old_primary_set: None,
+            old_primary_dead: false,
+            new_primary: None,
+            promoted_set: None,
+            lost: None,
+            lost_replicas: Vec::new(),
+            pending_replicas: Vec::new(),
+            resting_replicas: Vec::new(),
+            ackers: Vec::new(),
+            gone_ackers: Vec::new(),
+            unknown_ackers: 0,
+            wait_count: 0,
+            lossless: false,
+            steps: Vec::new(),
+            began_ms: None,
+            timings: Timings::default(),
+            hooks: Vec::new(),
+            message: String::new(),
+            acknowledged: false,
+        }
+    }
+}

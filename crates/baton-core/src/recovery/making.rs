@@ -1,0 +1,179 @@
+//! How the state machine of a recovery is made: for a new one, or from the record that another executor left.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    Cause, Part, Recovery,
+    force::{Force, set_of, uuid_of},
+    leave::Leaving,
+    machine::Machine,
+    member::{Member, receivers_stopped},
+    moving::uuids_of,
+    shortage::Shortage,
+    stage::{Stage, Winner},
+};
+use crate::{
+    durability::Durability,
+    hook,
+    id::{Epoch, ServerAddr},
+    observation::{FailureKind, Observation},
+    policy::Policy,
+    reopen,
+    snapshot::{Reach, ServerState, Snapshot},
+    time::Mono,
+};
+
+impl Machine {
+    /// A new recovery of `cause.server`, the primary in `snapshot`. `first_sign` is when its first
+    /// failed look ended. The caller names the record ([`Machine::record_mut`]).
+    #[must_use]
+    pub fn new(
+        snapshot: &Snapshot,
+        policy: &Policy,
+        cause: Cause,
+        epoch: Epoch,
+        executor: &str,
+        first_sign: Mono,
+    ) -> Self {
+        let old_primary = cause.server.clone();
+        let durability = Durability::found(snapshot, &old_primary);
+        let record = Recovery {
+            old_primary_set: set_of(snapshot, &old_primary),
+            old_primary_uuid: uuid_of(snapshot, &old_primary),
+            server_uuids: uuids_of(snapshot, &old_primary),
+            ackers: durability.ackers.iter().cloned().collect(),
+            unknown_ackers: durability.unknown_ackers,
+            wait_count: durability.wait_count,
+            lossless: durability.lossless,
+            hooks: hook::plan(&policy.hooks, Part::Primary, &cause),
+            ..Recovery::intent(Part::Primary, epoch, executor, cause)
+        };
+        let mut machine = Self::build(record, snapshot, policy, durability, first_sign);
+        machine.note_resting();
+        machine
+    }
+
+    /// Notes who is under maintenance and was stopped before: later nobody could tell by whom.
+    fn note_resting(&mut self) {
+        for (addr, member) in &mut self.members {
+            member.rests = self.policy.rests(addr).is_some() && member.seen.as_ref().is_some_and(receivers_stopped);
+        }
+        let resting = self.members.iter().filter(|(_, member)| member.rests);
+        self.record.resting_replicas = resting.map(|(addr, _)| addr.clone()).collect();
+    }
+
+    /// Continues a recovery from its record: fences again, whatever was reached, unless the new
+    /// primary is already writable. Since `since` nobody else executes it; the calendar shows `wall_ms`.
+    #[must_use]
+    pub fn resume(
+        record: Recovery,
+        snapshot: &Snapshot,
+        policy: &Policy,
+        executor: &str,
+        (since, wall_ms): (Mono, u64),
+    ) -> Self {
+        let before = record.clone();
+        let record = record.readdressed(snapshot, policy);
+        let is_left = |was: &ServerAddr, uuid: &String| !record.uuids().any(|known| known == (was, uuid));
+        let left = before.uuids().filter(|(was, uuid)| is_left(was, uuid)).map(|(was, _)| was.clone()).collect();
+        let (durability, closed_stored) = (record.durability(), record.stored().closed);
+        let first_sign = Mono(snapshot.at.0.saturating_sub(record.elapsed_ms(wall_ms)));
+        let mut machine = Self::build(record, snapshot, policy, durability, first_sign);
+        (machine.record.executor, machine.closed_stored, machine.left) = (executor.to_owned(), closed_stored, left);
+        machine.record.old_primary_dead &= machine.force.as_ref().is_some_and(|force| force.dead);
+        let led_off = machine.led_off();
+        for (addr, member) in &mut machine.members {
+            member.doubt(since, snapshot.at);
+            // Whoever executed this before may have.
+            member.begun = true;
+            member.held = machine.record.cause.hands_over() && led_off.contains(addr);
+        }
+        if let Some(force) = &mut machine.force {
+            force.resumed = true;
+            // Where commits wait for replicas, those who were asked to acknowledge for the new one may have more than it shows.
+            let back = machine.record.cause.hands_over() && machine.record.wait_count == 0;
+            force.given_back = machine.old_lives.as_ref().filter(|_| back).map(|_| since);
+        }
+        let chosen = machine.record.new_primary.as_ref();
+        if let Some(member) = chosen.and_then(|addr| machine.members.get_mut(addr)) {
+            member.opened = true;
+        }
+        machine
+    }
+
+    /// Replicas that get nothing from the old primary: whoever executed this before may have stopped or moved them.
+    fn led_off(&self) -> BTreeSet<ServerAddr> {
+        let gets_nothing = |seen: &Observation| receivers_stopped(seen) || self.is_moved(seen);
+        let led_off = |member: &Member| !member.rests && member.seen.as_ref().is_some_and(gets_nothing);
+        self.members.iter().filter(|(_, member)| led_off(member)).map(|(addr, _)| addr.clone()).collect()
+    }
+
+    fn build(record: Recovery, snapshot: &Snapshot, policy: &Policy, durability: Durability, first_sign: Mono) -> Self {
+        let known = snapshot.replicas_of(&record.old_primary).into_iter().map(|(addr, _)| addr);
+        // Where a pod was made anew, and is away again, the record has another address of it than the snapshot.
+        let of_old = |seen: &Observation| {
+            let uuid = record.old_primary_uuid.as_ref();
+            uuid.is_some() && seen.channels.iter().any(|channel| channel.source_uuid.as_ref() == uuid)
+        };
+        let also = |(addr, state): (_, &ServerState)| state.last.as_ref().is_some_and(of_old).then_some(addr);
+        let from_record = record.ackers.iter().chain(&record.new_primary);
+        let judged = record.candidates.iter().map(|candidate| &candidate.server);
+        let members = known
+            .chain(snapshot.servers.iter().filter_map(also))
+            .chain(from_record)
+            .chain(judged)
+            .filter(|addr| **addr != record.old_primary)
+            // It counts for nothing, and nothing is done to it; as an acker it may have been it is one that does not answer.
+            .filter(|addr| !policy.rebuilding.contains(*addr) || record.new_primary.as_ref() == Some(*addr))
+            .map(|addr| {
+                let mut member = Member::known(snapshot, addr, record.new_primary.as_ref());
+                member.rests = record.resting_replicas.contains(addr) && policy.rests(addr).is_some();
+                (addr.clone(), member)
+            })
+            .collect();
+        let old_state = snapshot.servers.get(&record.old_primary);
+        let refused =
+            |reach: Reach<'_>| matches!(reach, Reach::Failing(failure) if failure.kind == FailureKind::Refused);
+        let answering = old_state.and_then(|state| state.answering());
+        let reopens = record.cause.reopens();
+        Self {
+            old: snapshot.last(&record.old_primary).filter(|_| answering.is_none() || reopens).cloned(),
+            old_lives: answering.filter(|seen| seen.settings.writable()).cloned(),
+            old_refused: old_state.is_some_and(|state| refused(state.reach())),
+            old_fenced: false,
+            old_woke: false,
+            force: Force::of(&record, snapshot.last(&record.old_primary), answering.is_some()),
+            reopen: None,
+            // One that is only given back waits for what it waited for before.
+            kept: reopen::kept(snapshot, policy, &record.old_primary).filter(|_| reopens),
+            // A person who asks for it gives a reason.
+            objection: reopens
+                .then(|| reopen::objection(snapshot, policy, &record.old_primary, !record.cause.reason.is_empty()))
+                .flatten(),
+            leaving: Leaving::default(),
+            shortage: Shortage::default(),
+            record,
+            policy: policy.clone(),
+            durability,
+            members,
+            left: BTreeSet::new(),
+            rejected: BTreeMap::new(),
+            busy: BTreeMap::new(),
+            stage: Stage::Begin,
+            winner: Winner::Drain,
+            catch_up: None,
+            first_sign,
+            stage_since: snapshot.at,
+            progress_at: snapshot.at,
+            retry_at: snapshot.at,
+            claimed: None,
+            saved_choice: None,
+            closed_stored: false,
+            save_again_at: None,
+            withdrawn: false,
+            route_at: snapshot.at,
+            routing: false,
+            led_back: false,
+        }
+    }
+}

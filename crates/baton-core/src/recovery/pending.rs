@@ -1,0 +1,98 @@
+//! Replicas that one failover could not move, when the next one begins. Their receivers are stopped, and only a record tells that they
+//! are still to be moved.
+
+use super::{Recovery, machine::Machine};
+use crate::{
+    observation::Observation,
+    snapshot::{ServerState, Snapshot},
+    version::Flavor,
+};
+
+impl Recovery {
+    /// Whether a server has nothing that was written since this failover but by itself. Positions of MariaDB do not tell.
+    #[must_use]
+    pub fn missed_by(&self, seen: &Observation) -> bool {
+        let own = seen.executed.of_source(&seen.identity.uuid);
+        let newer = |set| seen.executed.subtract(set).subtract(&own);
+        seen.identity.version.flavor == Flavor::MySql
+            && self.promoted_set.as_ref().is_some_and(|set| newer(set).is_empty())
+    }
+}
+
+impl Machine {
+    /// Takes over the replicas that are still pending of `last`, the failover before. They have no part in this one, and stay pending.
+    pub fn carry_pending(&mut self, last: &Recovery, snapshot: &Snapshot) {
+        let last = last.clone().readdressed(snapshot, &self.policy);
+        let unmoved = |state: &ServerState| state.last.as_ref().is_none_or(|seen| last.missed_by(seen));
+        for addr in last.pending_replicas.iter().filter(|addr| snapshot.servers.get(*addr).is_some_and(unmoved)) {
+            let has_part = self.members.contains_key(addr) || *addr == self.record.old_primary;
+            if !has_part && !self.record.pending_replicas.contains(addr) {
+                self.record.pending_replicas.push(addr.clone());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        housekeeping,
+        id::Epoch,
+        observation::Receiver,
+        recovery::{Cause, Phase},
+        step::Action,
+        testing::{
+            record::recovery,
+            snapshot::{Cluster, addr, policy, transactions},
+        },
+    };
+
+    /// `x` reigned before `p`, and is its replica by now. Below it `late` is stopped, and has `of_p` transactions of the reign of `p`.
+    fn stopped_below_x(of_p: u64) -> (Cluster, Recovery) {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.add("x");
+        cluster.add("late");
+        let of_x = transactions(cluster.number("x"), 100);
+        cluster.follow("late", "x").receiver = Receiver::Stopped;
+        cluster.server("late").observation.executed = of_x.union(&transactions(1, of_p));
+        cluster.server("p").observation.executed = of_x.union(&transactions(1, 100));
+        cluster.follow("x", "p");
+        let mut last = recovery(1, "a", &addr("x"));
+        (last.phase, last.new_primary, last.promoted_set) = (Phase::Succeeded, Some(addr("p")), Some(of_x));
+        last.pending_replicas = vec![addr("late"), addr("r1"), addr("forgotten")];
+        (cluster, last)
+    }
+
+    #[test]
+    fn who_has_nothing_of_the_last_reign_stays_pending() {
+        for (of_p, pending) in [(0, vec![addr("late")]), (1, Vec::new())] {
+            let (mut cluster, last) = stopped_below_x(of_p);
+            let snapshot = cluster.look();
+            let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
+            let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(2), "a", snapshot.at);
+            // Once more, as whoever takes over does.
+            (0..2).for_each(|_| machine.carry_pending(&last, &snapshot));
+            assert_eq!(machine.record().pending_replicas, pending);
+            let next = Machine::resume(machine.record().clone(), &snapshot, &policy(), "b", (snapshot.at, 0));
+            assert!(!next.members.contains_key(&addr("late")), "it is no candidate, and nobody waits for it");
+        }
+    }
+
+    #[test]
+    fn it_is_moved_though_the_former_primary_above_it_has_rejoined() {
+        for (of_p, pending, moved) in [(0, true, true), (0, false, false), (1, true, false)] {
+            let (mut cluster, mut last) = stopped_below_x(of_p);
+            last.old_primary = addr("in-between");
+            last.pending_replicas.retain(|_| pending);
+            cluster.look();
+            cluster.advance(10);
+            cluster.look_at("p");
+            cluster.snapshot.primary = Some(addr("p"));
+            let due = housekeeping::due(&cluster.snapshot, &policy(), Some(&last));
+            let repoint = Action::Repoint { source: addr("p"), semi_sync: None };
+            let found = due.iter().any(|duty| duty.server == addr("late") && duty.action == repoint);
+            assert_eq!(found, moved, "{of_p} of the reign, pending: {pending}: {due:?}");
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! The end without a promotion: what was stopped is started again towards the old primary, and what had
+//! been moved already is moved back (safety.md, "Failing over", 10).
+//!
+//! The record is finished only then: a leader that dies in between leaves an unfinished one, and the
+//! next leader comes to the same end.
+
+use super::{
+    Phase, Recovery, StepRecord,
+    machine::{ACTION_MS, Effect, Gate, Machine, RETRY_MS},
+    promoting::{FAILURES_MAX, source_side_off},
+    stage::Stage,
+};
+use crate::{
+    durability::source_side_on,
+    gtid::GtidSet,
+    id::ServerAddr,
+    observation::{Channel, Observation, Receiver},
+    rules::{Rule, holds},
+    step::Action,
+};
+
+impl Machine {
+    /// Gives up for `reason`; `phase` is what the record ends as. Not while clients may have written to a
+    /// server that was chosen: it is waited for, and then it may be chosen again.
+    pub(super) fn give_up(&mut self, phase: Phase, reason: String, gate: Gate, effects: &mut Vec<Effect>) {
+        let fences = self.busy.get(&self.record.old_primary).is_some_and(|(action, _)| *action == Action::Fence);
+        if fences && self.force.is_none() {
+            // What comes of it tells whether that one is to be opened again.
+            return;
+        }
+        if !self.untouched() && holds(Rule::OpenedStays) {
+            let members = &self.members;
+            self.rejected.retain(|addr, _| members.get(addr).is_none_or(|member| !member.stopped));
+            let reason = format!("blocked: {reason}; a server that was chosen before may have been written to");
+            if self.record.message != reason {
+                self.record.message = reason;
+                effects.push(Effect::Save);
+            }
+            if gate.now >= self.retry_at {
+                // Whoever answers again is stopped, and may be chosen.
+                self.stop_receivers(gate, effects);
+            }
+            return;
+        }
+        self.record.message = reason;
+        let begun = self.has_begun();
+        for member in self.members.values_mut() {
+            member.failures = 0;
+            // It was moved under a server that was chosen, and has nothing of its own from there.
+            member.held |= (member.follows || member.may_stay || member.moved) && !begun;
+        }
+        if self.old_must_be_reopened() {
+            self.enter_reopening(phase, gate, effects);
+        } else {
+            // Whoever executed this before may have written down a choice.
+            self.record.new_primary =
+                self.record.new_primary.take().filter(|_| begun || !self.record.cause.hands_over());
+            self.enter_restoring(phase, gate, effects);
+        }
+    }
+
+    pub(super) fn enter_restoring(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
+        self.enter(Stage::Restore(phase), self.record.phase, gate);
+        self.advance_restoring(phase, gate, effects);
+    }
+
+    /// Leads clients back to the old primary as soon as it accepts writes: a replica that hangs may hold up the rest for seconds.
+    fn lead_back(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let opened = || self.reopen.as_ref().and_then(|reopen| reopen.seen.as_ref());
+        let lives = self.old_lives.as_ref().filter(|old| self.is_whole(old));
+        let open = lives.or_else(opened).is_some_and(|seen| seen.settings.writable());
+        if open && self.objection.is_none() && !self.led_back && !self.routing && gate.now >= self.route_at {
+            self.routing = true;
+            effects.push(Effect::Route(Some(self.record.old_primary.clone())));
+        }
+    }
+
+    /// Whether clients were to be led there because it was given up.
+    pub(super) fn leads_back(&self, to: &ServerAddr) -> bool {
+        matches!(self.stage, Stage::Restore(_) | Stage::Done) && *to == self.record.old_primary
+    }
+
+    /// The record says why it was given up, and nothing else.
+    pub(super) fn on_led_back(&mut self, gate: Gate, done: bool) {
+        (self.routing, self.led_back) = (false, done);
+        if !done {
+            self.route_at = gate.now.plus_ms(RETRY_MS);
+        }
+    }
+
+    /// Starts the receivers that this recovery may have stopped and that are not being worked on.
+    pub(super) fn start_held(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        let held = self.members.iter().filter(|(_, member)| member.held && member.failures < FAILURES_MAX);
+        let held: Vec<_> = held.map(|(addr, _)| addr.clone()).collect();
+        for addr in &held {
+            let way = if self.record.cause.reopens() { self.next_start(addr) } else { Some(self.way_back(addr)) };
+            match way {
+                Some((action, budget_ms)) => self.act(gate, addr, action, budget_ms, effects),
+                None => self.members.get_mut(addr).into_iter().for_each(|member| member.held = false),
+            }
+        }
+    }
+
+    /// Whether a server replicates from one that the old primary was to be replaced by.
+    pub(super) fn is_moved(&self, seen: &Observation) -> bool {
+        let mut sources = seen.channels.iter().filter_map(|channel| channel.source.as_ref());
+        sources.any(|source| self.members.contains_key(source))
+    }
+
+    /// A replica that had been moved under a server that was chosen is moved back, unless it has something
+    /// that the old primary may lack; any other has its source still. Only what is stopped can get no more.
+    fn way_back(&self, addr: &ServerAddr) -> (Action, u64) {
+        let member = self.members.get(addr);
+        let seen = member.and_then(|member| member.seen.as_ref());
+        // Its commits were to wait already, and now its applier would. Where an epoch may wait that would let it pass.
+        let waits = seen.filter(|seen| source_side_on(seen) && !seen.settings.writable() && !self.said_epoch(addr));
+        if let Some(seen) = waits {
+            return (source_side_off(seen), ACTION_MS);
+        }
+        let back =
+            seen.is_some_and(|seen| (self.is_moved(seen) || self.is_astray(seen)) && self.strays(seen).is_empty());
+        if !back && self.applier_rests(addr) {
+            return (Action::StartApplier, ACTION_MS);
+        }
+        if !back {
+            return (Action::StartReceiver, ACTION_MS);
+        }
+        if !member.is_some_and(|member| member.stopped) {
+            return (Action::StopReceiver, ACTION_MS);
+        }
+        let acks = self.record.wait_count > 0 && self.durability.ackers.contains(addr);
+        // It may have begun to for the one that was chosen: who begins next would not know of it.
+        let semi_sync = if self.policy.semi_sync.is_some() { Some(acks) } else { acks.then_some(true) };
+        let source = self.record.old_primary.clone();
+        (Action::Repoint { source, semi_sync }, ACTION_MS.saturating_mul(2))
+    }
+
+    /// Whether a server asks for another one where that was before its pod was made anew, while the old primary answers and it can be led
+    /// there at once.
+    fn is_astray(&self, seen: &Observation) -> bool {
+        let [channel] = &seen.channels[..] else { return false };
+        let back = self.old_lives.is_some() || self.reopen.as_ref().is_some_and(|reopen| reopen.seen.is_some());
+        let keeps = channel.auto_position && (channel.drained(&seen.executed) || seen.moves_undrained());
+        let left = |it: &ServerAddr| *it != self.record.old_primary && self.left.contains(it);
+        back && keeps && channel.receiver != Receiver::Running && channel.source.as_ref().is_some_and(left)
+    }
+
+    /// Whether this recovery may have written its epoch to a server, whoever executed it.
+    fn said_epoch(&self, addr: &ServerAddr) -> bool {
+        let may = [Action::WRITE_EPOCH, Recovery::LEFT];
+        let said = |step: &StepRecord| step.server == *addr && may.contains(&&*step.step);
+        self.record.steps.iter().any(said) || self.members.get(addr).is_some_and(|it| it.reigned || it.opened)
+    }
+
+    /// Whether the applier of a server was stopped for good, as it was to become the primary.
+    fn applier_rests(&self, addr: &ServerAddr) -> bool {
+        let seen = self.members.get(addr).and_then(|member| member.seen.as_ref());
+        let idle = |channel: &Channel| !channel.applier_running && channel.applier_error.is_none();
+        seen.is_some_and(|seen| seen.channels.iter().any(idle)) && self.said_epoch(addr)
+    }
+
+    /// A receiver was started, and what it showed then: nobody had known that the replica had been moved. Or it was
+    /// moved for a while only, to catch up; or that was under way when the recovery was given up.
+    pub(super) fn moved_after_all(&mut self, addr: &ServerAddr, action: &Action, done: bool) {
+        let from = self.catch_up.as_ref().map(|catch_up| &catch_up.from);
+        let late = matches!(self.stage, Stage::Reopen | Stage::Restore(_)) && !self.has_begun();
+        let back = done
+            && match action {
+                Action::StartReceiver => self.way_back(addr).0 != Action::StartReceiver,
+                Action::Repoint { source, .. } if late => *source != self.record.old_primary,
+                Action::Repoint { source, .. } => self.stage == Stage::Promote && from == Some(source),
+                _ => false,
+            };
+        if let Some(member) = self.members.get_mut(addr).filter(|_| back) {
+            // It receives again.
+            (member.held, member.stopped) = (true, member.stopped && !late);
+        }
+    }
+
+    /// What a server has that neither the old primary wrote nor was seen on it.
+    fn strays(&self, seen: &Observation) -> GtidSet {
+        let total = seen.total();
+        let old_uuid = self.record.old_primary_uuid.as_deref().unwrap_or_default();
+        let old = self.old_lives.as_ref().or(self.old.as_ref());
+        // One that is back may have lost some of what it had.
+        let lost = self.old_lives.is_some();
+        let recorded = self.record.old_primary_set.as_ref().filter(|_| !lost);
+        let closed = self.force.as_ref().and_then(|force| force.after.as_ref()).filter(|_| !lost);
+        let own = total.subtract(&total.of_source(old_uuid));
+        let own = old.map_or(own.clone(), |old| old.not_originated(&own));
+        let known = recorded.into_iter().chain(old.into_iter().chain(closed).map(|seen| &seen.executed));
+        known.fold(own, |own, known| own.subtract(known))
+    }
+
+    pub(super) fn advance_restoring(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
+        self.lead_back(gate, effects);
+        let held = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.held && member.failures < FAILURES_MAX && holds(Rule::GiveUpRestores));
+        let done = held.count() == 0;
+        if gate.now >= self.retry_at && holds(Rule::GiveUpRestores) {
+            self.retry_at = gate.now.plus_ms(RETRY_MS);
+            self.start_held(gate, effects);
+        }
+        if !done || self.members.keys().any(|addr| self.busy.contains_key(addr)) {
+            return;
+        }
+        let left = self.members.iter().filter(|(_, member)| member.held);
+        let left: Vec<_> = left.map(|(addr, _)| addr.to_string()).collect();
+        if !left.is_empty() {
+            let servers = left.join(", ");
+            let left = format!("receivers may still be stopped on {servers}");
+            let before = std::mem::take(&mut self.record.message);
+            self.record.message = if before.is_empty() { left } else { format!("{before}; {left}") };
+        }
+        self.enter(Stage::Done, phase, gate);
+        effects.push(Effect::Save);
+        effects.push(Effect::Finish);
+    }
+}

@@ -1,0 +1,211 @@
+//! Which requests are begun, and why others are not.
+
+use super::*;
+use crate::{
+    observation::FailureKind,
+    testing::snapshot::{Cluster, addr, policy},
+};
+
+fn request(server: Option<&str>, candidate: Option<&str>) -> Request {
+    Request {
+        record: "drill".to_owned(),
+        uid: "1".to_owned(),
+        server: server.map(addr),
+        candidate: candidate.map(addr),
+        reason: "a drill".to_owned(),
+        requested_by: String::new(),
+        skip_hooks: false,
+        gone: Vec::new(),
+        problem: None,
+        switchover: None,
+    }
+}
+
+/// One in which a person says of these servers that they are gone for good.
+fn gone(names: &[&str]) -> Request {
+    Request { gone: names.iter().map(|name| addr(name)).collect(), ..request(None, None) }
+}
+
+fn asked(cluster: &mut Cluster, request: &Request, open_ms: u64) -> Answer {
+    let snapshot = cluster.look();
+    let mut policy = policy();
+    // They hold back Baton, not people.
+    (policy.paused, policy.failover.mode) = (true, crate::policy::Mode::DetectOnly);
+    policy.maintenance.insert(addr("p"));
+    answer(request, open_ms, &snapshot, &policy, &analyse(&snapshot, &policy))
+}
+
+fn refused(answer: Answer) -> String {
+    match answer {
+        Answer::Refuse(reason) => reason,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn begin(dead: bool) -> Answer {
+    Answer::Begin { old_primary: addr("p"), dead }
+}
+
+#[test]
+fn a_living_primary_is_replaced_when_a_person_says_so() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    assert_eq!(asked(&mut cluster, &request(None, None), 0), begin(false));
+    assert_eq!(asked(&mut cluster, &request(Some("p"), Some("r2")), 0), begin(false));
+}
+
+#[test]
+fn what_is_not_there_or_may_not_is_refused_with_the_reason() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.server("r2").observation.settings.log_bin = false;
+    for (request, why) in [
+        (request(Some("r1"), None), "r1:3306 is not the primary: p:3306 is"),
+        (request(None, Some("x")), "x:3306 was asked for and cannot become primary: it is no replica of the primary"),
+        (request(None, Some("r2")), "r2:3306 was asked for and cannot become primary: it writes no binary log"),
+        (Request { problem: Some(("InTime", "late".to_owned())), ..request(None, None) }, "late"),
+    ] {
+        assert_eq!(refused(asked(&mut cluster, &request, SURE_MS)), why);
+    }
+    cluster.fail("r1", FailureKind::Refused);
+    assert_eq!(asked(&mut cluster, &request(None, None), SURE_MS - 1), Answer::Wait, "a look may be late");
+    assert_eq!(refused(asked(&mut cluster, &request(None, None), SURE_MS)), "every replica is excluded");
+}
+
+#[test]
+fn a_switchover_from_a_primary_that_was_replaced_meanwhile_is_refused() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 0 };
+    let switchover = |server| Request { switchover: Some(wish), ..request(server, None) };
+    assert_eq!(refused(asked(&mut cluster, &switchover(Some("r1")), 0)), "r1:3306 is not the primary any more");
+    let due = |answer| matches!(answer, Answer::SwitchOver(checked) if checked.servers().is_some());
+    assert!(due(asked(&mut cluster, &switchover(Some("p")), 0)) && due(asked(&mut cluster, &switchover(None), 0)));
+}
+
+#[test]
+fn a_switchover_waits_until_its_server_is_moved_unless_only_the_checks_are_wanted() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.add("below");
+    cluster.follow("below", "r1");
+    let wish = |dry_run| Wish { dry_run, max_block_ms: 3000, patience_ms: 3000 };
+    let [dry, real] =
+        [true, false].map(|dry_run| Request { switchover: Some(wish(dry_run)), ..request(None, Some("below")) });
+    let moves = |cluster: &mut Cluster, request: &Request| to_move(request, &cluster.look(), &policy()).cloned();
+    assert_eq!((moves(&mut cluster, &dry), moves(&mut cluster, &real)), (None, Some(addr("below"))));
+    let found = asked(&mut cluster, &dry, 0);
+    assert!(matches!(&found, Answer::SwitchOver(checked) if checked.servers().is_some()), "{found:?}");
+    // A new leader may have known of it for long.
+    assert_eq!(asked(&mut cluster, &real, 60_000), Answer::Wait);
+    cluster.server("below").observation.channels[0].seconds_behind = Some(60);
+    assert_eq!(moves(&mut cluster, &real), None);
+    assert!(matches!(asked(&mut cluster, &real, 0), Answer::PutOff(checked) if checked.waits));
+    let late = asked(&mut cluster, &real, 3000);
+    assert!(matches!(&late, Answer::SwitchOver(checked) if checked.servers().is_none()), "{late:?}");
+}
+
+#[test]
+fn before_every_server_was_looked_at_nothing_is_answered() {
+    let cluster = Cluster::primary_and_replicas(1);
+    let policy = policy();
+    assert_eq!(answer(&request(None, None), 60_000, &cluster.snapshot, &policy, &[]), Answer::Wait);
+}
+
+#[test]
+fn a_silent_primary_is_waited_for_and_then_refused_unless_its_ackers_can_be_stopped() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.look();
+    cluster.fail("p", FailureKind::Silent);
+    assert_eq!(asked(&mut cluster, &request(None, None), 0), Answer::Wait);
+    let reason = refused(asked(&mut cluster, &request(None, None), TELL_MS));
+    assert!(reason.contains("could still accept writes"), "{reason}");
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(1);
+    cluster.look();
+    cluster.fail("p", FailureKind::Silent);
+    assert_eq!(asked(&mut cluster, &request(None, None), TELL_MS), begin(false));
+    cluster.fail("r1", FailureKind::Silent);
+    assert!(refused(asked(&mut cluster, &request(None, None), TELL_MS)).contains("not proven dead"));
+}
+
+/// The hosts of the primary and of one of two ackers have burnt.
+#[test]
+fn who_is_gone_for_good_is_not_waited_for_when_a_person_says_so() {
+    for known in [true, false] {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        if known {
+            cluster.look();
+        }
+        ["p", "r1"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Silent));
+        cluster.lose_source("r2");
+        cluster.look();
+        for (names, why) in [
+            (vec![], "not proven dead"),
+            (vec!["p"], "too few replicas answer to prove"),
+            (vec!["r1"], "not proven dead"),
+            (vec!["p", "r2"], "r2:3306 answers: it is not gone"),
+            (vec!["p", "r9"], "r9:3306 is no server of this cluster"),
+        ] {
+            let reason = refused(asked(&mut cluster, &gone(&names), TELL_MS));
+            assert!(reason.contains(why), "{names:?}: {reason}");
+        }
+        assert_eq!(asked(&mut cluster, &gone(&["p", "r1"]), 0), begin(true));
+    }
+}
+
+#[test]
+fn a_primary_is_replaced_when_all_that_acknowledged_are_gone_with_it() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(1);
+    let other = &mut cluster.server("r2").observation.semi_sync;
+    (other.replica_active, other.replica_enabled) = (false, Some(false));
+    cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 1;
+    cluster.look();
+    ["p", "r1"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Silent));
+    cluster.lose_source("r2");
+    cluster.look();
+    assert!(refused(asked(&mut cluster, &gone(&["p"]), TELL_MS)).contains("too few replicas answer to prove"));
+    assert_eq!(asked(&mut cluster, &gone(&["p", "r1"]), 0), begin(true));
+}
+
+/// Only the way from the operator to it is cut, and then its host dies.
+#[test]
+fn a_primary_that_a_replica_still_hears_is_not_gone() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.look();
+    cluster.fail("p", FailureKind::Silent);
+    for _ in 0..2 {
+        assert_eq!(asked(&mut cluster, &gone(&["p"]), 60_000), Answer::Wait, "no look tells yet");
+    }
+    assert_eq!(refused(asked(&mut cluster, &gone(&["p"]), 0)), "p:3306 is not gone: r1:3306 still hears it");
+    ["r1", "r2"].into_iter().for_each(|name| cluster.server(name).hears = false);
+    cluster.advance(1000);
+    assert_eq!(asked(&mut cluster, &gone(&["p"]), 0), begin(true));
+}
+
+#[test]
+fn a_primary_that_was_never_seen_is_replaced_when_a_person_names_it() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.snapshot.primary = None;
+    cluster.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|replica| cluster.lose_source(replica));
+    for _ in 0..20 {
+        cluster.advance(200);
+        cluster.look();
+    }
+    assert!(refused(asked(&mut cluster, &request(None, None), 0)).contains("name it in spec.cause.server"));
+    assert_eq!(asked(&mut cluster, &request(Some("p"), None), 0), begin(true));
+}
+
+#[test]
+fn a_dead_primary_is_replaced() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.look();
+    cluster.fail("p", FailureKind::Refused);
+    for replica in ["r1", "r2"] {
+        cluster.lose_source(replica);
+    }
+    for _ in 0..20 {
+        cluster.advance(200);
+        cluster.look();
+    }
+    assert_eq!(asked(&mut cluster, &request(None, None), 0), begin(true));
+}

@@ -1,0 +1,22 @@
+//! The position of a MariaDB primary has what still waits to be acknowledged, so it does not tell what was.
+
+use super::*;
+use crate::version::Version;
+
+/// Else a failover without it would not notice that something is lost.
+#[test]
+fn who_does_not_acknowledge_any_more_is_written_down_until_others_have_what_it_did() {
+    let mut world = World::new(3, 1);
+    for name in ["p", "r1", "r2", "r3"] {
+        world.seen(name).identity.version = Version::mariadb(10, 11, 6);
+    }
+    world.settle();
+    let ledger = &mut world.cluster.snapshot.ledger;
+    let written = ledger.newest().cloned().expect("it is kept");
+    assert_eq!(written.ackers, [addr("r1"), addr("r2")].into());
+    ledger.written = Some(Membership { ackers: [addr("r1"), addr("r2"), addr("r3")].into(), ..written });
+    world.seen("r3").executed = transactions(1, 101);
+    assert_eq!(world.settle(), Vec::<String>::new());
+    world.seen("r1").channels[0].received = transactions(1, 101);
+    assert_eq!(world.settle(), ["record 1 of r1,r2"]);
+}

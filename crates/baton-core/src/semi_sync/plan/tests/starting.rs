@@ -1,0 +1,15 @@
+//! The first moments of an operator, before it has looked at every server.
+
+use super::*;
+use crate::snapshot::ServerState;
+
+#[test]
+fn nobody_is_chosen_to_acknowledge_before_all_were_looked_at_unless_that_takes_long() {
+    let mut world = World::new(3, 1);
+    let snapshot = &mut world.cluster.snapshot;
+    snapshot.servers.insert(addr("r1"), ServerState::default());
+    snapshot.watching_since = snapshot.at;
+    assert_eq!(plan(snapshot, &world.policy), Plan::default());
+    snapshot.at = snapshot.at.plus_ms(FIRST_LOOKS_MS);
+    assert_eq!(plan(snapshot, &world.policy).record.unwrap().ackers, [addr("r2"), addr("r3")].into());
+}

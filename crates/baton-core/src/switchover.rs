@@ -1,0 +1,321 @@
+//! A switchover that a person asks for: everything that is checked before anything is touched.
+//!
+//! What can pass by itself is waited for. Who would hold everybody up is asked for again in the moment in which the primary
+//! is to refuse writes ([`super::step::Action::BlockWrites`]).
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use super::{
+    candidate::{cannot_follow, other_owner},
+    durability::Durability,
+    id::ServerAddr,
+    observation::{Channel, Holder, Observation, Receiver},
+    operation::unmovable,
+    policy::{Mode, Policy},
+    readiness,
+    recovery::{Outcome, Recovery, StepRecord, Verdict},
+    semi_sync::ackers,
+    snapshot::{Reach, ServerState, Snapshot},
+    step::Action,
+};
+
+/// A new primary that is further behind would keep writers waiting, in seconds.
+const LAG_S: u64 = 3;
+/// Commits that wait for an acknowledgement for so long hang, in milliseconds.
+const HANG_MS: u64 = 2000;
+/// Name of the check that nothing else is under way.
+pub const IDLE: &str = "NothingElseUnderWay";
+/// Name of the check that the new primary follows the old one.
+const REPLICATES: &str = "TargetReplicates";
+
+/// What a person wants of a switchover, besides which servers it is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Wish {
+    /// Only the checks.
+    pub dry_run: bool,
+    /// Longest time in which nobody can write, in milliseconds.
+    pub max_block_ms: u64,
+    /// How long checks that fail are repeated, in milliseconds.
+    pub patience_ms: u64,
+}
+
+/// One thing that has to hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Check {
+    /// Its name, for machines.
+    pub name: &'static str,
+    /// Whether it holds.
+    pub passed: bool,
+    /// What was found, as a sentence.
+    pub detail: String,
+}
+
+/// What the checks come to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Checked {
+    /// The primary that is to hand over; `None`: none is known.
+    pub from: Option<ServerAddr>,
+    /// The server that would become the primary; `None`: nobody could.
+    pub to: Option<ServerAddr>,
+    /// Every check, in the order in which they were made.
+    pub checks: Vec<Check>,
+    /// What speaks against it may pass: it is checked again until the deadline.
+    pub waits: bool,
+}
+
+impl Checked {
+    /// This check failed, for this reason, and no other was made.
+    #[must_use]
+    pub fn refused(check: &'static str, reason: &str) -> Self {
+        let checks = vec![result(check, Err(reason.to_owned()))];
+        Self { from: None, to: None, checks, waits: false }
+    }
+
+    /// The server that a person named could not be moved below the primary, for this reason.
+    #[must_use]
+    pub fn unmoved(to: &ServerAddr, reason: &str) -> Self {
+        let why = format!("{to} could not be moved below the primary: {reason}");
+        Self { to: Some(to.clone()), ..Self::refused(REPLICATES, &why) }
+    }
+
+    /// Whether the switchover can be begun: who hands over, and to whom.
+    #[must_use]
+    pub fn servers(&self) -> Option<(&ServerAddr, &ServerAddr)> {
+        let passed = self.checks.iter().all(|check| check.passed);
+        self.from.as_ref().zip(self.to.as_ref()).filter(|_| passed)
+    }
+
+    /// What speaks against it, as a sentence.
+    #[must_use]
+    pub fn objections(&self) -> String {
+        let failed = self.checks.iter().filter(|check| !check.passed).map(|check| check.detail.as_str());
+        let mut failed: Vec<_> = failed.collect();
+        // Why a server cannot become the primary may be a check of its own.
+        failed.dedup();
+        failed.join("; ")
+    }
+}
+
+/// Makes all checks; nobody asks for them while a failover, an operation or another switchover is under way. `wanted`: the
+/// server that is to become the primary, where a person named one; `None` answers: too little was seen yet.
+#[must_use]
+pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
+    if snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
+        return None;
+    }
+    let idle = "no failover, no operation and no other switchover is under way".to_owned();
+    let mut checks = vec![result(IDLE, Ok(idle))];
+    let Some(from) = snapshot.primary.as_ref() else {
+        checks.push(result("PrimaryHealthy", Err("no primary is known".to_owned())));
+        return Some(Checked { from: None, to: None, checks, waits: false });
+    };
+    checks.push(result("PrimaryHealthy", healthy(snapshot, from)));
+    if let Some(seen) = snapshot.servers.get(from).and_then(ServerState::answering) {
+        checks.push(result("WritesCanStop", nobody_holds(from, seen.holders.as_ref()?)));
+    }
+    let chosen = choose(wanted, snapshot, policy, from);
+    let to = chosen.as_ref().ok().cloned();
+    checks.push(result("TargetEligible", chosen.map(|to| format!("{to} can become the primary"))));
+    // Of one that was named and cannot, the rest is told at once.
+    checks.extend(to.as_ref().or(wanted).and_then(|to| fit(snapshot, policy, from, to)).into_iter().flatten());
+    Some(Checked { from: Some(from.clone()), to, checks, waits: false })
+}
+
+/// The same of a server that follows the primary through another one, as if it had been moved below the primary; `None`:
+/// it is no such server.
+#[must_use]
+pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
+    let from = snapshot.primary.as_ref().filter(|from| *from != wanted)?;
+    let [channel] = snapshot.servers.get(wanted)?.answering()?.channels.as_slice() else { return None };
+    let above = snapshot.source_of(channel).filter(|above| *above != from && snapshot.leads_to(above, from))?;
+    let mut moved = snapshot.clone();
+    for channel in &mut moved.servers.get_mut(wanted)?.last.as_mut()?.channels {
+        (channel.source, channel.source_uuid) = (Some(from.clone()), None);
+    }
+    let mut checked = check(Some(wanted), &moved, policy)?;
+    if let Some(replicates) = checked.checks.iter_mut().find(|check| check.name == REPLICATES && check.passed) {
+        let found = match unmovable(wanted, snapshot, policy) {
+            None => Ok(format!("{wanted} replicates from {above}: it would be moved below {from} first")),
+            Some(reason) => Err(format!("{wanted} replicates from {above} and cannot be moved below {from}: {reason}")),
+        };
+        *replicates = result(REPLICATES, found);
+    }
+    Some(checked)
+}
+
+/// How long nobody could write, in milliseconds; `None`: everybody could all the time, or cannot yet.
+#[must_use]
+pub fn write_block_ms(recovery: &Recovery) -> Option<u64> {
+    let mut steps = recovery.steps.iter();
+    let blocked = steps.find(|step| step.step == Action::BlockWrites.name() && step.outcome == Outcome::Done)?;
+    let opened = |step: &&StepRecord| step.step == Action::Unfence.name() && step.outcome == Outcome::Done;
+    let opened = steps.find(opened)?;
+    Some(opened.started_ms.saturating_add(opened.took_ms).saturating_sub(blocked.started_ms))
+}
+
+fn result(name: &'static str, found: Result<String, String>) -> Check {
+    let passed = found.is_ok();
+    Check { name, passed, detail: found.unwrap_or_else(|reason| reason) }
+}
+
+fn healthy(snapshot: &Snapshot, from: &ServerAddr) -> Result<String, String> {
+    let state = snapshot.servers.get(from);
+    let Some((state, seen)) = state.and_then(|state| Some((state, state.answering()?))) else {
+        return Err(format!("the primary {from} does not answer"));
+    };
+    let hangs = state.stall.is_some_and(|stall| stall.is_sure(seen.at))
+        || state.stuck_since.is_some_and(|since| seen.at.since_ms(since) >= HANG_MS);
+    match () {
+        () if !seen.settings.writable() => Err(format!("the primary {from} refuses writes")),
+        () if hangs => Err(format!("commits on the primary {from} hang")),
+        () => Ok(format!("{from} accepts writes")),
+    }
+}
+
+/// Whether the primary could refuse writes at once: a statement or a lock that lasts would keep everybody waiting. Nobody
+/// waits for an open transaction, and whoever asks is told whose work would be lost.
+fn nobody_holds(from: &ServerAddr, holders: &[Holder]) -> Result<String, String> {
+    if let Some(holder) = holders.iter().find(|holder| holder.blocks()) {
+        return Err(format!("{from}: {holder}"));
+    }
+    let at_once = format!("nothing would keep {from} from refusing writes at once");
+    let lost: Vec<_> = holders.iter().map(ToString::to_string).collect();
+    Ok(if lost.is_empty() { at_once } else { format!("{at_once}, but {}", lost.join("; ")) })
+}
+
+/// The server that is to become the primary: the one that a person named, or the one that a failover would promote.
+pub fn choose(
+    wanted: Option<&ServerAddr>,
+    snapshot: &Snapshot,
+    policy: &Policy,
+    from: &ServerAddr,
+) -> Result<ServerAddr, String> {
+    // What keeps Baton from acting by itself does not keep a person; a primary is taken out for its maintenance.
+    let mut asked = policy.clone();
+    (asked.paused, asked.failover.mode) = (false, Mode::Automatic);
+    asked.maintenance.remove(from);
+    let candidates = readiness::assess(snapshot, Some(from), &asked, None).candidates;
+    let Some(wanted) = wanted else {
+        let best = candidates.iter().filter(|judged| judged.verdict != Verdict::Excluded);
+        let best = best.min_by_key(|judged| judged.verdict);
+        return best.map(|judged| judged.server.clone()).ok_or_else(|| "no replica can become the primary".to_owned());
+    };
+    match candidates.iter().find(|judged| judged.server == *wanted) {
+        _ if wanted == from => Err(format!("{wanted} is the primary")),
+        _ if !snapshot.servers.contains_key(wanted) => Err(format!("{wanted} is no server of this cluster")),
+        None => Err(format!("{wanted} does not replicate from the primary {from} itself")),
+        Some(judged) if judged.verdict == Verdict::Excluded => Err(format!("{wanted}: {}", judged.reason)),
+        Some(_) => Ok(wanted.clone()),
+    }
+}
+
+/// What has to hold of the server that is to become the primary, besides that it may; `None`: it does not answer, or
+/// does not replicate from the primary itself.
+fn fit(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr) -> Option<Vec<Check>> {
+    let state = snapshot.servers.get(to)?;
+    let seen = state.answering()?;
+    let channel = seen.channels.iter().find(|channel| snapshot.source_of(channel) == Some(from))?;
+    let runs = channel.receiver == Receiver::Running && channel.applier_running;
+    let replicates = match runs {
+        true => Ok(format!("{to} replicates from {from}")),
+        false => Err(format!("replication on {to} does not run")),
+    };
+    let checks = [
+        Some(result("TargetHasNoErrantTransactions", nothing_alone(snapshot, from, (to, state)))),
+        Some(result("VersionsMatch", versions(snapshot, from, (to, seen)))),
+        Some(result(REPLICATES, replicates)),
+        runs.then(|| result("TargetCaughtUp", caught_up(to, channel))),
+        seen.setup
+            .lock
+            .filter(|lock| lock.blocks_commits())
+            .map(|lock| result("TargetCanCommit", Err(format!("{to}: {lock}")))),
+        snapshot.other_owner().map(|(server, connection)| result("ClusterOwned", Err(other_owner(server, connection)))),
+        Some(result("EnoughAckers", acknowledged(snapshot, policy, from, (to, seen)))),
+        Some(result("ReplicationAccount", Ok(follows(snapshot, policy, from, to)))),
+    ];
+    Some(checks.into_iter().flatten().collect())
+}
+
+fn nothing_alone(
+    snapshot: &Snapshot,
+    from: &ServerAddr,
+    (to, state): (&ServerAddr, &ServerState),
+) -> Result<String, String> {
+    // What the primary is just committing may be seen on its replica first.
+    let committing = snapshot.last(from).map(|seen| seen.originated(&state.errant)).unwrap_or_default();
+    match state.errant.subtract(&committing).count() {
+        0 => Ok(format!("{to} has no transactions that {from} lacks")),
+        count => Err(format!("{to}: it has {count} errant transactions")),
+    }
+}
+
+/// Whether most of the others can replicate from the new primary, by their versions. In the middle of an upgrade some
+/// cannot, and are named.
+fn versions(snapshot: &Snapshot, from: &ServerAddr, (to, seen): (&ServerAddr, &Observation)) -> Result<String, String> {
+    let older = |other: &Observation| other.identity.version.series() < seen.identity.version.series();
+    let replicas = snapshot.replicas_of(from).into_iter().filter(|(addr, _)| *addr != to);
+    let replicas: Vec<_> = replicas.filter_map(|(addr, state)| Some((addr, state.answering()?))).collect();
+    if replicas.iter().filter(|(_, other)| older(other)).count() * 2 > replicas.len() {
+        return Err(format!("{to}: most replicas have an older version and could not follow it"));
+    }
+    let all = replicas.into_iter().chain(snapshot.last(from).map(|seen| (from, seen)));
+    let left: Vec<_> = all.filter(|(_, other)| older(other)).map(|(addr, _)| addr.to_string()).collect();
+    Ok(match left.is_empty() {
+        true => format!("no other server has an older version than {to}"),
+        false => format!("{} cannot follow {to}, which has a newer version", left.join(", ")),
+    })
+}
+
+/// Whether the old primary has an account to follow the new one with. One without hands over all the same, as one of an older
+/// version does: it may be leaving, and follows as soon as there is one.
+fn follows(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr) -> String {
+    match snapshot.has_account(from, policy.replication_account) {
+        true => format!("{from} has an account to follow {to} with"),
+        false => format!(
+            "{from} cannot follow {to} before the Secret has replication-username or a replica shows its account"
+        ),
+    }
+}
+
+/// Whether the new primary will have all that the old one has a moment after that refuses writes.
+fn caught_up(to: &ServerAddr, channel: &Channel) -> Result<String, String> {
+    match channel.seconds_behind {
+        Some(lag_s) if lag_s <= LAG_S => Ok(format!("{to} is at most {LAG_S} s behind")),
+        Some(_) => Err(format!("{to} is more than {LAG_S} s behind")),
+        None => Err(format!("{to} does not tell how far it is behind")),
+    }
+}
+
+/// Whether enough servers can acknowledge what the new primary commits, before the old one is among them, and that one can wait for it.
+fn acknowledged(
+    snapshot: &Snapshot,
+    policy: &Policy,
+    from: &ServerAddr,
+    (to, next): (&ServerAddr, &Observation),
+) -> Result<String, String> {
+    let durability = Durability::found(snapshot, from);
+    let can = |(addr, seen): &(&ServerAddr, &Observation)| {
+        let follows = cannot_follow(seen, next, &next.total().union(&seen.total())).is_none();
+        *addr != to && policy.rests(addr).is_none() && seen.semi_sync.replica_enabled.is_some() && follows
+    };
+    let replicas = snapshot.replicas_of(from).into_iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
+    let others: BTreeMap<_, _> = replicas.filter(can).collect();
+    let (needed, able) = match policy.semi_sync.map(|wish| wish.on(next.identity.version)) {
+        // Those are chosen for it, and no others acknowledge.
+        Some(wish) if durability.wait_count > 0 => {
+            let choice = ackers::choose((to, next), &others, &durability.ackers, policy, wish);
+            (wish.acks, choice.ackers.len())
+        }
+        _ => (durability.wait_count, others.keys().filter(|addr| durability.ackers.contains(**addr)).count()),
+    };
+    let enough = u32::try_from(able).unwrap_or(u32::MAX) >= needed;
+    match needed {
+        0 => Ok("commits wait for no acknowledgement".to_owned()),
+        _ if !enough => Err(format!("only {able} replicas could acknowledge for {to}, and {needed} must")),
+        _ if next.semi_sync.source.is_none() => Err(format!("{to} has not loaded the semi-sync source plugin")),
+        _ => Ok(format!("{able} replicas can acknowledge, {needed} must")),
+    }
+}

@@ -1,0 +1,232 @@
+//! What speaks for and against a switchover.
+
+use super::*;
+use crate::{
+    observation::{FailureKind, HolderKind, SemiSyncSource},
+    policy::{PromotionRule, SemiSync},
+    testing::snapshot::{Cluster, addr, policy, transactions},
+    version::Version,
+};
+
+fn checked(cluster: &mut Cluster, wanted: Option<&str>) -> Checked {
+    check(wanted.map(addr).as_ref(), &cluster.look(), &policy()).unwrap()
+}
+
+fn objections(cluster: &mut Cluster, wanted: Option<&str>) -> String {
+    checked(cluster, wanted).objections()
+}
+
+#[test]
+fn a_healthy_primary_hands_over_to_the_one_named_or_the_best() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    for (wanted, to) in [(None, "r1"), (Some("r2"), "r2")] {
+        let checked = checked(&mut cluster, wanted);
+        assert_eq!(checked.servers(), Some((&addr("p"), &addr(to))), "{checked:?}");
+    }
+}
+
+#[test]
+fn what_keeps_baton_from_acting_does_not_keep_a_person() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    let mut policy = policy();
+    (policy.paused, policy.failover.mode) = (true, Mode::DetectOnly);
+    policy.maintenance.insert(addr("p"));
+    assert!(check(None, &cluster.look(), &policy).unwrap().servers().is_some());
+    policy.maintenance.insert(addr("r1"));
+    assert_eq!(check(None, &cluster.look(), &policy).unwrap().objections(), "no replica can become the primary");
+}
+
+#[test]
+fn each_objection_is_named() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.add("below");
+    cluster.follow("below", "r1");
+    for (wanted, why) in [
+        ("p", "p:3306 is the primary"),
+        ("x", "x:3306 is no server of this cluster"),
+        ("below", "below:3306 does not replicate from the primary p:3306 itself"),
+    ] {
+        assert_eq!(objections(&mut cluster, Some(wanted)), why);
+    }
+    cluster.server("r1").observation.channels[0].seconds_behind = Some(60);
+    assert_eq!(objections(&mut cluster, Some("r1")), "r1:3306 is more than 3 s behind");
+    cluster.server("r1").observation.channels[0].applier_running = false;
+    assert_eq!(objections(&mut cluster, Some("r1")), "replication on r1:3306 does not run");
+    cluster.server("p").observation.settings.read_only = true;
+    assert!(objections(&mut cluster, Some("r2")).contains("the primary p:3306 refuses writes"));
+    cluster.fail("p", FailureKind::Silent);
+    assert!(objections(&mut cluster, Some("r2")).contains("the primary p:3306 does not answer"));
+}
+
+#[test]
+fn who_follows_through_another_replica_is_checked_as_if_it_had_been_moved() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.add("below");
+    cluster.follow("below", "r1");
+    let moved = |cluster: &mut Cluster, wanted: &str| check_moved(&addr(wanted), &cluster.look(), &policy());
+    for wanted in ["p", "r1", "x"] {
+        assert_eq!(moved(&mut cluster, wanted), None, "{wanted}");
+    }
+    let found = moved(&mut cluster, "below").unwrap();
+    assert_eq!(found.servers(), Some((&addr("p"), &addr("below"))), "{found:?}");
+    let told = found.checks.iter().find(|check| check.name == "TargetReplicates").map(|check| check.detail.as_str());
+    assert_eq!(told, Some("below:3306 replicates from r1:3306: it would be moved below p:3306 first"));
+    cluster.server("below").observation.channels[0].seconds_behind = Some(60);
+    assert_eq!(moved(&mut cluster, "below").unwrap().objections(), "below:3306 is more than 3 s behind");
+    cluster.server("below").observation.channels[0].seconds_behind = Some(0);
+    cluster.server("p").observation.purged = transactions(9, 5);
+    assert_eq!(
+        moved(&mut cluster, "below").unwrap().objections(),
+        "below:3306 replicates from r1:3306 and cannot be moved below p:3306: \
+         it lacks transactions whose binary logs the new source no longer has"
+    );
+}
+
+#[test]
+fn every_check_is_listed_with_what_was_found() {
+    let mut cluster = Cluster::primary_and_replicas(3);
+    cluster.server("p").observation.identity.version = Version::mysql(8, 4, 6);
+    let found = checked(&mut cluster, Some("r1"));
+    assert!(found.servers().is_some(), "{found:?}");
+    assert_eq!(
+        found.checks.iter().map(|check| check.name).collect::<Vec<_>>(),
+        [
+            "NothingElseUnderWay",
+            "PrimaryHealthy",
+            "WritesCanStop",
+            "TargetEligible",
+            "TargetHasNoErrantTransactions",
+            "VersionsMatch",
+            "TargetReplicates",
+            "TargetCaughtUp",
+            "EnoughAckers",
+            "ReplicationAccount"
+        ]
+    );
+    assert_eq!(found.checks[5].detail, "p:3306 cannot follow r1:3306, which has a newer version", "it is an upgrade");
+}
+
+#[test]
+fn an_old_primary_that_has_no_account_hands_over_and_is_named() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    let unnamed = Policy { replication_account: false, ..policy() };
+    let told = |cluster: &mut Cluster| {
+        let found = check(None, &cluster.look(), &unnamed).unwrap();
+        assert!(found.servers().is_some(), "{found:?}");
+        found.checks.last().unwrap().detail.clone()
+    };
+    assert_eq!(told(&mut cluster), "p:3306 has an account to follow r1:3306 with");
+    for name in ["p", "r1"] {
+        cluster.server(name).observation.no_account = true;
+    }
+    assert_eq!(
+        told(&mut cluster),
+        "p:3306 cannot follow r1:3306 before the Secret has replication-username or a replica shows its account"
+    );
+}
+
+#[test]
+fn whoever_would_hold_everybody_up_is_looked_for_first() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.server("p").observation.holders = None;
+    assert_eq!(check(None, &cluster.look(), &policy()), None, "nobody has asked yet");
+    let mut held = |kind| {
+        cluster.server("p").observation.holders = Some(vec![Holder { id: 7, seconds: 9, kind }]);
+        let found = checked(&mut cluster, None);
+        (found.servers().is_some(), found.objections())
+    };
+    let writes = "p:3306: connection 7 has been writing for 9 s, and everybody would wait for it";
+    assert_eq!(held(HolderKind::Writes), (false, writes.to_owned()));
+    let locks = "p:3306: connection 7 has held a lock on tables for 9 s, and everybody would wait for it";
+    assert_eq!(held(HolderKind::Locks), (false, locks.to_owned()));
+}
+
+#[test]
+fn whose_transaction_would_be_rolled_back_is_named_and_stops_nothing() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let open = |id, seconds| Holder { id, seconds, kind: HolderKind::Uncommitted };
+    cluster.server("p").observation.holders = Some(vec![open(7, 3600), open(8, 12)]);
+    let found = checked(&mut cluster, None);
+    assert!(found.servers().is_some(), "{found:?}");
+    let told = found.checks.iter().find(|check| check.name == "WritesCanStop").map(|check| check.detail.as_str());
+    let named = "nothing would keep p:3306 from refusing writes at once, but the transaction of connection 7, open for \
+                 3600 s, would be rolled back; the transaction of connection 8, open for 12 s, would be rolled back";
+    assert_eq!(told, Some(named));
+    let writes = Holder { kind: HolderKind::Writes, ..open(9, 2) };
+    cluster.server("p").observation.holders = Some(vec![open(7, 3600), writes]);
+    assert_eq!(objections(&mut cluster, None), format!("p:3306: {writes}"), "whom everybody waits for comes first");
+}
+
+#[test]
+fn a_reason_that_has_a_check_of_its_own_is_told_once() {
+    let failed = |change: fn(&mut Cluster)| {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        change(&mut cluster);
+        let found = checked(&mut cluster, Some("r1"));
+        let failed = found.checks.iter().filter(|check| !check.passed).map(|check| check.name);
+        (failed.collect::<Vec<_>>().join(" "), found.objections())
+    };
+    let (names, why) = failed(|cluster| {
+        let seen = &mut cluster.server("r1").observation;
+        seen.executed = seen.executed.union(&transactions(9, 3));
+    });
+    assert_eq!(names, "TargetEligible TargetHasNoErrantTransactions");
+    assert_eq!(why, "r1:3306: it has 3 errant transactions");
+    let (names, why) = failed(|cluster| {
+        for name in ["r2", "r3"] {
+            cluster.server(name).observation.identity.version = Version::mysql(8, 4, 6);
+        }
+    });
+    assert_eq!(names, "TargetEligible VersionsMatch");
+    assert_eq!(why, "r1:3306: most replicas have an older version and could not follow it");
+}
+
+/// All have both plugins.
+fn with_semi_sync() -> Cluster {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    cluster.semi_sync(1);
+    let source = cluster.server("p").observation.semi_sync.source.clone().unwrap();
+    for name in ["r1", "r2"] {
+        let off = SemiSyncSource { enabled: false, active: false, clients: 0, ..source.clone() };
+        cluster.server(name).observation.semi_sync.source = Some(off);
+    }
+    cluster
+}
+
+#[test]
+fn one_that_could_not_wait_for_acknowledgements_is_not_made_the_primary() {
+    let mut cluster = with_semi_sync();
+    cluster.server("r1").observation.semi_sync.source = None;
+    assert_eq!(objections(&mut cluster, Some("r1")), "r1:3306 has not loaded the semi-sync source plugin");
+    assert_eq!(objections(&mut cluster, Some("r2")), "");
+}
+
+/// Both have the plugin, and only some are let acknowledge.
+#[test]
+fn who_is_not_to_acknowledge_for_the_new_primary_does_not_count() {
+    let mut cluster = with_semi_sync();
+    let snapshot = cluster.look();
+    let mut kept = policy();
+    kept.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+    let objections = |kept: &Policy| check(Some(&addr("r1")), &snapshot, kept).unwrap().objections();
+    assert_eq!(objections(&kept), "");
+    kept.servers.entry(addr("r2")).or_default().promotion = Some(PromotionRule::MustNot);
+    assert_eq!(objections(&kept), "only 0 replicas could acknowledge for r1:3306, and 1 must");
+}
+
+#[test]
+fn a_primary_without_ackers_is_not_made() {
+    let mut cluster = with_semi_sync();
+    assert_eq!(objections(&mut cluster, None), "");
+    cluster.fail("r2", FailureKind::Refused);
+    assert_eq!(objections(&mut cluster, None), "only 0 replicas could acknowledge for r1:3306, and 1 must");
+    let mut kept = policy();
+    kept.semi_sync = Some(SemiSync { acks: 2, zones: 1 });
+    let objections = check(None, &cluster.look(), &kept).unwrap().objections();
+    assert_eq!(objections, "only 0 replicas could acknowledge for r1:3306, and 2 must");
+}
+
+#[test]
+fn before_every_server_was_looked_at_nothing_is_said() {
+    assert_eq!(check(None, &Cluster::primary_and_replicas(1).snapshot, &policy()), None);
+}

@@ -1,0 +1,4 @@
+//! Builders of snapshots and records for tests.
+
+pub mod record;
+pub mod snapshot;

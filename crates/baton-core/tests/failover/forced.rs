@@ -1,0 +1,400 @@
+//! Failovers that a person forces: of a primary that lives, that is dead, or that nobody can reach.
+
+use baton_core::{
+    id::Epoch,
+    policy::{DataLoss, Policy, PromotionRule},
+    recovery::{
+        Cause, FORCED, Loss, Phase, Recovery,
+        leave::When,
+        machine::{Effect, Event, Gate, Machine},
+    },
+    snapshot::Stall,
+    step::Action,
+    time::Mono,
+};
+use proptest::prelude::*;
+
+use super::{
+    drive,
+    fleet::{Fate, Server, World, addr, policy, trx},
+};
+
+/// A world whose primary lives.
+fn living(replicas: Vec<Server>, wait_count: u32) -> World {
+    let mut world = World::new(replicas, wait_count, 10);
+    world.sends = true;
+    world.servers.get_mut(&addr(0)).unwrap().alive = true;
+    world
+}
+
+fn force(world: &World, policy: &Policy, candidate: Option<usize>, dead: bool) -> Machine {
+    let cause = Cause { analysis: FORCED.to_owned(), server: addr(0), reason: "a drill".to_owned() };
+    let mut machine = Machine::new(&world.snapshot(), policy, cause, Epoch(7), "a", world.now);
+    machine.record_mut().candidate = candidate.map(addr);
+    if dead {
+        machine.presume_dead();
+    }
+    machine
+}
+
+fn run(world: &mut World, policy: &Policy, candidate: Option<usize>, dead: bool) -> Recovery {
+    let mut machine = force(world, policy, candidate, dead);
+    assert!(world.run(&mut machine, 4000, |_| 0), "did not end: {:?}\n{}", machine.record(), world.log.join("\n"));
+    machine.record().clone()
+}
+
+/// Nobody promoted anybody, the old primary serves, and its replicas listen to it.
+fn as_before(world: &World, record: &Recovery) {
+    assert!(record.new_primary.is_none(), "{record:?}");
+    let old = &world.servers[&addr(0)];
+    assert!(!old.read_only && !old.offline, "{}", world.log.join("\n"));
+    assert!(world.servers.values().all(|server| server.index == 0 || !server.alive || server.receiver));
+    assert!(world.servers.values().all(|server| server.index == 0 || server.read_only));
+}
+
+#[test]
+fn a_living_primary_hands_over_all_it_has() {
+    let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
+    let record = run(&mut world, &policy(3), None, false);
+    assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
+    let new = record.new_primary.unwrap();
+    assert!(world.servers[&new].executed.contains(&trx(0, 10)));
+    let old = &world.servers[&addr(0)];
+    assert!(old.read_only && old.offline);
+}
+
+#[test]
+fn a_living_semi_sync_primary_is_fenced_before_anybody_is_chosen() {
+    let mut world = living(vec![Server::replica(1, 8, 10), Server::replica(2, 9, 9)], 1);
+    let record = run(&mut world, &policy(3), None, false);
+    assert_eq!((record.phase, record.new_primary), (Phase::Succeeded, Some(addr(1))));
+    assert_eq!(record.lost, Some(Loss::None));
+    assert!(world.servers[&addr(0)].read_only);
+}
+
+#[test]
+fn the_server_that_was_asked_for_is_promoted_whatever_the_rules_prefer() {
+    let mut policy = policy(3);
+    policy.servers.get_mut(&addr(1)).unwrap().promotion = Some(PromotionRule::Must);
+    policy.servers.get_mut(&addr(2)).unwrap().promotion = Some(PromotionRule::PreferNot);
+    let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0);
+    let record = run(&mut world, &policy, Some(2), false);
+    assert_eq!((record.phase, record.new_primary), (Phase::Succeeded, Some(addr(2))));
+    assert_eq!(record.lost, Some(Loss::None));
+}
+
+#[test]
+fn one_that_is_behind_catches_up_when_the_primary_is_dead() {
+    let mut world = World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0, 10);
+    let record = run(&mut world, &policy(3), Some(2), true);
+    assert_eq!((record.phase, record.new_primary), (Phase::Succeeded, Some(addr(2))));
+    assert!(world.servers[&addr(2)].executed.contains(&trx(0, 10)));
+}
+
+#[test]
+fn one_that_is_behind_and_cannot_catch_up_is_refused_when_the_primary_is_dead() {
+    let mut ahead = Server::replica(1, 9, 10);
+    (ahead.applier, ahead.applier_error) = (false, true);
+    let mut world = World::new(vec![ahead, Server::replica(2, 6, 6)], 1, 10);
+    let record = run(&mut world, &policy(3), Some(2), true);
+    assert_eq!(record.phase, Phase::Refused);
+    assert!(record.message.contains("only 10.0.0.2:3306 has every transaction"), "{}", record.message);
+    assert!([1, 2].into_iter().all(|index| world.servers[&addr(index)].receiver), "receivers are started again");
+}
+
+/// What it commits is acknowledged by a replica that is cut off, too.
+#[test]
+fn nobody_is_opened_beside_one_that_was_and_is_cut_off() {
+    for candidate in [None, Some(1)] {
+        let mut world = living([1, 2, 3, 4].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
+        world.cut_once_open = vec![1, 3];
+        let mut machine = force(&world, &policy(5), candidate, false);
+        let ended = world.run(&mut machine, 4000, |_| 0);
+        assert!(world.servers[&addr(1)].writable() && !ended, "{:?}\n{}", machine.record(), world.log.join("\n"));
+        let others = world.servers.values().filter(|server| server.writable()).count();
+        assert_eq!(others, 1, "{}", world.log.join("\n"));
+    }
+}
+
+/// Another one takes its place only where there is no way back.
+#[test]
+fn a_server_that_was_asked_for_and_dies_is_not_waited_for() {
+    for case in 0..32 {
+        let (dead, wait_count, dies_after) = (case & 1 == 0, case >> 1 & 1, case >> 2);
+        let mut world = living([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), wait_count);
+        world.servers.get_mut(&addr(0)).unwrap().alive = !dead;
+        world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(dies_after);
+        let mut machine = force(&world, &policy(3), Some(1), dead);
+        let ended = world.run(&mut machine, 4000, |_| 0);
+        let record = machine.record();
+        // What the primary and an acker had may be nowhere else.
+        let unsure = dead && wait_count == 1 && record.message.starts_with("blocked: 2 of the 3 replicas");
+        assert!(ended || unsure, "{record:?}");
+    }
+}
+
+/// Who takes over does not go back to the one that was named.
+#[test]
+fn whoever_takes_over_keeps_to_the_one_that_was_chosen_instead() {
+    for effects in 30..60 {
+        let mut world = living([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
+        world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(3);
+        let mut machine = force(&world, &policy(4), Some(1), false);
+        if world.run(&mut machine, effects, |_| 0) {
+            break;
+        }
+        let mut next = world.resume(&policy(4));
+        let ended = world.run(&mut next, 4000, |_| 0);
+        assert!(ended && next.record().phase == Phase::Succeeded, "{effects}: {:?}", next.record());
+        assert!(next.record().new_primary.as_ref().is_some_and(|new| world.servers[new].writable()), "{effects}");
+    }
+}
+
+/// The old primary has it all and cannot go on: the new one may have an epoch.
+#[test]
+fn one_that_died_with_an_epoch_is_awaited_where_the_others_lack_something() {
+    for returns in [true, false] {
+        let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0);
+        world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(3);
+        let mut machine = force(&world, &policy(3), Some(1), false);
+        assert!(!world.run(&mut machine, 200, |_| 0), "{:?}", machine.record());
+        assert!(machine.record().message.starts_with("blocked"), "{:?}", machine.record());
+        let died = world.servers.get_mut(&addr(1)).unwrap();
+        (died.alive, died.dies_after) = (returns, None);
+        assert!(world.run(&mut machine, 6000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
+        let record = machine.record();
+        let made = if returns { addr(1) } else { addr(2) };
+        assert_eq!((record.phase, record.new_primary.as_ref()), (Phase::Succeeded, Some(&made)), "{record:?}");
+        assert_eq!(record.lost == Some(Loss::None), returns, "{record:?}");
+    }
+}
+
+#[test]
+fn a_primary_nobody_can_reach_is_left_alone_without_semi_sync() {
+    let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+    world.servers.get_mut(&addr(0)).unwrap().cut = true;
+    let record = run(&mut world, &policy(3), None, false);
+    as_before(&world, &record);
+    assert!(record.message.contains("could still accept writes"), "{}", record.message);
+}
+
+#[test]
+fn a_primary_nobody_can_reach_is_fenced_by_all_its_ackers_and_not_by_some() {
+    let mut replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)];
+    let mut world = living(replicas.clone(), 1);
+    world.servers.get_mut(&addr(0)).unwrap().cut = true;
+    assert_eq!(run(&mut world, &policy(3), None, false).phase, Phase::Succeeded);
+    replicas[1].alive = false;
+    let mut world = living(replicas, 1);
+    world.servers.get_mut(&addr(0)).unwrap().cut = true;
+    let record = run(&mut world, &policy(3), None, false);
+    as_before(&world, &record);
+    assert!(record.message.contains("1 of the 2 replicas"), "{}", record.message);
+}
+
+#[test]
+fn what_is_refused_after_the_fence_gives_the_old_primary_back() {
+    for wait_count in [0, 1] {
+        let mut replicas = vec![Server::replica(1, 9, 9), Server::replica(2, 9, 9)];
+        replicas[0].executed = "00000000-0000-0000-0000-000000000000:1-7:11".parse().unwrap();
+        replicas[0].received = replicas[0].executed.clone();
+        let mut policy = policy(3);
+        policy.failover.data_loss = Some(DataLoss::Refuse);
+        let mut world = living(replicas, wait_count);
+        // Nothing comes through any more.
+        for index in [1, 2] {
+            world.servers.get_mut(&addr(index)).unwrap().receiver = wait_count > 0;
+        }
+        let record = run(&mut world, &policy, None, false);
+        for server in world.servers.values_mut() {
+            server.receiver = true;
+        }
+        as_before(&world, &record);
+        assert!(record.message.contains("split-brain"), "{}", record.message);
+        assert_eq!(world.servers[&addr(0)].source_side, wait_count > 0);
+    }
+}
+
+#[test]
+fn a_fence_is_repeated_when_the_old_primary_comes_back_open() {
+    let policy = policy(3);
+    let fenced_after = |effects: usize| {
+        let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+        let mut machine = force(&world, &policy, None, false);
+        world.run(&mut machine, effects, |_| 0);
+        world.servers[&addr(0)].offline.then_some((world, machine))
+    };
+    let (mut world, mut machine) = (1..200).find_map(fenced_after).unwrap();
+    // It was restarted, and its configuration does not fence it.
+    let old = world.servers.get_mut(&addr(0)).unwrap();
+    (old.offline, old.read_only) = (false, false);
+    let fences = |machine: &mut Machine, at: Mono| {
+        let seen = Box::new(world.servers[&addr(0)].observe(at, 0, 0, false));
+        let gate = Gate { now: at, leader_until: at.plus_ms(2000) };
+        let effects = machine.step(gate, Event::OldAnswers(seen));
+        effects.iter().any(|effect| matches!(effect, Effect::Act(server, Action::Fence, _) if *server == addr(0)))
+    };
+    assert!(!fences(&mut machine, Mono(1)), "a look from before the fence says nothing");
+    assert!(fences(&mut machine, world.now.plus_ms(500)));
+}
+
+#[test]
+fn what_was_dead_is_so_to_the_job_too_until_it_answers() {
+    let policy = policy(3);
+    for back in [false, true] {
+        let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0, 10);
+        let mut leader = force(&world, &policy, None, true);
+        leader.leave_to("job".to_owned(), When::AtOnce);
+        world.drive(&mut leader, 100, |_| Fate::Fine);
+        assert!(leader.left(), "{}", world.log.join("\n"));
+        (world.sends, world.servers.get_mut(&addr(0)).unwrap().alive) = (back, back);
+        let mut job = world.employ(&policy);
+        assert!(world.run(&mut job, 4000, |_| 0), "{}", world.log.join("\n"));
+        assert_eq!(job.record().phase, Phase::Succeeded, "{}", job.record().message);
+        let new = &world.servers[job.record().new_primary.as_ref().unwrap()];
+        assert_eq!(new.executed.contains(&trx(0, 10)), back, "who lives hands over");
+        assert_eq!(world.servers[&addr(0)].offline, back);
+    }
+}
+
+#[test]
+fn who_is_cut_off_after_it_answered_is_not_dead() {
+    let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0, 10);
+    let policy = policy(3);
+    let mut machine = force(&world, &policy, None, true);
+    world.run(&mut machine, 4, |_| 0);
+    world.servers.get_mut(&addr(0)).unwrap().alive = true;
+    let seen = Box::new(world.servers[&addr(0)].observe(world.now, 0, 0, false));
+    machine.step(Gate { now: world.now, leader_until: world.now.plus_ms(2000) }, Event::OldAnswers(seen));
+    assert!(!machine.record().old_primary_dead);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+
+    /// The invariants are checked after every effect; in the end somebody can be written to.
+    #[test]
+    fn forced_failovers_keep_the_invariants(
+        shapes in prop::collection::vec((1u64..11, 0u64..4, prop::bool::weighted(0.8)), 1..4),
+        wait_count in 0u32..3,
+        hidden in prop::bool::weighted(0.2),
+        candidate in prop::option::weighted(0.3, 1usize..4),
+        crashes in prop::collection::vec(0usize..40, 0..4),
+        order in any::<u64>(),
+    ) {
+        let replica = |(index, shape): (usize, &(u64, u64, bool))| {
+            let mut server = Server::replica(index + 1, shape.0, (shape.0 + shape.1).min(10));
+            server.acker = shape.2;
+            server
+        };
+        let mut world = living(shapes.iter().enumerate().map(replica).collect(), wait_count);
+        world.servers.get_mut(&addr(0)).unwrap().cut = hidden;
+        let policy = policy(shapes.len() + 1);
+        let mut pick = drive::order(order);
+        let mut machine = force(&world, &policy, candidate, false);
+        for crash in crashes {
+            if world.run(&mut machine, crash, &mut pick) {
+                break;
+            }
+            machine = if world.journal.is_some() { world.resume(&policy) } else { force(&world, &policy, candidate, false) };
+        }
+        let ended = world.run(&mut machine, 6000, &mut pick);
+        let record = machine.record();
+        // An epoch that waits on a server that was chosen, and that an acker has: it is not given up, and says so
+        // (docs/safety.md, "Known limits").
+        if !ended && record.message.ends_with("a server that was chosen before may have been written to") {
+            return Ok(());
+        }
+        prop_assert!(ended, "I6: did not end: {record:?}\n{}", world.log.join("\n"));
+        // One that nobody can reach and that lost its ackers is as good as fenced.
+        let cut_off = |server: &Server| server.cut && record.phase == Phase::Succeeded;
+        let writable = |server: &&Server| !server.read_only && !server.offline && !cut_off(server);
+        let open: Vec<_> = world.servers.values().filter(writable).collect();
+        prop_assert!(open.len() == 1 || record.phase == Phase::Failed, "{record:?}\n{}", world.log.join("\n"));
+        if record.phase == Phase::Succeeded {
+            prop_assert_eq!(addr(open[0].index), record.new_primary.clone().unwrap());
+            prop_assert!(candidate.is_none_or(|candidate| candidate == open[0].index));
+        }
+    }
+}
+
+/// When something was first done to the old primary.
+fn on_old(world: &World, action: &str) -> Option<usize> {
+    let done = format!("Act({:?}, {action}", addr(0));
+    world.log.iter().position(|line| line.contains(&done))
+}
+
+/// The primary reads and cannot commit.
+fn stalled(world: &mut World, policy: &Policy) -> Recovery {
+    let cause = Cause { analysis: "StalledPrimary".to_owned(), server: addr(0), reason: String::new() };
+    let mut machine = Machine::new(&world.snapshot(), policy, cause, Epoch(7), "a", world.now);
+    assert!(world.run(&mut machine, 4000, |_| 0), "did not end: {:?}\n{}", machine.record(), world.log.join("\n"));
+    machine.record().clone()
+}
+
+/// Refusing writes would wait for what hangs, so it is not asked to hand over: it is fenced.
+#[test]
+fn a_stalled_primary_is_fenced_first_and_asked_for_nothing() {
+    for wait_count in [0, 1] {
+        let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
+        world.sends = false;
+        let record = stalled(&mut world, &policy(3));
+        assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
+        assert!(world.servers[&addr(0)].offline);
+        let fenced = on_old(&world, "Fence").unwrap();
+        assert!(Some(fenced) < world.log.iter().position(|line| line.contains("Unfence")), "{:#?}", world.log);
+        assert_eq!(on_old(&world, "SetReadOnly"), None, "{:#?}", world.log);
+    }
+}
+
+/// A person forces the failover of a primary whose commits have hung for so long.
+fn forced_while_it_hangs(world: &mut World, hung_ms: u64, binlog_writes: Option<u64>) -> Recovery {
+    let mut machine = force(world, &policy(3), None, false);
+    let mut snapshot = world.snapshot();
+    let old = snapshot.servers.get_mut(&addr(0)).unwrap();
+    let since = Mono(old.last.as_ref().unwrap().at.0 - hung_ms);
+    old.stall = Some(Stall { since, binlog_writes });
+    machine.note_stall(&snapshot);
+    assert!(world.run(&mut machine, 4000, |_| 0), "did not end: {:?}\n{}", machine.record(), world.log.join("\n"));
+    machine.record().clone()
+}
+
+#[test]
+fn who_reads_and_cannot_commit_is_fenced_at_once_when_a_person_says_so() {
+    for wait_count in [0, 1] {
+        let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
+        world.open_book = true;
+        let record = forced_while_it_hangs(&mut world, Stall::TELL_MS, Some(7));
+        assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
+        assert!(world.servers[&addr(0)].offline && on_old(&world, "SetReadOnly").is_none(), "{:#?}", world.log);
+        let fenced = record.timings.fenced.unwrap();
+        assert!(fenced < 200, "{fenced} ms");
+        assert!(record.evidence[0].saw.contains("commits hang"), "{:?}", record.evidence);
+    }
+}
+
+#[test]
+fn commits_that_may_only_be_slow_are_waited_for() {
+    for (hung_ms, binlog_writes) in [(Stall::TELL_MS - 1, Some(7)), (Stall::TELL_MS, None)] {
+        let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
+        let record = forced_while_it_hangs(&mut world, hung_ms, binlog_writes);
+        assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
+        assert!(on_old(&world, "SetReadOnly").is_some() && record.evidence.is_empty(), "{:#?}", world.log);
+    }
+}
+
+/// What it committed before it hung was acknowledged: the replicas get it, for as long as a hand-over may take.
+#[test]
+fn what_was_committed_before_commits_hung_is_waited_for_and_not_for_ever() {
+    for sends in [true, false] {
+        let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
+        (world.sends, world.open_book) = (sends, true);
+        let record = forced_while_it_hangs(&mut world, Stall::TELL_MS, Some(7));
+        assert_eq!(record.phase, Phase::Succeeded, "{record:?}");
+        assert!(on_old(&world, "SetReadOnly").is_none(), "{:#?}", world.log);
+        let new = &world.servers[record.new_primary.as_ref().unwrap()];
+        assert_eq!(new.executed.contains(&trx(0, 10)), sends, "{:#?}", world.log);
+        let fenced = record.timings.fenced.unwrap();
+        assert!(if sends { fenced < 500 } else { (3000..4500).contains(&fenced) }, "{fenced} ms");
+    }
+}

@@ -1,0 +1,61 @@
+//! A switchover whose leader dies after each of its effects in turn, while the server that is to take over is well, makes no progress
+//! from then on, or dies as well.
+
+use baton_core::recovery::Phase;
+
+use super::{
+    fleet::{Server, World, addr, policy, trx},
+    switchover::{machine, world},
+};
+
+/// Steps in which a recovery ends, with all its waiting.
+const STEPS: usize = 8000;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Target {
+    Well,
+    Stalls,
+    Dies,
+}
+
+/// The world once the next leader is done; `None`: the first one was, within so many effects.
+fn interrupted(start: &World, effects: usize, target: Target) -> Option<World> {
+    let mut world = start.clone();
+    if world.run(&mut machine(start, 1), effects, |_| 0) || world.journal.as_ref()?.phase.finished() {
+        return None;
+    }
+    world.hangs = (target == Target::Stalls).then_some(1);
+    world.servers.get_mut(&addr(1)).unwrap().alive = target != Target::Dies;
+    let mut next = world.resume(&policy(4));
+    if !world.run(&mut next, STEPS, |_| 0) {
+        // Nobody else may know what was written there.
+        assert!(target != Target::Well && !next.record().message.is_empty(), "it waits, and does not say why");
+        (world.hangs, world.servers.get_mut(&addr(1)).unwrap().alive) = (None, true);
+        assert!(world.run(&mut next, STEPS, |_| 0), "{:?}\n{}", next.record(), world.log.join("\n"));
+    }
+    Some(world)
+}
+
+#[test]
+fn one_server_accepts_writes_in_the_end_and_has_everything() {
+    for wait_count in [0, 1] {
+        // The one that is to take over still has something to apply.
+        let replicas = vec![Server::replica(1, 8, 10), Server::replica(2, 10, 10), Server::replica(3, 10, 10)];
+        let start = world(replicas, wait_count);
+        for target in [Target::Well, Target::Stalls, Target::Dies] {
+            let ends: Vec<_> = (1..STEPS).map_while(|effects| interrupted(&start, effects, target)).collect();
+            assert!(ends.len() > 10, "{} effects", ends.len());
+            for (effects, world) in ends.iter().enumerate() {
+                let record = world.journal.as_ref().unwrap();
+                let told = format!("{target:?} after {effects}: {record:?}\n{}", world.log.join("\n"));
+                let primary = record.new_primary.clone().filter(|_| record.phase == Phase::Succeeded);
+                let primary = &world.servers[&primary.unwrap_or_else(|| addr(0))];
+                let open = world.servers.values().filter(|server| server.writable()).map(|server| server.index);
+                // One that died when it had become the primary is the next failover's.
+                let wanted: Vec<_> = primary.alive.then_some(primary.index).into_iter().collect();
+                assert_eq!(open.collect::<Vec<_>>(), wanted, "{told}");
+                assert!(record.phase.finished() && primary.executed.contains(&trx(0, 10)), "{told}");
+            }
+        }
+    }
+}

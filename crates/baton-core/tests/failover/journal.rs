@@ -1,0 +1,141 @@
+//! The journal of the fleet, and recoveries that are left to a Job in it.
+
+use baton_core::{
+    policy::DataLoss,
+    recovery::{
+        Loss, Phase, Stored,
+        leave::When,
+        machine::{Effect, Event, Gate, Machine},
+    },
+};
+
+use super::fleet::{Fate, Server, World, addr, one, policy, trx};
+
+fn world() -> World {
+    World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10), Server::replica(3, 8, 8)], 1, 10)
+}
+
+/// Runs a leader that has a Job until it has left the record, or has done all by itself.
+fn led(world: &mut World, when: When, fate: impl FnMut(&str) -> Fate) -> Machine {
+    let mut fate = fate;
+    let mut machine = world.machine(&policy(4));
+    machine.leave_to("shop-7-failover".to_owned(), when);
+    world.drive(&mut machine, 600, |effect| fate(&format!("{effect:?}")));
+    machine
+}
+
+#[test]
+fn a_recovery_is_left_before_anything_is_done_to_a_server_or_when_clients_can_write() {
+    for (when, phase, done) in [(When::AtOnce, Phase::Pending, false), (When::Writable, Phase::Writable, true)] {
+        let mut world = world();
+        let machine = led(&mut world, when, |_| Fate::Fine);
+        assert!(machine.left() && machine.finished(), "{}", world.log.join("\n"));
+        let journal = world.journal.clone().unwrap();
+        assert_eq!((journal.phase, journal.executor.as_str()), (phase, ""));
+        let acted = world.log.iter().any(|line| line.contains("Act(") && !line.contains("Finish"));
+        assert_eq!(acted, done, "{}", world.log.join("\n"));
+        // Whoever starts again with a source looks like a replica of it.
+        assert_eq!(world.servers[&addr(1)].source.is_none(), done);
+        // The Job has only the record.
+        let mut job = world.employ(&policy(4));
+        assert!(world.run(&mut job, 2000, |_| 0), "{}", world.log.join("\n"));
+        assert_eq!((job.record().phase, &job.record().new_primary), (Phase::Succeeded, &Some(addr(1))));
+        let opened = world.log.iter().filter(|line| line.contains("Fine Act(") && line.contains("Unfence"));
+        assert_eq!(opened.count(), 1, "clients are let in once\n{}", world.log.join("\n"));
+        assert!(world.servers[&addr(1)].executed.contains(&trx(0, 10)));
+    }
+}
+
+#[test]
+fn without_a_job_the_leader_does_it_itself_and_says_why() {
+    for when in [When::AtOnce, When::Writable] {
+        let mut world = world();
+        let machine = led(&mut world, when, |effect| if effect == "StartJob" { Fate::NotDone } else { Fate::Fine });
+        assert!(!machine.left());
+        let journal = world.journal.clone().unwrap();
+        assert_eq!(journal.phase, Phase::Succeeded, "{}", world.log.join("\n"));
+        assert_eq!(journal.job.unwrap().problem, "no quota");
+    }
+}
+
+#[test]
+fn while_it_is_not_known_whether_the_record_is_left_nothing_is_done() {
+    for when in [When::AtOnce, When::Writable] {
+        for lost in [Fate::AnswerLost, Fate::NotDone] {
+            let mut world = world();
+            let mut leaves = 0;
+            let machine = led(&mut world, when, |effect| {
+                leaves += u32::from(effect == "Leave");
+                if effect == "Leave" && leaves < 4 { lost } else { Fate::Fine }
+            });
+            let first = world.log.iter().position(|line| line.contains("Leave")).unwrap();
+            let after: Vec<_> = world.log[first..].iter().filter(|line| line.contains("Act(")).collect();
+            assert!(after.is_empty() && machine.left(), "{after:?}");
+        }
+    }
+}
+
+#[test]
+fn a_job_knows_what_its_leader_saw_of_the_old_primary() {
+    for (choice, phase) in [(DataLoss::Refuse, Phase::Refused), (DataLoss::Accept, Phase::Succeeded)] {
+        let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 8, 8)], 0, 10);
+        world.old_seen = trx(0, 10);
+        let mut policy = policy(3);
+        policy.failover.data_loss = Some(choice);
+        let mut leader = world.machine(&policy);
+        leader.leave_to("shop-7-failover".to_owned(), When::AtOnce);
+        world.drive(&mut leader, 100, |_| Fate::Fine);
+        assert!(leader.left(), "{}", world.log.join("\n"));
+        let mut job = world.employ(&policy);
+        assert!(world.run(&mut job, 2000, |_| 0), "{}", world.log.join("\n"));
+        assert_eq!(job.record().phase, phase, "{}", job.record().message);
+        let lost = Some(Loss::AtLeast(trx(0, 10).subtract(&trx(0, 8))));
+        assert!(choice == DataLoss::Refuse || job.record().lost == lost, "{:?}", job.record().lost);
+    }
+}
+
+#[test]
+fn an_old_primary_that_returns_while_it_is_not_known_whether_the_record_is_left_is_the_jobs() {
+    let mut world = world();
+    let mut machine = world.machine(&policy(4));
+    machine.leave_to("shop-7-failover".to_owned(), When::Writable);
+    world.drive(&mut machine, 600, |effect| if *effect == Effect::Leave { Fate::NotDone } else { Fate::Fine });
+    assert!(machine.record().phase == Phase::Writable && !machine.left(), "{}", world.log.join("\n"));
+    let old = world.servers.get_mut(&addr(0)).unwrap();
+    (old.alive, old.read_only) = (true, false);
+    let seen = Box::new(old.observe(world.now, 0, 1, false));
+    let mut done = Vec::new();
+    for ms in 0..2000 {
+        let now = world.now.plus_ms(ms);
+        let event = match ms {
+            0 => Event::Saved(Stored::default(), Err("unavailable".to_owned())),
+            _ if ms % 10 == 0 => Event::OldAnswers(seen.clone()),
+            _ => Event::Tick,
+        };
+        let gate = Gate { now, leader_until: now.plus_ms(2000) };
+        let effects = machine.step(gate, event);
+        if effects.contains(&Effect::Leave) {
+            machine.step(gate, Event::Left(Err("unavailable".to_owned())));
+        }
+        done.extend(effects);
+    }
+    assert!(done.contains(&Effect::Leave) && done.iter().all(|effect| *effect == Effect::Leave), "{done:?}");
+}
+
+/// It was chosen, wrote its epoch and died; the others have that.
+#[test]
+fn a_job_knows_what_a_server_wrote_that_it_has_never_seen() {
+    let start = World::new([1, 2, 3, 4].map(|index| Server::replica(index, 10, 10)).to_vec(), 2, 10);
+    let policy = policy(5);
+    let written = |effects: usize| {
+        let mut world = start.clone();
+        world.run(&mut start.machine(&policy), effects, |_| 0);
+        let has = |index: usize| world.servers[&addr(index)].total().contains(&one(1, 1));
+        [2, 3, 4].into_iter().all(has).then_some(world)
+    };
+    let mut world = (1..200).find_map(written).unwrap();
+    world.servers.get_mut(&addr(1)).unwrap().alive = false;
+    let mut job = world.employ(&policy);
+    assert!(world.run(&mut job, 4000, |_| 0), "{:?}\n{}", job.record(), world.log.join("\n"));
+    assert_eq!((job.record().phase, &job.record().new_primary), (Phase::Succeeded, &Some(addr(2))));
+}

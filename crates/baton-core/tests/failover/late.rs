@@ -1,0 +1,71 @@
+//! Answers that come after the choice was made anew.
+
+use std::collections::VecDeque;
+
+use baton_core::{
+    recovery::{
+        Phase,
+        machine::{Effect, Event, Gate, Machine},
+    },
+    step::Action,
+};
+
+use super::{
+    fleet::{Fate, Server, World, addr, policy},
+    servers::without,
+};
+
+/// A machine with what it has asked for.
+struct Run {
+    world: World,
+    machine: Machine,
+    due: VecDeque<Effect>,
+}
+
+impl Run {
+    fn gate(&self) -> Gate {
+        Gate { now: self.world.now, leader_until: self.world.now.plus_ms(2000) }
+    }
+
+    fn tell(&mut self, event: Event) {
+        self.due.extend(self.machine.step(self.gate(), event));
+    }
+
+    /// Goes on until something is done for which `last` holds, and keeps its answer back.
+    fn until(&mut self, last: impl Fn(&Effect, &Machine) -> bool) -> Event {
+        for _ in 0..1000 {
+            let Some(effect) = self.due.pop_front() else {
+                self.world.now = self.world.now.plus_ms(20);
+                self.tell(Event::Tick);
+                continue;
+            };
+            let (ends, until) = (last(&effect, &self.machine), self.gate().leader_until);
+            match self.world.perform(effect, &self.machine, Fate::Fine, until) {
+                Some(event) if ends => return event,
+                event => event.into_iter().for_each(|event| self.tell(event)),
+            }
+        }
+        panic!("it does not get there: {:?}\n{}", self.machine.record(), self.world.log.join("\n"));
+    }
+}
+
+/// Its semi-sync may have been switched off since, for it to catch up: clients would be let into a primary that waits for nobody.
+#[test]
+fn an_epoch_that_is_answered_after_the_choice_was_made_anew_lets_nobody_in() {
+    let replicas = [1, 2, 3].map(|index| Server { acker: index < 3, ..Server::replica(index, 10, 10) });
+    let world = World::new(replicas.to_vec(), 1, 10);
+    let mut run = Run { machine: world.machine(&policy(4)), world, due: VecDeque::new() };
+    run.tell(Event::Start);
+    let late = run.until(|effect, _| matches!(effect, Effect::Act(_, Action::WriteEpoch { .. }, _)));
+    run.world.make_anew(3, 8);
+    run.machine.readdress(&run.world.snapshot(), &without(3));
+    assert_eq!(run.machine.record().phase, Phase::Fencing);
+    let saved = run.until(|effect, machine| *effect == Effect::Save && machine.record().phase == Phase::Promoting);
+    assert_eq!(run.machine.record().new_primary, Some(addr(1)));
+    run.world.servers.get_mut(&addr(1)).unwrap().source_side = false;
+    run.tell(saved);
+    run.tell(late);
+    run.until(|effect, _| matches!(effect, Effect::Act(_, Action::Unfence, _)));
+    let new = &run.world.servers[&addr(1)];
+    assert!(new.writable() && new.source_side, "{}", run.world.log.join("\n"));
+}

@@ -1,0 +1,264 @@
+//! Servers that are pods: made anew, they have another address, and others may have theirs.
+
+use std::collections::VecDeque;
+
+use baton_core::{
+    id::Epoch,
+    policy::Mode,
+    recovery::{
+        Cause, FORCED, Phase,
+        machine::{Effect, Event, Gate, Machine},
+    },
+    step::Action,
+    time::Mono,
+};
+
+use super::{
+    fleet::{Fate, World},
+    servers::{Server, addr, policy, trx, uuid, without},
+};
+
+impl World {
+    /// A server is made anew with its data, at the address of another index. Nobody is left at the old one.
+    pub fn make_anew(&mut self, from: usize, to: usize) {
+        let old = self.servers.get_mut(&addr(from)).unwrap();
+        let new = Server { index: to, was: Some(from), alive: true, ..old.clone() };
+        old.alive = false;
+        self.servers.insert(addr(to), new);
+    }
+}
+
+fn two() -> Vec<Server> {
+    vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)]
+}
+
+/// A failover that waits for 2, which is dead.
+fn without_an_acker() -> (World, Machine) {
+    let mut world = World::new(two(), 1, 10);
+    world.servers.get_mut(&addr(2)).unwrap().alive = false;
+    let mut machine = world.machine(&policy(3));
+    assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
+    (world, machine)
+}
+
+#[test]
+fn an_acker_that_is_back_at_another_address_is_enough() {
+    let (mut world, mut machine) = without_an_acker();
+    world.make_anew(2, 8);
+    machine.readdress(&world.snapshot(), &without(2));
+    assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
+    let record = machine.record();
+    assert_eq!((record.phase, &record.new_primary), (Phase::Succeeded, &Some(addr(1))), "{record:?}");
+    assert_eq!((&record.ackers, world.attached(1)), (&vec![addr(1), addr(8)], vec![8]));
+}
+
+/// Whoever takes over has never seen it at the old one.
+#[test]
+fn the_next_leader_knows_an_acker_at_its_new_address() {
+    let (mut world, _) = without_an_acker();
+    world.make_anew(2, 8);
+    world.servers.remove(&addr(2));
+    let mut next = world.resume(&without(2));
+    assert!(world.run(&mut next, 4000, |_| 0), "{:?}\n{}", next.record(), world.log.join("\n"));
+    assert_eq!(next.record().phase, Phase::Succeeded, "{:?}", next.record());
+}
+
+/// The acker that was there is dead, and comes back at a third one.
+#[test]
+fn an_old_primary_at_the_address_of_a_replica_does_not_stand_in_for_it() {
+    let (mut world, mut machine) = without_an_acker();
+    let dead = world.servers[&addr(2)].clone();
+    let old = Server { index: 2, was: Some(0), alive: true, read_only: true, ..world.servers[&addr(0)].clone() };
+    world.servers.insert(addr(2), old);
+    world.servers.remove(&addr(0));
+    machine.readdress(&world.snapshot(), &without(0));
+    assert_eq!(machine.record().old_primary, addr(2));
+    world.servers.insert(addr(8), Server { index: 8, was: Some(2), alive: true, ..dead });
+    machine.readdress(&world.snapshot(), &without(0));
+    assert_eq!(machine.record().ackers, [addr(1), addr(8)], "{:?}", machine.record());
+}
+
+/// MariaDB's are numbers, and those of servers that do not replicate from each other may be the same.
+#[test]
+fn another_server_with_the_uuid_of_the_old_primary_is_not_taken_for_it() {
+    for (known, policy) in [(true, without(0)), (false, policy(9))] {
+        let mut world = World::new(two(), 1, 10);
+        let other = Server { was: Some(0), source: None, acker: false, hidden: !known, ..Server::replica(5, 10, 10) };
+        world.servers.insert(addr(5), other);
+        let mut machine = world.machine(&policy);
+        world.servers.get_mut(&addr(5)).unwrap().hidden = false;
+        machine.readdress(&world.snapshot(), &policy);
+        assert_eq!(machine.record().old_primary, addr(0), "it was known before: {known}, else it is no pod");
+    }
+}
+
+/// The fourth server, which has no part in this, is made anew where the old primary was, which is back at a third address. The machine
+/// is told after either.
+fn displaced(world: &mut World, machine: &mut Machine) {
+    let old = world.servers[&addr(0)].clone();
+    world.make_anew(3, 0);
+    machine.readdress(&world.snapshot(), &without(3));
+    world.servers.insert(addr(8), Server { index: 8, was: Some(0), alive: true, ..old });
+    machine.readdress(&world.snapshot(), &without(3));
+}
+
+fn four() -> World {
+    let below = Server { source: Some(1), acker: false, ..Server::replica(3, 10, 10) };
+    World::new(two().into_iter().chain([below]).collect(), 1, 10)
+}
+
+#[test]
+fn the_old_primary_is_not_mixed_up_with_who_has_its_address() {
+    let mut world = four();
+    let mut machine = world.machine(&policy(4));
+    displaced(&mut world, &mut machine);
+    let record = machine.record();
+    assert_eq!((&record.old_primary, &record.server_uuids[&addr(0)]), (&addr(8), &uuid(3)));
+}
+
+/// It would never end.
+#[test]
+fn two_servers_that_are_written_down_at_one_address_do_not_change_places_for_ever() {
+    let mut world = four();
+    let mut machine = world.machine(&policy(4));
+    let uuids = &mut machine.record_mut().server_uuids;
+    uuids.remove(&addr(3));
+    uuids.insert(addr(0), uuid(3));
+    let record = machine.record().clone();
+    displaced(&mut world, &mut machine);
+    let next = Machine::resume(record, &world.snapshot(), &without(3), "b", (world.now, 0));
+    assert_eq!(next.record().old_primary_uuid, Some(uuid(0)));
+}
+
+/// What only the acker had that was there before would be lost.
+#[test]
+fn who_has_the_address_of_an_acker_by_now_does_not_stand_in_for_it() {
+    let mut world = World::new(vec![Server::replica(1, 9, 9), Server::replica(2, 10, 10)], 1, 10);
+    world.servers.get_mut(&addr(2)).unwrap().alive = false;
+    let mut machine = world.machine(&policy(3));
+    assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
+    world.servers.insert(addr(2), Server { was: Some(9), ..Server::replica(2, 8, 8) });
+    let mut next = world.resume(&policy(3));
+    assert!(!world.run(&mut next, 1000, |_| 0), "{:?}", next.record());
+    assert!(next.record().message.contains("1 of them lost data"), "{}", next.record().message);
+}
+
+#[test]
+fn who_has_the_address_of_the_old_primary_by_now_is_left_alone() {
+    let mut world = World::new(two(), 1, 10);
+    let mut machine = world.machine(&policy(3));
+    let stranger = Server { was: Some(9), ..Server::replica(0, 10, 10) };
+    let seen = Box::new(stranger.observe(world.now, 0, 1, true));
+    world.servers.insert(addr(0), stranger);
+    machine.step(Gate { now: world.now, leader_until: world.now.plus_ms(2000) }, Event::Looked(addr(0), seen));
+    assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
+    assert_eq!(machine.record().phase, Phase::Succeeded);
+    assert!(!world.servers[&addr(0)].offline, "{}", world.log.join("\n"));
+}
+
+/// All were made anew, and refuse writes.
+#[test]
+fn replicas_find_a_primary_that_is_opened_again_at_its_new_address() {
+    for receives in [true, false] {
+        let mut world = World::new(two(), 1, 10);
+        (world.tidy, world.open_book) = (false, true);
+        (1..3).for_each(|index| world.servers.get_mut(&addr(index)).unwrap().receiver = receives);
+        world.make_anew(0, 8);
+        let old = world.servers.get_mut(&addr(8)).unwrap();
+        (old.read_only, old.restarted) = (true, true);
+        let mut policy = policy(9);
+        policy.failover.read_only = Mode::Automatic;
+        policy.servers.values_mut().for_each(|facts| facts.pod = true);
+        let mut snapshot = world.snapshot();
+        snapshot.servers.remove(&addr(0));
+        snapshot.primary = Some(addr(8));
+        let cause = Cause { analysis: "NoWritablePrimary".to_owned(), server: addr(8), reason: String::new() };
+        let mut machine = Machine::new(&snapshot, &policy, cause, Epoch(7), "a", world.now);
+        assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
+        assert_eq!(machine.record().phase, Phase::Succeeded, "{:?}", machine.record());
+        assert_eq!(world.attached(8), [1, 2], "{}", world.log.join("\n"));
+    }
+}
+
+/// Runs a machine while a server is made anew in the middle of it, as `change` has it. `watched`: it is the old primary, and looked
+/// at after that.
+fn made_anew_meanwhile(
+    world: &mut World,
+    machine: &mut Machine,
+    (from, watched): (usize, bool),
+    change: impl Fn(&mut Server),
+) {
+    let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(2000) };
+    let (mut effects, mut round) = (VecDeque::from(machine.step(gate(world.now), Event::Start)), 0);
+    while round < 400 || !effects.is_empty() {
+        if round == 200 {
+            world.make_anew(from, 8);
+            change(world.servers.get_mut(&addr(8)).unwrap());
+            machine.readdress(&world.snapshot(), &without(from));
+        }
+        let event = match effects.pop_front() {
+            Some(effect) => world.perform(effect, machine, Fate::Fine, gate(world.now).leader_until),
+            None if watched && round > 200 => {
+                Some(Event::OldAnswers(Box::new(world.servers[&addr(8)].observe(world.now, 0, 1, false))))
+            }
+            None => Some(Event::Tick),
+        };
+        world.now = world.now.plus_ms(20);
+        effects.extend(event.into_iter().flat_map(|event| machine.step(gate(world.now), event)));
+        round += 1;
+    }
+}
+
+/// It replicates by itself when it boots: the old primary may be acknowledged again.
+#[test]
+fn a_replica_that_is_made_anew_after_it_was_stopped_is_stopped_again() {
+    let mut world = World::new(two(), 1, 10);
+    world.servers.get_mut(&addr(2)).unwrap().alive = false;
+    let mut machine = world.machine(&policy(3));
+    made_anew_meanwhile(&mut world, &mut machine, (1, false), |server| server.receiver = true);
+    assert!(!world.servers[&addr(8)].receiver, "{}", world.log.join("\n"));
+}
+
+/// The epoch is not written yet.
+#[test]
+fn a_replica_that_is_made_anew_while_another_one_is_promoted_is_stopped_first() {
+    let mut world = World::new(two(), 1, 10);
+    let mut machine = world.machine(&policy(3));
+    let epoch = |effect: &Effect| matches!(effect, Effect::Act(_, Action::WriteEpoch { .. }, _));
+    world.drive(&mut machine, 200, |effect| if epoch(effect) { Fate::NotDone } else { Fate::Fine });
+    assert_eq!((machine.record().phase, &machine.record().new_primary), (Phase::Promoting, &Some(addr(1))));
+    world.make_anew(2, 8);
+    machine.readdress(&world.snapshot(), &without(2));
+    assert_eq!(machine.record().phase, Phase::Fencing);
+}
+
+/// It boots writable, and nobody can take its place yet.
+#[test]
+fn an_old_primary_that_is_made_anew_after_it_was_fenced_is_fenced_again() {
+    let mut world = World::new(two(), 0, 10);
+    world.servers.values_mut().for_each(|server| server.alive = server.index == 0);
+    let cause = Cause { analysis: FORCED.to_owned(), server: addr(0), reason: "a drill".to_owned() };
+    let mut machine = Machine::new(&world.snapshot(), &policy(3), cause, Epoch(7), "a", world.now);
+    let boots = |server: &mut Server| {
+        assert!(server.offline, "it was fenced");
+        (server.offline, server.read_only) = (false, false);
+    };
+    made_anew_meanwhile(&mut world, &mut machine, (0, false), boots);
+    assert!(world.servers[&addr(8)].offline, "{}", world.log.join("\n"));
+}
+
+/// It is made from a backup and boots writable, while an acker is missing.
+#[test]
+fn an_old_primary_that_is_back_with_less_than_it_had_is_not_the_primary_again() {
+    let mut world = World::new(two(), 1, 10);
+    world.open_book = true;
+    world.servers.get_mut(&addr(2)).unwrap().alive = false;
+    let mut machine = world.machine(&policy(3));
+    made_anew_meanwhile(&mut world, &mut machine, (0, true), |server| server.executed = trx(0, 5));
+    let (record, log) = (machine.record(), world.log.join("\n"));
+    assert!(record.message.ends_with("10.0.0.9:3306 is back and lacks transactions that it had"), "{record:?}\n{log}");
+    assert!(world.servers[&addr(8)].offline && world.routed.is_none(), "{log}");
+    world.servers.get_mut(&addr(2)).unwrap().alive = true;
+    assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
+    assert_eq!((machine.record().phase, &world.routed), (Phase::Succeeded, &Some(addr(1))));
+}

@@ -1,0 +1,76 @@
+//! The record of a recovery in the fake world: how it is saved, and how another executor resumes from it.
+
+use baton_core::{
+    policy::Policy,
+    recovery::{Recovery, machine::Machine},
+    snapshot::Snapshot,
+    time::Mono,
+};
+
+use super::fleet::{Fate, World, addr};
+
+impl World {
+    /// The next leader claims the record and continues.
+    pub fn resume(&mut self, policy: &Policy) -> Machine {
+        let snapshot = self.snapshot();
+        self.take(&snapshot, policy, Mono::default())
+    }
+
+    /// The same, when all looks are from before the claim.
+    pub fn resume_late(&mut self, policy: &Policy) -> Machine {
+        let snapshot = self.snapshot();
+        self.take(&snapshot, policy, self.now.plus_ms(1))
+    }
+
+    /// A Job claims the record and continues.
+    pub fn employ(&mut self, policy: &Policy) -> Machine {
+        let snapshot = self.first_look();
+        self.take(&snapshot, policy, Mono::default())
+    }
+
+    fn take(&mut self, snapshot: &Snapshot, policy: &Policy, since: Mono) -> Machine {
+        let executor = format!("b{}", self.log.len());
+        let record = self.journal.as_mut().unwrap();
+        record.executor.clone_from(&executor);
+        Machine::resume(record.clone(), snapshot, policy, &executor, (since, 0))
+    }
+
+    /// What a Job sees, which looks for the first time.
+    fn first_look(&self) -> Snapshot {
+        let mut snapshot = Snapshot { at: self.now, primary: Some(addr(0)), ..Snapshot::default() };
+        for (key, server) in self.servers.iter().filter(|(_, server)| !server.hidden) {
+            let attached = u32::try_from(self.attached(server.index).len()).unwrap();
+            let seen = Box::new(server.observe(self.now, attached, self.wait_count, false));
+            let look = if server.alive && !server.cut { Ok(seen) } else { Err(self.silence(server)) };
+            snapshot.servers.entry(key.clone()).or_default().apply(look);
+        }
+        snapshot
+    }
+
+    pub fn save(&mut self, machine: &Machine, fate: Fate) -> Result<(), String> {
+        let record = machine.record();
+        let theirs = |journal: &Recovery| journal.executor != record.executor;
+        if self.journal.as_ref().is_some_and(theirs) {
+            return Err("lost".to_owned());
+        }
+        if fate != Fate::NotDone {
+            self.journal = Some(record.clone());
+        }
+        if fate == Fate::Fine { Ok(()) } else { Err("unavailable".to_owned()) }
+    }
+
+    /// Leaves the record to its Job; that it is left already is as good.
+    pub fn leave(&mut self, machine: &Machine, fate: Fate) -> Result<(), String> {
+        if self.journal.as_ref().is_some_and(|journal| !journal.executor.is_empty()) {
+            let saved = self.save(machine, fate);
+            let ours = |journal: &&mut Recovery| journal.executor == machine.record().executor;
+            if fate != Fate::NotDone
+                && let Some(journal) = self.journal.as_mut().filter(ours)
+            {
+                journal.executor.clear();
+            }
+            return saved;
+        }
+        Ok(())
+    }
+}

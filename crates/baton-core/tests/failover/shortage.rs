@@ -1,0 +1,224 @@
+//! Too few replicas are left to acknowledge for a new primary, or would be without need.
+
+use std::collections::VecDeque;
+
+use baton_core::{
+    id::Epoch,
+    policy::{DataLoss, Mode},
+    recovery::{
+        Cause, FORCED, Loss, Phase,
+        machine::{Effect, Event, Gate, Machine},
+    },
+    step::Action,
+    time::Mono,
+};
+
+use super::{
+    fleet::{Fate, World},
+    servers::{Server, addr, policy, trx, without},
+};
+
+const REASON: &str = "blocked: too few replicas are left to acknowledge what a new primary commits";
+
+/// The only acker is left: it is stopped, and neither claimed nor given a transaction of its own.
+fn waiting(read_only: Mode) -> (World, Machine) {
+    let mut other = Server::replica(2, 5, 5);
+    other.acker = false;
+    let mut world = World::new(vec![Server::replica(1, 10, 10), other], 1, 10);
+    let mut policy = policy(3);
+    policy.failover.read_only = read_only;
+    let mut machine = world.machine(&policy);
+    assert!(!world.run(&mut machine, 300, |_| 0), "without an acker nobody becomes writable");
+    let record = world.journal.as_ref().unwrap();
+    assert_eq!((record.message.as_str(), &record.new_primary), (REASON, &None));
+    let untouched = |server: &Server| server.claimed.is_none() && !server.source_side;
+    assert!(world.servers.values().filter(|server| server.index > 0).all(untouched), "{}", world.log.join("\n"));
+    (world, machine)
+}
+
+fn back(world: &mut World, executed: u64) {
+    let old = world.servers.get_mut(&addr(0)).unwrap();
+    (old.alive, old.read_only, old.restarted, old.executed) = (true, true, true, trx(0, executed));
+    old.source_side = true;
+}
+
+#[test]
+fn an_old_primary_that_is_back_with_everything_stays_the_primary() {
+    let (mut world, mut machine) = waiting(Mode::Automatic);
+    back(&mut world, 11);
+    assert!(world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
+    assert_eq!((machine.record().phase, &machine.record().new_primary), (Phase::Failed, &None));
+    assert!(machine.record().message.starts_with("the old primary is back"), "{}", machine.record().message);
+    assert!([1, 2].iter().all(|index| world.servers[&addr(*index)].receiver), "{}", world.log.join("\n"));
+}
+
+/// Its pod was made anew.
+#[test]
+fn an_old_primary_that_is_back_at_another_address_stays_the_primary_too() {
+    let (mut world, mut machine) = waiting(Mode::Automatic);
+    back(&mut world, 11);
+    world.make_anew(0, 8);
+    let mut policy = without(0);
+    policy.failover.read_only = Mode::Automatic;
+    machine.readdress(&world.snapshot(), &policy);
+    assert!(world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
+    assert_eq!((machine.record().phase, &machine.record().old_primary), (Phase::Failed, &addr(8)));
+    assert!(machine.record().message.starts_with("the old primary is back"), "{}", machine.record().message);
+}
+
+/// The hosts of the primary and of the other acker have burnt.
+#[test]
+fn nobody_waits_for_who_is_gone_for_good_if_the_owner_accepts_what_that_costs() {
+    for accepts in [true, false] {
+        let mut world = World::new([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1, 10);
+        world.servers.get_mut(&addr(2)).unwrap().alive = false;
+        let mut policy = policy(3);
+        let mut machine = world.machine(&policy);
+        assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
+        assert!(machine.record().message.starts_with("blocked: 1 of the 2 replicas"), "{:?}", machine.record());
+        policy.failover.data_loss = accepts.then_some(DataLoss::Accept);
+        assert!(machine.give_up_on(&[addr(2)], &world.snapshot(), &policy));
+        assert_eq!(world.run(&mut machine, 8000, |_| 0), accepts, "{:?}\n{}", machine.record(), world.log.join("\n"));
+        let record = machine.record();
+        assert_eq!(record.phase == Phase::Succeeded, accepts, "{record:?}");
+        assert_eq!(record.lost, accepts.then_some(Loss::Unknown), "{record:?}");
+        assert!(accepts || record.message == REASON, "{}", record.message);
+    }
+}
+
+/// Nobody opens it: the replica that is missing may be back sooner than a person.
+#[test]
+fn an_old_primary_that_waits_for_a_person_is_told_of() {
+    let (mut world, mut machine) = waiting(Mode::DetectOnly);
+    back(&mut world, 11);
+    assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
+    let told = &machine.record().message;
+    assert!(told.starts_with(REASON) && told.contains("10.0.0.1:3306 is back, lacks nothing"), "{told}");
+}
+
+#[test]
+fn an_old_primary_that_lost_something_does_not() {
+    let (mut world, mut machine) = waiting(Mode::Automatic);
+    back(&mut world, 9);
+    assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
+    assert!(!world.servers[&addr(1)].receiver, "it would get back less than was acknowledged");
+}
+
+/// Commits wait for two of three, one of them is away: the choice is made when it is back.
+#[test]
+fn a_replica_that_is_back_is_enough() {
+    let mut world = World::new((1..=3).map(|index| Server::replica(index, 10, 10)).collect(), 2, 10);
+    world.servers.get_mut(&addr(3)).unwrap().alive = false;
+    let mut machine = world.machine(&policy(4));
+    assert!(!world.run(&mut machine, 300, |_| 0), "{:?}", machine.record());
+    assert_eq!((machine.record().message.as_str(), &machine.record().new_primary), (REASON, &None));
+    world.servers.get_mut(&addr(3)).unwrap().alive = true;
+    assert!(world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
+    assert_eq!((machine.record().phase, &machine.record().new_primary), (Phase::Succeeded, &Some(addr(1))));
+    assert!(world.servers[&addr(1)].executed.contains(&world.acknowledged));
+}
+
+/// The leader promoted a server and died; whoever goes on knows the others by looks from before, and does not take
+/// those that acknowledge away while clients write.
+#[test]
+fn who_goes_on_leaves_replicas_that_follow_alone() {
+    let start = World::new((1..=3).map(|index| Server::replica(index, 10, 10)).collect(), 1, 10);
+    let policy = policy(4);
+    let open = |effects: usize| {
+        let mut world = start.clone();
+        let mut machine = world.machine(&policy);
+        world.run(&mut machine, effects, |_| 0);
+        let phase = world.journal.as_ref().unwrap().phase;
+        (phase == Phase::Writable && world.attached(1) == [2, 3]).then_some(world)
+    };
+    let mut world = (1..200).find_map(open).unwrap();
+    let mut next = world.resume_late(&policy);
+    let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(2000) };
+    let (mut effects, before) = (VecDeque::from(next.step(gate(world.now), Event::Start)), world.log.len());
+    // Looks from after the claim show the same, some later than all else.
+    for round in 0..40 {
+        let event = match effects.pop_front() {
+            Some(effect) => world.perform(effect, &next, Fate::Fine, gate(world.now).leader_until),
+            None if round < 20 => Some(Event::Tick),
+            None => [2, 3].get(round - 20).map(|index| {
+                let seen = world.servers[&addr(*index)].observe(world.now, 0, 1, true);
+                Event::Looked(addr(*index), Box::new(seen))
+            }),
+        };
+        world.now = world.now.plus_ms(20);
+        effects.extend(event.into_iter().flat_map(|event| next.step(gate(world.now), event)));
+    }
+    assert!(next.finished(), "{:?}", next.record());
+    let log = &world.log[before..];
+    assert!(!log.iter().any(|line| line.contains("StopReceiver")), "{}", log.join("\n"));
+    assert_eq!(next.record().pending_replicas, []);
+}
+
+/// Were it chosen itself, nobody would be left to acknowledge.
+#[test]
+fn the_only_acker_leaves_the_place_to_another_one() {
+    let mut other = Server::replica(2, 10, 10);
+    other.acker = false;
+    let mut world = World::new(vec![Server::replica(1, 10, 10), other], 1, 10);
+    let mut machine = world.machine(&policy(3));
+    assert!(world.run(&mut machine, 2000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
+    assert_eq!((machine.record().phase, &machine.record().new_primary), (Phase::Succeeded, &Some(addr(2))));
+    assert_eq!(world.attached(2), [1], "{}", world.log.join("\n"));
+}
+
+/// Runs a machine while this replica takes long to stop: MySQL 9.7 needs a second or two for it now and then.
+fn run_with_a_slow_one(world: &mut World, machine: &mut Machine, index: usize) {
+    let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(2000) };
+    let (mut effects, mut late) = (VecDeque::from(machine.step(gate(world.now), Event::Start)), None);
+    for _ in 0..4000 {
+        let slow =
+            |effect: &Effect| matches!(effect, Effect::Act(server, Action::StopReceiver, _) if *server == addr(index));
+        let due = match effects.pop_front() {
+            Some(effect) if slow(&effect) && late.is_none() => {
+                late = Some((world.now.plus_ms(1500), Some(effect)));
+                None
+            }
+            Some(effect) => Some(effect),
+            None => {
+                world.now = world.now.plus_ms(20);
+                late.as_mut().filter(|(at, _)| world.now >= *at).and_then(|(_, effect)| effect.take())
+            }
+        };
+        let event = match due {
+            Some(effect) => world.perform(effect, machine, Fate::Fine, gate(world.now).leader_until),
+            None => Some(Event::Tick),
+        };
+        effects.extend(event.into_iter().flat_map(|event| machine.step(gate(world.now), event)));
+    }
+}
+
+/// The primary answers, so its fence needs nobody.
+#[test]
+fn a_replica_that_is_slow_to_stop_is_no_shortage() {
+    let mut world = World::new([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1, 10);
+    world.servers.get_mut(&addr(0)).unwrap().alive = true;
+    let cause = Cause { analysis: "StalledPrimary".to_owned(), server: addr(0), reason: String::new() };
+    let mut machine = Machine::new(&world.snapshot(), &policy(3), cause, Epoch(7), "a", world.now);
+    run_with_a_slow_one(&mut world, &mut machine, 2);
+    let record = machine.record();
+    assert_eq!(record.phase, Phase::Succeeded, "{record:?}\n{}", world.log.join("\n"));
+}
+
+/// The primary is gone for good, and with it the only one that acknowledged: 3 alone has all that they had.
+#[test]
+fn where_all_that_acknowledged_are_gone_every_replica_is_waited_for() {
+    let replicas = [(1, 10), (2, 9), (3, 10)].map(|(index, has)| Server::replica(index, has, has));
+    let mut world = World::new(replicas.to_vec(), 1, 10);
+    [2, 3].into_iter().for_each(|index| world.servers.get_mut(&addr(index)).unwrap().acker = false);
+    world.servers.get_mut(&addr(1)).unwrap().alive = false;
+    let mut policy = policy(4);
+    policy.failover.data_loss = Some(DataLoss::Accept);
+    let cause = Cause { analysis: FORCED.to_owned(), server: addr(0), reason: "a fire".to_owned() };
+    let mut machine = Machine::new(&world.snapshot(), &policy, cause, Epoch(7), "a", world.now);
+    machine.presume_dead();
+    assert!(machine.give_up_on(&[addr(0), addr(1)], &world.snapshot(), &policy));
+    run_with_a_slow_one(&mut world, &mut machine, 3);
+    let record = machine.record();
+    let made = (record.phase, &record.new_primary);
+    assert_eq!(made, (Phase::Succeeded, &Some(addr(3))), "{record:?}\n{}", world.log.join("\n"));
+}

@@ -1,0 +1,337 @@
+//! Switchovers: a healthy primary hands over, or goes on as if nothing had been asked of it.
+
+use std::collections::VecDeque;
+
+use baton_core::{
+    id::Epoch,
+    policy::Policy,
+    recovery::{
+        Cause, Loss, Outcome, Phase, Recovery, SWITCHOVER, Switchover,
+        machine::{Effect, Event, Gate, Machine},
+    },
+    step::Action,
+    time::Mono,
+};
+use proptest::prelude::*;
+
+use super::fleet::{Fate, Server, World, addr, policy, trx};
+
+const MAX_BLOCK_MS: u64 = 1000;
+
+pub fn world(replicas: Vec<Server>, wait_count: u32) -> World {
+    let mut world = World::new(replicas, wait_count, 10);
+    (world.sends, world.open_book) = (true, true);
+    let primary = world.servers.get_mut(&addr(0)).unwrap();
+    primary.alive = true;
+    // It is healthy: nothing waits.
+    let waiting = std::mem::take(&mut primary.stuck);
+    assert!(waiting.is_empty(), "{waiting}");
+    world
+}
+
+pub fn machine(world: &World, to: usize) -> Machine {
+    machine_by(world, to, &policy(3))
+}
+
+pub fn machine_by(world: &World, to: usize, policy: &Policy) -> Machine {
+    let cause = Cause { analysis: SWITCHOVER.to_owned(), server: addr(0), reason: "a drill".to_owned() };
+    let executor = format!("a{}", world.log.len());
+    let mut machine = Machine::new(&world.snapshot(), policy, cause, Epoch(7), &executor, world.now);
+    let switchover = Switchover {
+        name: "drill".to_owned(),
+        uid: "1".to_owned(),
+        max_block_ms: MAX_BLOCK_MS,
+        requested_by: String::new(),
+    };
+    (machine.record_mut().candidate, machine.record_mut().switchover) = (Some(addr(to)), Some(switchover));
+    machine
+}
+
+pub fn run(world: &mut World) -> Recovery {
+    let mut machine = machine(world, 1);
+    assert!(world.run(&mut machine, 4000, |_| 0), "did not end: {:?}\n{}", machine.record(), world.log.join("\n"));
+    machine.record().clone()
+}
+
+fn position(world: &World, what: &str) -> usize {
+    world.log.iter().position(|line| line.contains(what)).unwrap_or_else(|| panic!("no {what}: {:#?}", world.log))
+}
+
+/// The old primary serves, its replicas listen to it, and nobody else accepts writes.
+pub fn as_before(world: &World, record: &Recovery) {
+    let log = world.log.join("\n");
+    assert!(
+        matches!(record.phase, Phase::Failed | Phase::Refused) && record.new_primary.is_none(),
+        "{record:?}\n{log}"
+    );
+    assert!(world.servers[&addr(0)].writable(), "{log}");
+    for server in world.servers.values().filter(|server| server.index != 0 && server.alive) {
+        assert!(server.receiver && server.source == Some(0) && !server.writable(), "{server:?}\n{log}");
+    }
+}
+
+#[test]
+fn a_healthy_primary_hands_over_all_it_has_to_the_one_that_was_named() {
+    for wait_count in [0, 1] {
+        let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
+        let record = run(&mut world);
+        assert_eq!((record.phase, &record.new_primary), (Phase::Succeeded, &Some(addr(1))), "{record:?}");
+        assert_eq!(record.lost, Some(Loss::None));
+        assert!(world.servers[&addr(1)].executed.contains(&trx(0, 10)));
+        assert!(world.servers[&addr(0)].read_only && world.routed == Some(addr(1)));
+        // Clients stay routed to it while it may say no, and are led away before it is taken from them.
+        assert!(position(&world, "BlockWrites") < position(&world, "Route(None)"));
+        assert!(position(&world, "Route(None)") < position(&world, "Unfence"));
+    }
+}
+
+#[test]
+fn a_primary_that_says_no_is_left_as_it_is() {
+    let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+    world.servers.get_mut(&addr(0)).unwrap().stuck = trx(0, 11);
+    let record = run(&mut world);
+    as_before(&world, &record);
+    assert!(record.message.contains("a commit holds it up"), "{}", record.message);
+    assert!(
+        world.routed == Some(addr(0)) && !record.steps.iter().any(|step| step.step == "StopReceiver"),
+        "{record:?}"
+    );
+}
+
+#[test]
+fn one_that_does_not_get_everything_in_time_gives_the_primary_back() {
+    let mut world = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
+    // What it lacks was written after the last look at the old one.
+    (world.sends, world.open_book) = (false, false);
+    let record = run(&mut world);
+    as_before(&world, &record);
+    assert!(record.message.contains("nobody could write for 1000 ms"), "{}", record.message);
+    let opened = record.steps.iter().find(|step| step.step == "Unfence" && step.outcome == Outcome::Done).unwrap();
+    assert!(opened.started_ms + opened.took_ms < MAX_BLOCK_MS + 1000, "{opened:?}");
+}
+
+#[test]
+fn nobody_has_to_wait_for_one_that_is_behind() {
+    let mut world = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
+    world.sends = false;
+    let record = run(&mut world);
+    as_before(&world, &record);
+    assert!(record.message.contains("does not catch up"), "{}", record.message);
+    assert!(!record.steps.iter().any(|step| step.step == "BlockWrites"), "{record:?}");
+}
+
+#[test]
+fn one_that_dies_before_it_has_an_epoch_gives_the_primary_back() {
+    for dies_after in 0..4 {
+        let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 1);
+        world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(dies_after);
+        let record = run(&mut world);
+        as_before(&world, &record);
+        let at = |what: &str| record.steps.iter().find(|step| step.step == what).map(|step| step.started_ms);
+        let blocked_ms = at("BlockWrites").map_or(0, |blocked| at("Unfence").unwrap() - blocked);
+        assert!(blocked_ms < MAX_BLOCK_MS / 2, "clients waited {blocked_ms} ms for one that was gone: {record:?}");
+    }
+}
+
+/// There is no way back once it may have an epoch. Who takes over knows less: not why the old primary said no, nor that the
+/// new one is gone.
+#[test]
+fn whoever_takes_over_comes_to_an_end() {
+    for (dead, wait_count) in [(false, 1), (true, 1), (false, 0)] {
+        let start = world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), wait_count);
+        let begun = |effects: usize| {
+            let mut world = start.clone();
+            world.run(&mut machine(&start, 1), effects, |_| 0);
+            let begun = world.log.iter().any(|line| line.contains("WriteEpoch"));
+            // That the old primary is closed is written down then.
+            (begun && (wait_count > 0 || world.journal.as_ref().unwrap().stored().closed)).then_some(world)
+        };
+        let mut world = (1..200).find_map(begun).unwrap();
+        match (dead, wait_count) {
+            (true, _) => world.servers.get_mut(&addr(1)).unwrap().alive = false,
+            (false, 1) => world.servers.get_mut(&addr(0)).unwrap().stuck = trx(0, 11),
+            // That the old one was closed shows at the new one alone.
+            _ => world.servers.get_mut(&addr(0)).unwrap().cut = true,
+        }
+        let mut next = world.resume(&policy(4));
+        assert!(world.run(&mut next, 4000, |_| 0), "{:?}\n{}", next.record(), world.log.join("\n"));
+        let new = next.record().new_primary.clone().unwrap();
+        assert!((new == addr(1)) != dead && world.servers[&new].writable(), "{:?}", next.record());
+    }
+}
+
+/// The API server is gone when writes have stopped: leadership is renewed no more, and ends before `maxWriteBlock`,
+/// whether all went well until then or the new primary still lacks something.
+#[test]
+fn a_leader_that_cannot_renew_its_lease_gives_the_primary_back_in_time() {
+    let mut behind = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
+    (behind.sends, behind.open_book) = (false, false);
+    gives_back(behind);
+    gives_back(world([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1));
+}
+
+/// Nothing can be written down from the moment on in which nobody can write.
+fn gives_back(mut world: World) {
+    let mut machine = machine(&world, 1);
+    let mut effects = VecDeque::from(machine.step(Gate { now: world.now, leader_until: Mono(u64::MAX) }, Event::Start));
+    let mut until = Mono(u64::MAX);
+    while !machine.finished() && world.now < until {
+        if until == Mono(u64::MAX) && world.log.iter().any(|line| line.contains("BlockWrites")) {
+            until = world.now.plus_ms(1500);
+        }
+        let event = match effects.pop_front() {
+            Some(effect) => {
+                let lost = until < Mono(u64::MAX) && matches!(effect, Effect::Save | Effect::Route(_));
+                world.perform(effect, &machine, if lost { Fate::NotDone } else { Fate::Fine }, until)
+            }
+            None => Some(Event::Tick),
+        };
+        world.now = world.now.plus_ms(5);
+        let gate = Gate { now: world.now, leader_until: until };
+        effects.extend(event.into_iter().flat_map(|event| machine.step(gate, event)));
+    }
+    assert!(world.servers[&addr(0)].writable(), "{:?}\n{}", machine.record(), world.log.join("\n"));
+}
+
+/// To connect takes longer than all else for which clients wait.
+#[test]
+fn who_has_to_acknowledge_goes_to_the_new_primary_before_that_is_chosen() {
+    let replicas = || [1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec();
+    let mut calm = world(replicas(), 1);
+    let record = run(&mut calm);
+    assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
+    assert!(position(&calm, "BlockWrites") < position(&calm, "Join"), "{:#?}", calm.log);
+    let count = |what: &str| record.steps.iter().filter(|step| step.step == what).count();
+    assert_eq!((count("StopReceiver"), count("Join"), count("Repoint")), (1, 2, 0), "each once: {record:?}");
+    for dies_after in 0..4 {
+        let mut world = world(replicas(), 1);
+        world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(dies_after);
+        let record = run(&mut world);
+        as_before(&world, &record);
+    }
+}
+
+/// It was moved before, and the record does not say so.
+#[test]
+fn whoever_takes_over_moves_back_what_went_ahead() {
+    let mut world = world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
+    let mut machine = machine(&world, 1);
+    world.drive(&mut machine, 7, |_| Fate::Fine);
+    assert_eq!(world.servers[&addr(2)].source, Some(1), "{}", world.log.join("\n"));
+    assert_eq!(world.journal.as_ref().and_then(|record| record.new_primary.clone()), None);
+    world.servers.get_mut(&addr(1)).unwrap().alive = false;
+    let mut next = world.resume(&policy(3));
+    assert!(world.run(&mut next, 4000, |_| 0), "did not end: {:?}\n{}", next.record(), world.log.join("\n"));
+    as_before(&world, next.record());
+}
+
+#[test]
+fn one_that_dies_with_an_epoch_is_left_for_another_which_may_have_that_too() {
+    let replicas = [1, 2, 3].map(|index| Server::replica(index, 10, 10));
+    let mut world = world(replicas.into(), 1);
+    world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(4);
+    let record = run(&mut world);
+    assert_eq!(record.phase, Phase::Succeeded, "{record:?}\n{}", world.log.join("\n"));
+    assert!(record.new_primary.is_some_and(|new| new != addr(1) && new != addr(0)));
+}
+
+#[test]
+fn a_primary_that_dies_meanwhile_is_left_to_its_failover_or_was_done_with() {
+    for dies_after in 0..3 {
+        let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+        world.servers.get_mut(&addr(0)).unwrap().dies_after = Some(dies_after);
+        let record = run(&mut world);
+        let promoted = record.phase == Phase::Succeeded;
+        assert!(promoted || record.phase == Phase::Failed, "{record:?}");
+        assert!(world.now.0 < 12_000, "nobody waits for it: {record:?}");
+        assert_eq!(promoted, dies_after > 0, "once it has stopped writing nothing is missing: {record:?}");
+    }
+}
+
+/// That the old primary refuses writes is written down by nobody before the choice.
+#[test]
+fn whoever_takes_over_opens_a_primary_that_was_asked_to_refuse_writes() {
+    let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
+    let mut machine = machine(&world, 1);
+    let mut blocked = false;
+    world.drive(&mut machine, 200, |effect| {
+        let lost = blocked;
+        blocked |= matches!(effect, Effect::Act(_, Action::BlockWrites, _));
+        if lost { Fate::NotDone } else { Fate::Fine }
+    });
+    assert!(!world.servers[&addr(0)].writable(), "{}", world.log.join("\n"));
+    world.servers.get_mut(&addr(1)).unwrap().alive = false;
+    let mut next = world.resume(&policy(3));
+    assert!(world.run(&mut next, 4000, |_| 0), "did not end: {:?}\n{}", next.record(), world.log.join("\n"));
+    let open = |world: &World| world.servers.values().filter(|server| server.alive && server.writable()).count();
+    assert_eq!(open(&world), 1, "{:?}\n{}", next.record(), world.log.join("\n"));
+}
+
+/// Server 1 is chosen, and dies while it applies what it has received; nothing is written down after the choice, and the old
+/// primary is given back.
+fn given_back() -> World {
+    let mut world = world(vec![Server::replica(1, 8, 10), Server::replica(2, 10, 10)], 0);
+    (world.open_book, world.hangs) = (false, Some(1));
+    world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(3);
+    let mut machine = machine(&world, 1);
+    let mut chosen = false;
+    world.drive(&mut machine, 200, |effect| {
+        let lost = chosen && matches!(effect, Effect::Save);
+        chosen |= matches!(effect, Effect::Save);
+        if lost { Fate::NotDone } else { Fate::Fine }
+    });
+    let stored = world.journal.as_ref().unwrap().stored();
+    assert_eq!((stored.closed, stored.choice), (false, Some(addr(1))));
+    assert!(world.servers[&addr(0)].writable(), "{}", world.log.join("\n"));
+    let chosen = world.servers.get_mut(&addr(1)).unwrap();
+    (chosen.alive, chosen.dies_after) = (true, None);
+    world.hangs = None;
+    world
+}
+
+#[test]
+fn whoever_cannot_reach_a_primary_that_was_given_back_replaces_it_by_nobody() {
+    let mut world = given_back();
+    world.servers.get_mut(&addr(0)).unwrap().cut = true;
+    let mut next = world.resume(&policy(3));
+    world.run(&mut next, 4000, |_| 0);
+    assert_eq!(world.servers.values().filter(|server| server.writable()).count(), 1, "{}", world.log.join("\n"));
+}
+
+/// Its clients have written since, and what was checked before may not hold any more.
+#[test]
+fn a_primary_that_was_given_back_is_asked_for_nothing_by_whoever_takes_over() {
+    let mut world = given_back();
+    world.servers.get_mut(&addr(0)).unwrap().executed = trx(0, 20);
+    world.sends = false;
+    let (mut next, before) = (world.resume(&policy(3)), world.log.len());
+    assert!(world.run(&mut next, 4000, |_| 0), "did not end: {:?}\n{}", next.record(), world.log.join("\n"));
+    as_before(&world, next.record());
+    assert!(!world.log[before..].iter().any(|line| line.contains("BlockWrites")), "{:#?}", world.log);
+}
+
+proptest! {
+    /// Whatever is lost of answers and effects, and whoever dies: one server accepts writes in the end, with all that was
+    /// acknowledged, or the record says what is the matter.
+    #[test]
+    fn nothing_is_lost_whatever_goes_wrong(
+        fates in prop::collection::vec(0..12u8, 60), wait_count in 0..2u32, target in 1..3usize, last in 2..4usize,
+    ) {
+        let mut world = world((1..=last).map(|index| Server::replica(index, 10, 10)).collect(), wait_count);
+        // What the machine asked for may have happened without an answer.
+        world.tidy = false;
+        let mut machine = machine(&world, target);
+        let mut fates = fates.into_iter();
+        world.drive(&mut machine, 6000, |_| match fates.next() {
+            Some(0) => Fate::AnswerLost,
+            Some(1) => Fate::NotDone,
+            _ => Fate::Fine,
+        });
+        prop_assert!(machine.finished(), "{:?}\n{}", machine.record(), world.log.join("\n"));
+        let open: Vec<_> = world.servers.values().filter(|server| server.writable()).collect();
+        prop_assert!(open.len() <= 1, "{}", world.log.join("\n"));
+        for server in open {
+            prop_assert!(server.executed.contains(&world.acknowledged), "{}", world.log.join("\n"));
+        }
+    }
+}

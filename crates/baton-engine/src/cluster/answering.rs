@@ -1,0 +1,277 @@
+//! How the task answers what people ask for: a failover, or a switchover.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+
+use super::{Cluster, Done};
+use crate::{
+    facts::History,
+    picture::{Ask, Picture},
+    ports::{JournalError, World},
+};
+use baton_core::{
+    id::ServerAddr,
+    recovery::{Cause, FORCED, SWITCHOVER, Switchover, machine::Machine, record_name},
+    request::{Answer, Request, not_gone},
+    switchover::{self, Checked, Wish},
+    time::Mono,
+};
+
+/// While nothing is new, what is known is published at most this often, in milliseconds: a little less than the second after
+/// which a calm cluster is thought about.
+const PUBLISHED_MS: u64 = 900;
+/// The same during a recovery, whose steps would wait for the copy.
+const RECOVERING_MS: u64 = 100;
+
+impl<W: World> Cluster<W> {
+    /// Shows what is known to who asks. A copy costs much: all who ask at the same time are given one.
+    pub(super) fn show(&mut self, ask: Ask) {
+        // Whoever asked may not wait any more.
+        let _unread = ask.send(self.shared());
+    }
+
+    /// Leaves what is known for lists of all clusters, which would wait for every task otherwise.
+    pub(super) fn publish(&mut self, news: bool) {
+        let due = |last: &Arc<Picture>| match self.snapshot.at.since_ms(last.snapshot.at) {
+            age_ms if self.runner.is_some() => age_ms >= RECOVERING_MS,
+            age_ms => news || age_ms >= PUBLISHED_MS || last.view != *self.outputs.view.borrow(),
+        };
+        if !self.outputs.picture.is_closed() && self.outputs.picture.borrow().as_ref().is_none_or(due) {
+            let picture = self.shared();
+            self.outputs.picture.send_replace(Some(picture));
+        }
+    }
+
+    fn shared(&mut self) -> Arc<Picture> {
+        let picture = self.given.take().unwrap_or_else(|| Arc::new(self.picture()));
+        Arc::clone(self.given.insert(picture))
+    }
+
+    fn picture(&self) -> Picture {
+        let view = self.outputs.view.borrow().clone();
+        let known = &self.history;
+        let history = History {
+            past: known.past.clone(),
+            unfinished: known.unfinished.clone(),
+            last: known.last.clone(),
+            relocations: self.relocations.known(&known.relocations, self.world.now()),
+            ..History::default()
+        };
+        Picture::new(self.snapshot.clone(), self.desired.policy.clone(), history, view)
+    }
+
+    /// What is to be answered next. No switchover begins while a server is moved for another one, or an operation is half done.
+    pub(super) fn to_answer(&self, now: Mono) -> Option<(&Request, u64)> {
+        let busy = || self.operations.moving() || self.operations.half_done().is_some();
+        self.requests.first(now).filter(|(request, _)| request.switchover.is_none() || !busy())
+    }
+
+    /// Refuses a switchover that has waited for an operation as long as it may.
+    pub(super) fn refuse_late(&mut self, now: Mono) {
+        let Some(operation) = self.operations.half_done() else { return };
+        let first = self.requests.first(now).and_then(|(request, open_ms)| Some((request.switchover?, open_ms)));
+        if first.is_some_and(|(wish, open_ms)| open_ms >= wish.patience_ms) {
+            self.refuse(now, format!("an operation is under way: {operation}"));
+        }
+    }
+
+    pub(super) fn answer(&mut self, now: Mono, answer: Answer) {
+        match answer {
+            Answer::Wait | Answer::PutOff(_) => {}
+            Answer::Refuse(reason) => self.refuse(now, reason),
+            Answer::Begin { old_primary, dead } => self.force(now, old_primary, dead),
+            Answer::SwitchOver(checked) => self.check(now, *checked),
+        }
+    }
+
+    /// Begins what a person asked for.
+    fn force(&mut self, now: Mono, old_primary: ServerAddr, dead: bool) {
+        let Some(request) = self.requests.take(now) else { return };
+        let cause = Cause { analysis: FORCED.to_owned(), server: old_primary, reason: request.reason };
+        let epoch = self.next_epoch();
+        let policy = &self.desired.policy;
+        let mut machine = Machine::new(&self.snapshot, policy, cause, epoch, &self.executor, now);
+        machine.record_mut().record = request.record;
+        machine.record_mut().candidate = request.candidate;
+        if request.skip_hooks {
+            machine.record_mut().hooks.clear();
+        }
+        machine.record_mut().timings.detected = Some(0);
+        if dead {
+            machine.presume_dead();
+        }
+        // Before a Job is named: it could not tell.
+        machine.note_stall(&self.snapshot);
+        if !request.gone.is_empty() {
+            machine.give_up_on(&request.gone, &self.snapshot, policy);
+        }
+        self.employ(&mut machine, &request.uid);
+        self.launch(machine);
+    }
+
+    /// Writes into a request why it is refused.
+    fn refuse(&mut self, now: Mono, reason: String) {
+        if let Some(request) = self.requests.take(now) {
+            self.refuse_taken(request, reason);
+        }
+    }
+
+    pub(super) fn refuse_taken(&mut self, request: Request, reason: String) {
+        let world = Arc::clone(&self.world);
+        let refuse = async move {
+            let result = match request.switchover {
+                Some(_) => {
+                    // Something else may be under way when one comes that could not be begun anyway.
+                    let own = request.problem.as_ref().filter(|(_, problem)| *problem == reason);
+                    let check = own.map_or(switchover::IDLE, |(check, _)| *check);
+                    world.checked(&request, Checked::refused(check, &reason)).await.map(drop)
+                }
+                None => world.refuse(&request.record, &reason).await,
+            };
+            Done::Refused(Box::new(request), reason, result)
+        };
+        self.side.push(refuse.boxed());
+    }
+
+    /// Refuses the switchover with this UID: its server could not be moved below the primary.
+    pub(super) fn refuse_unmoved(&mut self, uid: &str, reason: &str) {
+        let request = self.requests.take_this(uid);
+        if let Some((to, request)) = request.and_then(|request| Some((request.candidate.clone()?, request))) {
+            self.tell_checked(request, Checked::unmoved(&to, reason));
+        }
+    }
+
+    fn check(&mut self, now: Mono, checked: Checked) {
+        if let Some(request) = self.requests.take(now) {
+            self.tell_checked(request, checked);
+        }
+    }
+
+    /// The oldest switchover waits for what its checks tell, and is not in the way of others.
+    pub(super) fn put_off(&mut self, now: Mono, checked: Checked) {
+        if let Some(request) = self.requests.put_off(now, &checked) {
+            self.tell_checked(request, checked);
+        }
+    }
+
+    /// Writes down what the checks of a switchover came to.
+    fn tell_checked(&mut self, request: Request, checked: Checked) {
+        let world = Arc::clone(&self.world);
+        let write = async move {
+            let result = world.checked(&request, checked).await;
+            Done::Checked(Box::new(request), Box::new(result))
+        };
+        self.side.push(write.boxed());
+    }
+
+    /// What the checks came to is written down, or not: one that passed them all is begun.
+    pub(super) fn checked(&mut self, request: &Request, result: Result<Checked, JournalError>) {
+        let now = self.world.now();
+        let name = &request.record;
+        let checked = match result {
+            Ok(checked) => checked,
+            Err(error) => {
+                tracing::warn!(cluster = %self.key, switchover = name, "{}: {name} waits: {error}", self.key);
+                self.requests.again(&request.uid, now);
+                return;
+            }
+        };
+        if checked.waits {
+            tracing::info!(cluster = %self.key, switchover = name, "{}: {name} waits: {}", self.key, checked.objections());
+            return self.requests.give_back(&request.uid);
+        }
+        let wish = request.switchover.filter(|wish| !wish.dry_run);
+        match (checked.servers(), wish) {
+            (Some((from, to)), Some(wish)) => {
+                tracing::warn!(cluster = %self.key, switchover = name, "{}: {name}: {from} hands over to {to}", self.key);
+                self.hand_over(now, request, (from, to), wish);
+            }
+            (Some((_, to)), None) => {
+                tracing::info!(cluster = %self.key, switchover = name, "{}: {name}: {to} could take over", self.key);
+            }
+            (None, _) => {
+                let why = checked.objections();
+                tracing::warn!(cluster = %self.key, switchover = name, "{}: {name} is refused: {why}", self.key);
+            }
+        }
+    }
+
+    fn hand_over(&mut self, now: Mono, request: &Request, (from, to): (&ServerAddr, &ServerAddr), wish: Wish) {
+        if self.snapshot.primary.as_ref() != Some(from) {
+            // Who was to be replaced was, while a hook was asked: nobody meant the new one.
+            return self.refuse_taken(request.clone(), format!("{from} is not the primary any more"));
+        }
+        let busy = self.runner.is_some() || self.claiming.is_some() || self.history.unfinished.is_some();
+        let half_done = self.operations.half_done().is_some();
+        // Much may have happened while that was written down, another switchover among it.
+        let now_found = switchover::check(Some(to), &self.snapshot, &self.desired.policy);
+        if busy || half_done || now_found.as_ref().and_then(Checked::servers) != Some((from, to)) {
+            // It is checked again, and refused with the reason. Nobody meant a primary that comes meanwhile. The hooks that were
+            // asked may have taken all the time there was.
+            self.requests.means(&request.uid, from);
+            self.requests.renew(&request.uid, now);
+            self.requests.again(&request.uid, now);
+            return;
+        }
+        let cause = Cause { analysis: SWITCHOVER.to_owned(), server: from.clone(), reason: request.reason.clone() };
+        let epoch = self.next_epoch();
+        let mut machine = Machine::new(&self.snapshot, &self.desired.policy, cause, epoch, &self.executor, now);
+        let record = machine.record_mut();
+        record.record = record_name(&self.key.name, epoch);
+        record.candidate = Some(to.clone());
+        record.switchover = Some(Switchover {
+            name: request.record.clone(),
+            uid: request.uid.clone(),
+            max_block_ms: wish.max_block_ms,
+            requested_by: request.requested_by.clone(),
+        });
+        record.timings.detected = Some(0);
+        self.launch(machine);
+    }
+
+    /// One recovery at a time: what else is asked for meanwhile is refused.
+    pub(super) fn refuse_others(&mut self, now: Mono) {
+        // A finished record is visible before its finalizers are removed. A request that follows it waits for that moment.
+        let running = self.runner.as_ref().filter(|runner| !runner.record().phase.finished());
+        let ours = running.map(|runner| runner.record().record.clone());
+        let under_way = ours.or_else(|| self.with_a_job());
+        let first = self.requests.first(now).map(|(request, _)| request.uid.clone());
+        if let Some((record, uid)) = under_way.zip(first) {
+            // It is not about whoever is the primary when the refusal is at last written down.
+            if let Some(primary) = &self.snapshot.primary {
+                self.requests.means(&uid, primary);
+            }
+            let goes_on = self.give_up_on_gone(now);
+            self.refuse(now, format!("another recovery is under way: {record}{goes_on}"));
+        }
+    }
+
+    /// The recovery under way does without servers of which the person who asks for another one vouches that they are gone for good.
+    /// What is told of that.
+    fn give_up_on_gone(&mut self, now: Mono) -> &'static str {
+        let gone = self.requests.first(now).map(|(request, _)| request.gone.clone()).unwrap_or_default();
+        let there = gone.is_empty() || not_gone(&gone, &self.snapshot).is_some();
+        if there {
+            return "";
+        }
+        let Some(runner) = self.runner.as_mut() else { return "; delete its Job, then ask again" };
+        match runner.give_up_on(&gone, &self.snapshot, &self.desired.policy) {
+            true => "; it goes on without the servers that are gone",
+            false => "",
+        }
+    }
+
+    pub(super) fn refused(&mut self, request: &Request, reason: &str, result: Result<(), JournalError>) {
+        let record = &request.record;
+        match result {
+            Ok(()) => {
+                tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is refused: {reason}", self.key)
+            }
+            Err(error) => {
+                tracing::warn!(cluster = %self.key, recovery = record, "{}: {record} is not refused yet: {error}", self.key);
+                self.requests.again(&request.uid, self.world.now());
+            }
+        }
+    }
+}

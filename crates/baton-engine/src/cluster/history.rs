@@ -1,0 +1,158 @@
+//! What the task knows of recoveries: as records are read, and as this process has just done or found.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use futures::FutureExt;
+
+use super::{Cluster, Done, held::UNCLAIMED, servers::left_behind};
+use crate::{
+    calm::GAP_MS,
+    facts::History,
+    ports::{JournalError, World},
+};
+use baton_core::{
+    id::{Epoch, ServerAddr},
+    recovery::{Recovery, record_name},
+    throttle::Past,
+    time::Mono,
+};
+
+impl<W: World> Cluster<W> {
+    /// The newest reign known.
+    pub(super) fn epoch(&self) -> Epoch {
+        let last = self.history.last.as_ref().map_or(Epoch(0), |record| record.epoch);
+        self.desired.epoch.max(last)
+    }
+
+    pub(super) fn take_history(&mut self, mut read: History) {
+        let epoch = self.history.last.as_ref().map(|last| last.epoch);
+        let lost: Vec<_> = self.history.last.iter().flat_map(left_behind).cloned().collect();
+        self.requests.read(std::mem::take(&mut read.requests), self.world.now());
+        read.last.iter_mut().for_each(|last| self.keep_names(last));
+        let (unshown, under_way) = (self.unshown(&read), self.history.unfinished.take());
+        let ended = |past: &&Past| past.phase.finished() && past.phase.promoted();
+        let known: BTreeSet<_> = self.history.past.iter().filter(ended).map(|past| past.name.clone()).collect();
+        let unseen = read.past.iter().filter(ended).any(|past| !known.contains(&past.name));
+        let now = self.world.now();
+        self.gone.since = unshown.is_some().then(|| self.gone.since.unwrap_or(now));
+        self.history.renew(read, now.since_ms(self.read_at));
+        self.read_at = now;
+        self.forget_operations();
+        if let Some((record, hold)) = unshown {
+            (self.history.unfinished, self.history.hold) = (Some(record), hold);
+        }
+        // One that began and ended unseen is as good as one that was under way.
+        if (under_way.is_some() || unseen) && self.history.unfinished.is_none() {
+            self.none_under_way();
+        }
+        self.note_hold(self.world.now());
+        let promoted = self.history.last.as_ref().filter(|last| Some(last.epoch) > epoch && self.runner.is_none());
+        self.made_elsewhere(promoted.and_then(|last| last.new_primary.clone()));
+        self.remember_lost(&lost);
+    }
+
+    /// Somebody's recovery has ended: who was closed meanwhile may be open by now, which no look shows yet.
+    pub(super) fn none_under_way(&mut self) {
+        let now = self.world.now();
+        self.history.unfinished = None;
+        self.settled = now;
+        self.snapshot.servers.values_mut().for_each(|state| state.count_closed_from(now));
+    }
+
+    /// Whether the newest reign was begun by a record that no watch has shown, which may hold the next failover back: then
+    /// all are read, once.
+    pub(super) fn unread(&mut self, now: Mono) -> bool {
+        let epoch = self.desired.epoch;
+        let name = record_name(&self.key.name, epoch);
+        let newest = self.history.last.as_ref().is_some_and(|last| last.epoch >= epoch);
+        let known = newest || self.asked >= epoch || self.history.past.iter().any(|past| past.name == name);
+        if !known {
+            self.read_again(now, epoch);
+        }
+        !known
+    }
+
+    pub(super) fn read_again(&mut self, now: Mono, epoch: Epoch) {
+        self.claiming = Some(now);
+        let (world, executor) = (Arc::clone(&self.world), self.executor.clone());
+        let name = record_name(&self.key.name, epoch);
+        let read = async move {
+            let read = match world.history().await {
+                Ok(read) => read,
+                Err(error) => return Done::Read(epoch, Err(error)),
+            };
+            let shown = read.unfinished.is_some()
+                || read.last.as_ref().is_some_and(|last| last.epoch >= epoch)
+                || read.past.iter().any(|past| past.name == name);
+            if shown {
+                return Done::Read(epoch, Ok(Box::new((read, None))));
+            }
+            // Reading takes time: who leads no more takes nothing from who does.
+            if world.leader_until().is_none_or(|until| until <= world.now()) {
+                return Done::Read(epoch, Err(JournalError::Unavailable("leadership is not sure".to_owned())));
+            }
+            // A list of before: it is asked for by its name, or there is none of that name.
+            let found = world.claim(&name, &executor, None).await.ok();
+            Done::Read(epoch, Ok(Box::new((read, found))))
+        };
+        self.side.push(read.boxed());
+    }
+
+    pub(super) fn has_read(
+        &mut self,
+        now: Mono,
+        epoch: Epoch,
+        read: Result<Box<(History, Option<Recovery>)>, JournalError>,
+    ) {
+        let since = self.claiming.take();
+        match read.map(|read| *read) {
+            Ok((read, found)) => {
+                self.asked = self.asked.max(epoch);
+                if epoch == UNCLAIMED {
+                    self.unclaimed(now, &read);
+                }
+                self.take_history(read);
+                if let Some(record) = found {
+                    self.claiming = since;
+                    self.claimed(record);
+                }
+            }
+            Err(error) => {
+                self.not_before = now.plus_ms(GAP_MS);
+                tracing::warn!(cluster = %self.key, "the records of failovers cannot be read: {error}");
+            }
+        }
+    }
+
+    /// Another process made a primary; servers may not tell (one left behind still points at the old).
+    pub(super) fn made_elsewhere(&mut self, primary: Option<ServerAddr>) {
+        if let Some(new) = primary {
+            self.snapshot.servers.entry(new.clone()).or_default().made_primary();
+            self.snapshot.follow(Some(new));
+        }
+    }
+
+    /// Takes in what a recovery that promoted a server came to: no watch may show it for long.
+    pub(super) fn remember(&mut self, record: Recovery) {
+        self.history.past.retain(|past| past.name != record.record);
+        self.history.past.push(past(&record));
+        if !record.cause.reopens() {
+            self.history.last = Some(record);
+            self.remember_lost(&[]);
+        }
+    }
+}
+
+/// How a recovery that has just ended is remembered.
+pub(super) fn past(record: &Recovery) -> Past {
+    Past {
+        name: record.record.clone(),
+        phase: record.phase,
+        age_ms: 0,
+        // Who asked for a switchover knows of it.
+        acknowledged: record.acknowledged || record.cause.hands_over(),
+        made: record.new_primary.clone(),
+        old: Some(record.old_primary.clone()),
+        reopened: record.cause.reopens(),
+    }
+}

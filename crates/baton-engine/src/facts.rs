@@ -1,0 +1,236 @@
+//! What is known of a cluster besides what its servers show: the owner's wishes, the records, the reign.
+//! The task is fed with it, decisions and what is shown follow from it.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use baton_core::{
+    id::{Epoch, ServerAddr},
+    membership::Membership,
+    operation::Operation,
+    policy::Policy,
+    recovery::{Hold, Recovery},
+    relocation::hold::Earlier,
+    request::Request,
+    snapshot::workload::Recorded,
+    throttle::Past,
+    time::Mono,
+};
+
+/// What is wanted and what the resource says, as last read.
+#[derive(Debug, Clone)]
+pub struct Desired {
+    /// The owner's wishes.
+    pub policy: Policy,
+    /// `status.primary`.
+    pub primary: Option<ServerAddr>,
+    /// `status.epoch`.
+    pub epoch: Epoch,
+    /// `status.semiSync`, where it is kept.
+    pub semi_sync: Option<Membership>,
+    /// Those of `status.servers` that discovery found, and that have a part in the cluster: a process that begins while no
+    /// other server can name them knows them from there.
+    pub known: BTreeSet<ServerAddr>,
+    /// `status.primaryWorkload`.
+    pub workload: Option<Recorded>,
+}
+
+impl Desired {
+    /// What a new resource says: no more than whose wishes there are, which server is the primary and the reign.
+    #[must_use]
+    pub fn new(policy: Policy, primary: Option<ServerAddr>, epoch: Epoch) -> Self {
+        Self { policy, primary, epoch, semi_sync: None, known: BTreeSet::new(), workload: None }
+    }
+}
+
+/// Recoveries of this cluster, as last read. What people ask for is nowhere else written down than in their objects.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct History {
+    /// All that are remembered.
+    pub past: Vec<Past>,
+    /// Name of one that is not finished.
+    pub unfinished: Option<String>,
+    /// That one is a switchover.
+    #[serde(default)]
+    pub switching: bool,
+    /// Why the leader is not to go on with that one.
+    #[serde(skip)]
+    pub hold: Option<Hold>,
+    /// The newest that put one server in another's place.
+    pub last: Option<Recovery>,
+    /// What people ask for and nobody has begun, oldest first.
+    #[serde(skip)]
+    pub requests: Vec<Request>,
+    /// Recoveries of intermediate primaries.
+    pub relocations: Vec<Earlier>,
+    /// Name of one of those that is not finished.
+    pub relocating: Option<String>,
+    /// What else people ask to be done, and has not ended, oldest first; `None`: that was not read.
+    #[serde(skip)]
+    pub operations: Option<Vec<Operation>>,
+    /// Why no record can be created, as this process was told, and until when that counts.
+    #[serde(skip)]
+    pub barred: Option<(Mono, String)>,
+}
+
+impl History {
+    /// The records as read, `passed_ms` after the last time; what this process has just done and the read does not show
+    /// yet is kept. Somebody may have removed the record: it grows old all the same. One that is known is no older than by
+    /// the time that has passed: a wall clock that jumps ahead must not end the block period.
+    pub fn renew(&mut self, mut read: Self, passed_ms: u64) {
+        let newer = |own: &Recovery| read.last.as_ref().is_none_or(|last| last.epoch < own.epoch);
+        let own = self.last.take().filter(newer);
+        // A read that is late shows it as not begun, or as not ended.
+        let late = |past: &Past| {
+            let known = read.past.iter().find(|known| known.name == past.name);
+            known.is_none_or(|known| past.phase.finished() && !known.phase.finished())
+        };
+        let newest = own.as_ref().and_then(|own| self.past.iter().find(|past| past.name == own.record));
+        let opened = self.past.iter().filter(|past| past.reopened).min_by_key(|past| past.age_ms);
+        let kept = newest.into_iter().chain(opened).filter(|past| late(past));
+        let age_ms = |past: &Past| past.age_ms.saturating_add(passed_ms);
+        let kept: Vec<_> = kept.map(|past| Past { age_ms: age_ms(past), ..past.clone() }).collect();
+        for past in &mut read.past {
+            let known = self.past.iter().find(|known| known.name == past.name);
+            past.age_ms = known.map_or(past.age_ms, |known| past.age_ms.min(age_ms(known)));
+        }
+        for past in &kept {
+            read.past.retain(|known| known.name != past.name);
+            if past.phase.finished() && read.unfinished.as_ref() == Some(&past.name) {
+                (read.unfinished, read.hold) = (None, None);
+            }
+        }
+        let last = own.or_else(|| read.last.take());
+        let operations = read.operations.take().or_else(|| self.operations.take());
+        let barred = self.barred.take();
+        *self = Self { last, operations, barred, ..read };
+        self.past.extend(kept);
+    }
+
+    /// Whether the newest failover that a server had a part in put another one in its place.
+    #[must_use]
+    pub fn replaced(&self, server: &ServerAddr) -> bool {
+        let about = |past: &&Past| {
+            let named = [&past.made, &past.old].into_iter().flatten().any(|addr| addr == server);
+            named && past.phase.promoted() && !past.reopened
+        };
+        let newest = self.past.iter().filter(about).min_by_key(|past| past.age_ms);
+        let by_last = self.last.as_ref().is_some_and(|last| last.phase.promoted() && last.old_primary == *server);
+        by_last || newest.is_some_and(|past| past.made.as_ref() != Some(server))
+    }
+}
+
+/// The primary by the newest word. A record that promoted a server is newer than a status that still
+/// names the one it replaced: who wrote the record may have died before the status.
+#[must_use]
+pub fn recorded_primary(desired: &Desired, last: Option<&Recovery>) -> Option<ServerAddr> {
+    let replaced = |record: &&Recovery| {
+        record.epoch >= desired.epoch && desired.primary.as_ref().is_none_or(|primary| *primary == record.old_primary)
+    };
+    let promoted = last.filter(replaced).and_then(|record| record.new_primary.clone());
+    promoted.or_else(|| desired.primary.clone())
+}
+
+/// What the decision depends on besides the snapshot.
+#[derive(Debug, Clone, Copy)]
+pub struct Facts<'a> {
+    /// The owner's wishes.
+    pub desired: &'a Desired,
+    /// The records.
+    pub history: &'a History,
+    /// The newest reign.
+    pub epoch: Epoch,
+    /// A person asks for the primary to be made writable.
+    pub opening: bool,
+    /// What a person asks for, and for how many milliseconds it has been open.
+    pub request: Option<(&'a Request, u64)>,
+    /// The recovery under way.
+    pub recovering: Option<&'a Recovery>,
+    /// Recoveries of intermediate primaries, ended or not.
+    pub relocations: &'a [Earlier],
+    /// Replicas that clients were to read from until now; `None`: nobody could say.
+    pub readers: Option<&'a BTreeSet<ServerAddr>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_core::{
+        recovery::Phase,
+        testing::{record::recovery, snapshot::addr},
+    };
+
+    fn past(phase: Phase) -> Past {
+        let name = "shop-7".to_owned();
+        Past { name, phase, age_ms: 0, acknowledged: false, made: Some(addr("r1")), old: None, reopened: false }
+    }
+
+    #[test]
+    fn a_server_stays_replaced_until_a_failover_makes_it_the_primary_again() {
+        let made = |old: &str, new: &str, age_ms| Past {
+            old: Some(addr(old)),
+            made: Some(addr(new)),
+            age_ms,
+            ..past(Phase::Succeeded)
+        };
+        let mut history = History { past: vec![made("p", "r1", 900), made("r1", "r2", 500)], ..History::default() };
+        let replaced = |history: &History| ["p", "r1", "r2"].map(|name| history.replaced(&addr(name)));
+        assert_eq!(replaced(&history), [true, true, false]);
+        history.past.push(made("r2", "p", 100));
+        assert_eq!(replaced(&history), [false, true, true]);
+        history.past.push(Past { phase: Phase::Refused, ..made("p", "r1", 10) });
+        assert_eq!(replaced(&history), [false, true, true]);
+    }
+
+    /// A watch that is late must not let the next failover through within the block period, nor have the one that has
+    /// ended carried on.
+    #[test]
+    fn a_late_read_does_not_undo_what_this_process_has_done() {
+        let done = recovery(7, "a", &addr("p"));
+        let own = || History { past: vec![past(Phase::Succeeded)], last: Some(done.clone()), ..History::default() };
+        let begun =
+            History { past: vec![past(Phase::Promoting)], unfinished: Some("shop-7".to_owned()), ..History::default() };
+        for late in [History::default(), begun] {
+            let mut history = own();
+            history.renew(late, 700);
+            assert_eq!(history.past, [Past { age_ms: 700, ..past(Phase::Succeeded) }]);
+            assert_eq!((history.unfinished, history.last.as_ref()), (None, Some(&done)));
+        }
+        // One that was left to a Job is under way.
+        let mut history = History { past: vec![past(Phase::Writable)], ..own() };
+        let left = History { past: vec![past(Phase::Writable)], unfinished: Some("shop-7".to_owned()), ..own() };
+        history.renew(left, 0);
+        assert_eq!(history.unfinished.as_deref(), Some("shop-7"));
+        let mut history = own();
+        let read = Past { acknowledged: true, ..past(Phase::Succeeded) };
+        history.renew(History { past: vec![read.clone()], last: Some(done.clone()), ..History::default() }, 0);
+        assert_eq!(history.past, [read], "it is as it was read once that shows it");
+    }
+
+    #[test]
+    fn a_clock_that_jumps_makes_no_record_older() {
+        let read = |age_ms| History { past: vec![Past { age_ms, ..past(Phase::Succeeded) }], ..History::default() };
+        let mut history = read(5000);
+        for (clock_says, is) in [(3_605_500, 5500), (6000, 6000), (3_606_500, 6500), (0, 0)] {
+            history.renew(read(clock_says), 500);
+            assert_eq!(history.past, read(is).past);
+        }
+    }
+
+    #[test]
+    fn the_newest_of_several_counts_also_when_its_record_is_gone() {
+        let named = |epoch: u64| Past { name: format!("shop-{epoch}"), ..past(Phase::Succeeded) };
+        let opened = Past { reopened: true, ..named(8) };
+        let read = |past: &[Past], epoch| {
+            let last = Some(recovery(epoch, "a", &addr("p")));
+            History { past: past.to_vec(), last, ..History::default() }
+        };
+        let mut history = read(&[named(9), opened.clone(), named(7), named(6)], 9);
+        for _ in 0..2 {
+            history.renew(read(&[named(7), named(6)], 7), 0);
+            assert_eq!(history.past, [named(7), named(6), named(9), opened.clone()]);
+            assert_eq!(history.last.as_ref().map(|last| last.epoch), Some(Epoch(9)));
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! "What if this server died now": the decision that its death would lead to, put in words. Every rule is asked where it
+//! is; there is none in here.
+
+use std::collections::BTreeSet;
+
+use super::{
+    decide::{Decision, Next, cause, decide, primary},
+    facts::{Desired, Facts, History},
+    picture::Picture,
+    rehearsal,
+};
+use baton_core::{
+    analysis::{Analysis, Code, analyse},
+    candidate, death,
+    gtid::GtidSet,
+    hook,
+    id::{Epoch, ServerAddr},
+    policy::Policy,
+    prognosis::{Called, Deed, Fate, Finding, Prognosis},
+    recovery::Part,
+    relocation,
+    snapshot::Snapshot,
+    status::ClusterView,
+};
+
+/// What is known before and after the death.
+struct Scene<'a> {
+    picture: &'a Picture,
+    view: &'a ClusterView,
+    server: &'a ServerAddr,
+    after: Snapshot,
+    decided: Decision,
+    /// What is wrong after it.
+    analyses: Vec<Analysis>,
+}
+
+/// What would happen if the process of `server` ended now.
+///
+/// # Errors
+/// Why nobody can say.
+pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String> {
+    let view = picture.view.as_ref().ok_or("nothing was seen of the cluster yet")?;
+    let found = view.servers.iter().find(|one| one.addr == *server);
+    let role = found.ok_or_else(|| format!("{server} is no server of the cluster"))?.role;
+    let known = (view.epoch, view.readers.as_ref());
+    let (after, decided) = decided(&picture.policy, &picture.history, known, death::after(&picture.snapshot, server));
+    let analyses = analyse(&after, &picture.policy);
+    let scene = Scene { picture, view, server, after, decided, analyses };
+    let nothing = Prognosis {
+        server: server.clone(),
+        role,
+        does: Deed::Nothing,
+        reason: String::new(),
+        message: String::new(),
+        would_promote: None,
+        lost: None,
+        analyses: scene.news(),
+        candidates: Vec::new(),
+        replicas: Vec::new(),
+        hooks: Vec::new(),
+        clients: Vec::new(),
+        notes: Vec::new(),
+    };
+    Ok(match picture.snapshot.primary.as_ref() == Some(server) {
+        true => scene.of_primary(&nothing),
+        false => scene.of_another(&nothing),
+    })
+}
+
+/// What a pass over `snapshot` decides when nobody asks for anything, in this reign and with these readers before.
+#[must_use]
+pub fn decided(
+    policy: &Policy,
+    history: &History,
+    (epoch, readers): (Epoch, Option<&BTreeSet<ServerAddr>>),
+    mut snapshot: Snapshot,
+) -> (Snapshot, Decision) {
+    snapshot.primary = primary(&snapshot, history);
+    let desired = Desired::new(policy.clone(), None, epoch);
+    let facts = Facts {
+        desired: &desired,
+        history,
+        epoch,
+        opening: false,
+        request: None,
+        recovering: None,
+        relocations: &history.relocations,
+        readers,
+    };
+    let decision = decide(&snapshot, &facts);
+    (snapshot, decision)
+}
+
+impl Scene<'_> {
+    /// What is wrong after the death and was not before.
+    fn news(&self) -> Vec<Finding> {
+        let before = analyse(&self.picture.snapshot, &self.picture.policy);
+        let new = |it: &&Analysis| !before.iter().any(|old| old.code == it.code && old.server == it.server);
+        let found = |it: &Analysis| Finding {
+            code: it.code.name().to_owned(),
+            server: it.server.clone(),
+            message: it.code.description().to_owned(),
+        };
+        self.analyses.iter().filter(new).map(found).collect()
+    }
+
+    fn of_primary(&self, nothing: &Prognosis) -> Prognosis {
+        let readiness = &self.decided.view.readiness;
+        let told = |reason: &str, message: String| Prognosis {
+            reason: reason.to_owned(),
+            message,
+            candidates: readiness.candidates.clone(),
+            notes: self.lacking(),
+            ..nothing.clone()
+        };
+        if let Some(message) = self.under_way() {
+            return told("Recovering", message);
+        }
+        let analysis = match &self.decided.next {
+            _ if !readiness.begins() => return told(readiness.reason, readiness.message.clone()),
+            Next::Failover(analysis) => analysis,
+            _ => return told("NotProven", self.doubts()),
+        };
+        let (policy, epoch) = (&self.picture.policy, self.view.epoch.next());
+        match rehearsal::promotes(&self.after, policy, cause(analysis), epoch) {
+            Ok((promoted, set)) => Prognosis {
+                does: Deed::FailsOver,
+                lost: readiness.lost().map(str::to_owned),
+                replicas: self.followers(&promoted, &set),
+                hooks: self.hooks(Part::Primary, analysis),
+                notes: self.lacking().into_iter().chain(self.if_silent()).collect(),
+                would_promote: Some(promoted),
+                ..told(readiness.reason, readiness.message.clone())
+            },
+            Err(reason) => told("Waits", format!("a failover would begin, and wait with nobody to write to; {reason}")),
+        }
+    }
+
+    fn under_way(&self) -> Option<String> {
+        let busy = self.view.recovering.is_some() || self.picture.history.unfinished.is_some();
+        busy.then(|| "another recovery is under way: nothing is begun before it has ended".to_owned())
+    }
+
+    /// Why the death is not held to be one that calls for a failover.
+    fn doubts(&self) -> String {
+        let about = self.analyses.iter().find(|it| it.server == *self.server);
+        let saw = about.into_iter().flat_map(|it| &it.evidence).map(|seen| format!("{} {}", seen.server, seen.saw));
+        let saw: Vec<_> = saw.collect();
+        if saw.is_empty() { "nothing would prove its death".to_owned() } else { saw.join("; ") }
+    }
+
+    /// What would become of the replicas of the primary, but for the promoted one.
+    fn followers(&self, promoted: &ServerAddr, set: &GtidSet) -> Vec<Fate> {
+        let answering = |addr: &ServerAddr| self.after.servers.get(addr).and_then(|state| state.answering());
+        let fate = |addr: &ServerAddr| match (answering(addr), answering(promoted)) {
+            _ if let Some(reason) = self.picture.policy.rests(addr) => format!("is left alone: {reason}"),
+            (Some(seen), Some(source)) => match candidate::cannot_follow(seen, source, &source.total().union(set)) {
+                Some(reason) => format!("is left behind: {reason}"),
+                None => format!("follows {promoted}"),
+            },
+            _ => format!("does not answer: it follows {promoted} when it is back, if it can"),
+        };
+        let replicas = self.after.replicas_of(self.server).into_iter().filter(|(addr, _)| *addr != promoted);
+        replicas.map(|(addr, _)| Fate { server: addr.clone(), fate: fate(addr) }).collect()
+    }
+
+    fn hooks(&self, part: Part, analysis: &Analysis) -> Vec<Called> {
+        let wanted = &self.picture.policy.hooks;
+        let runs = hook::plan(wanted, part, &cause(analysis)).into_iter();
+        let runs = runs.filter(|run| run.on != hook::Event::PostUnsuccessfulFailover);
+        runs.map(|run| Called { may_refuse: hook::gates(wanted, &run), hook: run.hook, on: run.on }).collect()
+    }
+
+    /// A host that falls silent may be held to be cut off, where an ended process is not.
+    fn if_silent(&self) -> Option<String> {
+        let now = &self.view.readiness;
+        let message = &now.message;
+        (now.reason == "Blocked").then(|| format!("if its host fell silent instead, Baton would wait: {message}"))
+    }
+
+    /// Rights without which a step may be refused.
+    fn lacking(&self) -> Vec<String> {
+        let lacking = self.analyses.iter().filter(|it| it.code == Code::MissingRights);
+        let told = |it: &Analysis| {
+            let saw: Vec<_> = it.evidence.iter().map(|seen| seen.saw.as_str()).collect();
+            format!("steps on {} may be refused: it {}", it.server, saw.join("; "))
+        };
+        lacking.map(told).collect()
+    }
+
+    fn of_another(&self, nothing: &Prognosis) -> Prognosis {
+        let outlook = &self.decided.outlook;
+        let begun = outlook.begin.as_ref().filter(|(analysis, _)| analysis.server == *self.server);
+        let primary = self.after.primary.as_ref();
+        let stays = primary.map_or("no primary is known".to_owned(), |primary| format!("{primary} stays the primary"));
+        let nothing = Prognosis { notes: self.consequences(), ..nothing.clone() };
+        let told = |reason: &str, message: String| Prognosis { reason: reason.to_owned(), message, ..nothing.clone() };
+        match begun {
+            _ if let Some(message) = self.under_way() => told("Recovering", message),
+            Some((analysis, plan)) if outlook.free => Prognosis {
+                does: Deed::MovesReplicas,
+                replicas: plan.orphans.iter().map(moved).collect(),
+                hooks: self.hooks(Part::IntermediatePrimary, analysis),
+                ..told("Ready", format!("{stays}; the replicas of {} get another source", self.server))
+            },
+            Some(_) if self.picture.policy.paused => told("Paused", "the cluster is paused".to_owned()),
+            Some(_) => told("Busy", "there is something more urgent: its replicas wait".to_owned()),
+            None => match outlook.reasons.get(self.server) {
+                Some(reason) => told("HeldBack", format!("{stays}; {reason}")),
+                None if outlook.lost.contains(self.server) => match &outlook.begin {
+                    Some((first, _)) => {
+                        told("Busy", format!("{stays}; the replicas of {} are moved first", first.server))
+                    }
+                    None => told("HeldBack", format!("{stays}; none of its replicas can follow another server")),
+                },
+                None => told("NothingToDo", stays),
+            },
+        }
+    }
+
+    /// What its death would mean for promises that hold now.
+    fn consequences(&self) -> Vec<String> {
+        let (before, after) = (self.view, &self.decided.view);
+        let mut told = Vec::new();
+        if before.durable != after.durable {
+            told.push(format!("of what is acknowledged then: {}", after.durable.message));
+        }
+        let promise = |view: &ClusterView| (view.readiness.ready, view.readiness.would_promote.clone());
+        if promise(before) != promise(after) {
+            told.push(format!("if the primary died after it: {}", after.readiness.message));
+        }
+        let reads =
+            |readers: &Option<BTreeSet<ServerAddr>>| readers.as_ref().is_some_and(|all| all.contains(self.server));
+        if reads(&before.readers) && !reads(&after.readers) {
+            let left: Vec<_> = after.readers.iter().flatten().map(ToString::to_string).collect();
+            let left = if left.is_empty() { "nobody".to_owned() } else { left.join(", ") };
+            told.push(format!("clients that read are led to {left}"));
+        }
+        told
+    }
+}
+
+fn moved((addr, fate): (&ServerAddr, &relocation::Fate)) -> Fate {
+    let fate = match fate {
+        relocation::Fate::Moves(source) => format!("follows {source}"),
+        relocation::Fate::Waits(reason) => format!("is moved after that: {reason}"),
+        relocation::Fate::Absent(reason) | relocation::Fate::Lost(reason) => format!("stays: {reason}"),
+    };
+    Fate { server: addr.clone(), fate }
+}

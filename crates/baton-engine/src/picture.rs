@@ -1,0 +1,114 @@
+//! What others may read of a cluster while its task goes on: a copy, made after decisions or when somebody asks, and given to all
+//! who ask before something comes in.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, OnceLock},
+};
+
+use tokio::sync::oneshot;
+
+use super::facts::History;
+use baton_core::{
+    id::ServerAddr, live::lag_s, observation::Observation, policy::Policy, snapshot::Snapshot, status::ClusterView,
+    topology::Topology,
+};
+
+/// A cluster as its task knew it at one moment.
+#[derive(Debug, Clone)]
+pub struct Picture {
+    /// All that was seen.
+    pub snapshot: Snapshot,
+    /// The owner's wishes.
+    pub policy: Policy,
+    /// What was done, as far as decisions depend on it.
+    pub history: History,
+    /// What is shown of it; `None`: nothing yet.
+    pub view: Option<ClusterView>,
+    topology: OnceLock<Topology>,
+}
+
+impl Picture {
+    /// What is known at one moment.
+    #[must_use]
+    pub fn new(snapshot: Snapshot, policy: Policy, history: History, view: Option<ClusterView>) -> Self {
+        Self { snapshot, policy, history, view, topology: OnceLock::new() }
+    }
+
+    /// Who replicates from whom, worked out when it is first asked for: many never ask.
+    #[must_use]
+    pub fn topology(&self) -> &Topology {
+        self.topology.get_or_init(|| Topology::of(&self.snapshot))
+    }
+
+    /// Lag of the replica that is furthest behind, in seconds. Those that are delayed on purpose or under maintenance do not count,
+    /// nor do those below them. `None`: it is not known.
+    #[must_use]
+    pub fn worst_lag(&self) -> Option<u64> {
+        let meant = meant_to_lag(self);
+        let servers = self.snapshot.servers.iter().filter(|(addr, _)| !meant.contains(addr));
+        let replicas = servers.filter_map(|(_, state)| state.answering()).filter(|seen| !seen.channels.is_empty());
+        replicas.filter_map(lag_s).max()
+    }
+}
+
+/// Replicas that are delayed on purpose or under maintenance, and all below them: how far one is behind counts from the commit
+/// on the primary.
+fn meant_to_lag(picture: &Picture) -> BTreeSet<&ServerAddr> {
+    let maintenance = &picture.policy.maintenance;
+    let meant = |addr: &ServerAddr, seen: &Observation| {
+        seen.channels.iter().any(|channel| channel.delay_s > 0 || maintenance.contains(addr))
+    };
+    let servers = picture.snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.last.as_ref()?)));
+    let mut open: Vec<_> = servers.filter(|(addr, seen)| meant(addr, seen)).map(|(addr, _)| addr).collect();
+    let mut found = BTreeSet::new();
+    while let Some(addr) = open.pop() {
+        if found.insert(addr) {
+            let topology = picture.topology();
+            // The primary may replicate from one of them, too, and is not behind for that.
+            open.extend(topology.replicas(addr).filter(|replica| topology.primary.as_ref() != Some(*replica)));
+        }
+    }
+    found
+}
+
+/// Where a picture is wanted.
+pub type Ask = oneshot::Sender<Arc<Picture>>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::facts::History;
+    use baton_core::testing::snapshot::{Cluster, addr, policy};
+
+    #[test]
+    fn a_replica_that_is_to_be_late_is_not_the_worst() {
+        let (mut cluster, mut policy) = (Cluster::primary_and_replicas(4), policy());
+        policy.maintenance.insert(addr("r3"));
+        cluster.server("r2").observation.channels[0].delay_s = 3600;
+        for (behind, worst) in [([Some(7), Some(4000), Some(9000), Some(0)], Some(7)), ([None; 4], None)] {
+            for (name, behind) in ["r1", "r2", "r3", "r4"].into_iter().zip(behind) {
+                cluster.server(name).observation.channels[0].seconds_behind = behind;
+            }
+            let picture = Picture::new(cluster.look(), policy.clone(), History::default(), None);
+            assert_eq!(picture.worst_lag(), worst);
+        }
+    }
+
+    #[test]
+    fn nor_is_one_below_such_a_replica() {
+        let (mut cluster, mut policy) = (Cluster::primary_and_replicas(3), policy());
+        for (replica, source, behind) in [("below", "r1", 3600), ("lowest", "below", 3600), ("other", "r2", 700)] {
+            cluster.add(replica);
+            cluster.follow(replica, source).seconds_behind = Some(behind);
+        }
+        cluster.server("r1").observation.channels[0].delay_s = 3600;
+        cluster.server("r3").observation.channels[0].seconds_behind = Some(7);
+        cluster.follow("p", "r3");
+        for (resting, worst) in [("r2", 7), ("r3", 700)] {
+            policy.maintenance = [addr(resting)].into();
+            let picture = Picture::new(cluster.look(), policy.clone(), History::default(), None);
+            assert_eq!(picture.worst_lag(), Some(worst), "{resting} is under maintenance");
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! What Baton saw and decided at one moment, to be played again: by somebody who cannot look at the servers, or by another
+//! version that may decide otherwise.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    decide::{Decision, Next},
+    facts::History,
+    foresee::decided,
+    picture::Picture,
+};
+use baton_core::{
+    id::{Epoch, ServerAddr},
+    policy::Policy,
+    snapshot::Snapshot,
+};
+
+/// How it is written; another number when an older program could not read it.
+const FORMAT: u32 = 1;
+
+/// Everything that a decision depends on, and the decision.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Recording {
+    format: u32,
+    /// Version of the program that decided.
+    pub version: String,
+    snapshot: Snapshot,
+    policy: Policy,
+    history: History,
+    epoch: Epoch,
+    readers: Option<BTreeSet<ServerAddr>>,
+    /// What was decided, line by line.
+    pub decided: Vec<String>,
+}
+
+/// Why a recording cannot be played.
+#[derive(Debug, thiserror::Error)]
+pub enum Unplayable {
+    /// It is none, or not all of one.
+    #[error("this is no recording of Baton: {0}")]
+    Unreadable(#[from] serde_json::Error),
+    /// A newer program made it.
+    #[error("it is a recording of format {0}, and this program reads {known}: take the version that made it", known = FORMAT)]
+    Newer(u32),
+}
+
+/// As much as every format says.
+#[derive(Deserialize)]
+struct Head {
+    format: u32,
+}
+
+impl Recording {
+    /// What is known now, with what follows from it; `None`: nothing was seen yet.
+    #[must_use]
+    pub fn of(picture: Picture, version: &str) -> Option<Self> {
+        let Picture { snapshot, policy, history, view, .. } = picture;
+        let view = view?;
+        let recording = Self {
+            format: FORMAT,
+            version: version.to_owned(),
+            snapshot,
+            policy,
+            history,
+            epoch: view.epoch,
+            readers: view.readers,
+            decided: Vec::new(),
+        };
+        Some(Self { decided: recording.play(), ..recording })
+    }
+
+    /// Reads one.
+    ///
+    /// # Errors
+    /// [`Unplayable`].
+    pub fn read(text: &str) -> Result<Self, Unplayable> {
+        match serde_json::from_str::<Head>(text)?.format {
+            FORMAT => Ok(serde_json::from_str(text)?),
+            other => Err(Unplayable::Newer(other)),
+        }
+    }
+
+    /// What this program decides on it, line by line.
+    #[must_use]
+    pub fn play(&self) -> Vec<String> {
+        let known = (self.epoch, self.readers.as_ref());
+        told(&decided(&self.policy, &self.history, known, self.snapshot.clone()).1)
+    }
+}
+
+/// A decision in words that stay the same as long as it does.
+fn told(decision: &Decision) -> Vec<String> {
+    let Decision { view, next, outlook, .. } = decision;
+    let primary = view.primary.as_ref().map_or("nobody".to_owned(), ToString::to_string);
+    let mut lines = vec![format!("the primary is {primary}")];
+    lines.extend(view.analyses.iter().map(|found| format!("{} of {}", found.code, found.server)));
+    lines.push(format!("failover: {}: {}", view.readiness.reason, view.readiness.message));
+    let judged = view.readiness.candidates.iter();
+    lines.extend(judged.map(|one| format!("candidate {}: {:?}: {}", one.server, one.verdict, one.reason)));
+    match next {
+        Next::Resume(record) => lines.push(format!("does: goes on with {record}")),
+        Next::Answer(_) => lines.push("does: answers a request".to_owned()),
+        Next::Failover(analysis) => lines.push(format!("does: fails over, for {}", analysis.code.name())),
+        Next::Reopen(analysis) => lines.push(format!("does: opens {} again", analysis.server)),
+        Next::Duties(duties) => {
+            lines.extend(duties.iter().map(|duty| format!("does: {} on {}", duty.action.name(), duty.server)));
+        }
+    }
+    lines.extend(outlook.begin.iter().map(|(lost, _)| format!("does: moves the replicas of {}", lost.server)));
+    lines.extend(outlook.repairs.iter().map(|duty| format!("does: {} on {}", duty.action.name(), duty.server)));
+    lines.extend(outlook.reasons.iter().map(|(server, reason)| format!("leaves {server}: {reason}")));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_core::{
+        observation::FailureKind,
+        testing::snapshot::{Cluster, addr, policy},
+    };
+
+    fn recording(cluster: &Cluster) -> Recording {
+        let (snapshot, mut policy, history) = (cluster.snapshot.clone(), policy(), History::default());
+        policy.discovery.ignore = vec![regex::Regex::new("^r9").unwrap()];
+        let view = decided(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view;
+        Recording::of(Picture::new(snapshot, policy, history, Some(view)), "0.1.0").unwrap()
+    }
+
+    #[test]
+    fn what_was_written_down_is_decided_in_the_same_way() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        cluster.look();
+        let well = recording(&cluster);
+        cluster.fail("p", FailureKind::Refused);
+        ["r1", "r2"].into_iter().for_each(|name| cluster.lose_source(name));
+        cluster.look();
+        cluster.look();
+        let dead = recording(&cluster);
+        for made in [&well, &dead] {
+            let read = Recording::read(&serde_json::to_string(made).unwrap()).unwrap();
+            assert_eq!((read.snapshot.clone(), read.play()), (made.snapshot.clone(), made.decided.clone()));
+        }
+        assert!(!well.decided.iter().any(|line| line.starts_with("does: ")), "{:?}", well.decided);
+        assert!(dead.decided.contains(&"does: fails over, for DeadPrimary".to_owned()), "{:?}", dead.decided);
+        let mut other = dead;
+        other.policy.maintenance.insert(addr("r1"));
+        assert_ne!(other.play(), other.decided, "another decision is another text");
+    }
+
+    #[test]
+    fn what_cannot_be_played_says_why() {
+        let error = |text: &str| Recording::read(text).unwrap_err().to_string();
+        assert!(error("{}").starts_with("this is no recording of Baton: missing field `format`"));
+        assert!(error(r#"{"format": 2}"#).starts_with("it is a recording of format 2, and this program reads 1"));
+    }
+}

@@ -1,0 +1,85 @@
+//! A failover played up to the choice of a new primary, by the state machine of the real one, over servers that do as they
+//! are told. What it would wait for shows here and not in an election alone.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use baton_core::{
+    gtid::GtidSet,
+    id::{Epoch, ServerAddr},
+    observation::{Failure, FailureKind, Observation, Receiver},
+    policy::Policy,
+    recovery::{
+        Cause,
+        machine::{Effect, Event, Gate, Machine},
+    },
+    snapshot::Snapshot,
+    step::{Action, ActionError},
+    time::Mono,
+};
+
+/// Time between two steps, in milliseconds.
+const STEP_MS: u64 = 20;
+/// Steps after which a choice that was not made is not made soon: ten seconds.
+const STEPS_MAX: usize = 500;
+/// For how long leadership is always sure, in milliseconds.
+const SURE_MS: u64 = 2000;
+
+/// Whom a failover would promote that is begun on this snapshot, and all that it would have by then.
+///
+/// # Errors
+/// What it would wait for.
+pub(super) fn promotes(
+    snapshot: &Snapshot,
+    policy: &Policy,
+    cause: Cause,
+    epoch: Epoch,
+) -> Result<(ServerAddr, GtidSet), String> {
+    let answering =
+        snapshot.servers.iter().filter_map(|(addr, state)| Some((addr.clone(), state.answering()?.clone())));
+    let mut servers: BTreeMap<_, _> = answering.collect();
+    let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(SURE_MS) };
+    let mut now = snapshot.at;
+    let mut machine = Machine::new(snapshot, policy, cause, epoch, "rehearsal", now);
+    let mut due: VecDeque<_> = machine.step(gate(now), Event::Start).into();
+    for _ in 0..STEPS_MAX {
+        if let Some(chosen) = &machine.record().new_primary {
+            return Ok((chosen.clone(), machine.record().promoted_set.clone().unwrap_or_default()));
+        }
+        now = now.plus_ms(STEP_MS);
+        let event = match due.pop_front() {
+            Some(Effect::Finish) => break,
+            Some(Effect::Act(server, action, _)) => {
+                let done = act(&mut servers, &server, &action, now);
+                Event::Acted(server, done)
+            }
+            Some(Effect::Begin) => Event::Begun(Ok(())),
+            Some(Effect::Save) => Event::Saved(machine.record().stored(), Ok(())),
+            Some(Effect::Route(to)) => Event::Routed(to, Ok(())),
+            Some(Effect::StartJob) => Event::JobStarted(Ok(())),
+            Some(Effect::Leave) => Event::Left(Ok(())),
+            None => Event::Tick,
+        };
+        due.extend(machine.step(gate(now), event));
+    }
+    let message = &machine.record().message;
+    Err(message.strip_prefix("blocked: ").unwrap_or(message).to_owned())
+}
+
+/// Who answers does it; before somebody is chosen nothing but receivers is touched.
+fn act(
+    servers: &mut BTreeMap<ServerAddr, Observation>,
+    server: &ServerAddr,
+    action: &Action,
+    now: Mono,
+) -> Result<Box<Observation>, ActionError> {
+    let Some(seen) = servers.get_mut(server) else {
+        let failure = Failure { at: now, kind: FailureKind::Refused, message: "nobody is there".to_owned() };
+        return Err(ActionError::Contact { server: server.clone(), failure });
+    };
+    if *action == Action::StopReceiver {
+        seen.channels.iter_mut().for_each(|channel| channel.receiver = Receiver::Stopped);
+        seen.semi_sync.replica_active = false;
+    }
+    (seen.at, seen.took_ms) = (now, 0);
+    Ok(Box::new(seen.clone()))
+}

@@ -1,0 +1,260 @@
+//! Failovers that people ask for, as last read, apart from what was done about them meanwhile.
+
+use std::collections::BTreeSet;
+
+use baton_core::{
+    id::ServerAddr,
+    recovery::{Phase, Recovery},
+    request::Request,
+    switchover::Checked,
+    time::Mono,
+};
+
+/// Pause after an answer that could not be written, in milliseconds.
+const RETRY_MS: u64 = 1000;
+/// How long a switchover may still be checked after its server was moved, in milliseconds.
+const MOMENT_MS: u64 = 3000;
+
+/// Requests as last read, apart from what was done about them meanwhile.
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    open: Vec<Open>,
+    not_before: Mono,
+}
+
+#[derive(Debug)]
+struct Open {
+    request: Request,
+    since: Mono,
+    /// It is being answered, or was, and the records that were read do not show it yet.
+    taken: bool,
+    /// When it was last found that it cannot begin yet.
+    put_off: Mono,
+    /// The checks of which people were told that they fail: one that comes and goes is told once.
+    told: BTreeSet<&'static str>,
+}
+
+impl Open {
+    fn new(request: Request, since: Mono) -> Self {
+        Self { request, since, taken: false, put_off: Mono::default(), told: BTreeSet::new() }
+    }
+
+    /// Until when a switchover is checked.
+    fn until(&self) -> Mono {
+        self.since.plus_ms(self.request.switchover.as_ref().map_or(0, |wish| wish.patience_ms))
+    }
+}
+
+impl Requests {
+    /// Takes what was read at `now`.
+    pub(super) fn read(&mut self, read: Vec<Request>, now: Mono) {
+        let mut known = std::mem::take(&mut self.open);
+        for request in read {
+            let old = known.iter().position(|open| open.request.uid == request.uid);
+            self.open.push(match old.map(|index| known.swap_remove(index)) {
+                // Its deadline has passed while nobody could answer it.
+                Some(old) if request.problem.is_some() && old.until().plus_ms(MOMENT_MS) < now => {
+                    Open { request: Request { server: old.request.server, ..request }, ..old }
+                }
+                Some(old) => old,
+                None => Open::new(request, now),
+            });
+        }
+    }
+
+    /// The oldest that nobody has taken, and for how many milliseconds it has been open. Of those that cannot begin yet, the
+    /// one that was put off first.
+    pub(super) fn first(&self, now: Mono) -> Option<(&Request, u64)> {
+        let open = self.open.iter().filter(|open| !open.taken && now >= self.not_before);
+        let open = open.min_by_key(|open| open.put_off)?;
+        Some((&open.request, now.since_ms(open.since)))
+    }
+
+    /// Takes the oldest.
+    pub(super) fn take(&mut self, now: Mono) -> Option<Request> {
+        let uid = self.first(now)?.0.uid.clone();
+        self.take_this(&uid)
+    }
+
+    /// Takes the one with this UID, if it is open.
+    pub(super) fn take_this(&mut self, uid: &str) -> Option<Request> {
+        let open = self.open.iter_mut().find(|open| !open.taken && open.request.uid == uid)?;
+        open.taken = true;
+        Some(open.request.clone())
+    }
+
+    /// The first cannot begin yet: the next one comes before it. It is taken where people are to be told why it waits: for
+    /// something that they were never told, and for more than a moment.
+    pub(super) fn put_off(&mut self, now: Mono, checked: &Checked) -> Option<Request> {
+        let uid = self.first(now)?.0.uid.clone();
+        let open = self.open.iter_mut().find(|open| open.request.uid == uid)?;
+        open.put_off = now;
+        // Nobody meant a primary that comes meanwhile.
+        open.request.server = open.request.server.take().or_else(|| checked.from.clone());
+        let failed = checked.checks.iter().filter(|check| !check.passed).map(|check| check.name);
+        let before = open.told.len();
+        open.told.extend(failed);
+        if open.told.len() == before || open.until() <= now.plus_ms(MOMENT_MS) {
+            return None;
+        }
+        open.taken = true;
+        Some(open.request.clone())
+    }
+
+    /// People were told why the one with this UID waits.
+    pub(super) fn give_back(&mut self, uid: &str) {
+        self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.taken = false);
+    }
+
+    /// Whether there is a switchover among them, whoever answers it.
+    pub(super) fn hands_over(&self) -> bool {
+        self.open.iter().any(|open| open.request.switchover.is_some())
+    }
+
+    /// Whether the one with this UID is there and nobody has taken it.
+    pub(super) fn is_open(&self, uid: &str) -> bool {
+        self.open.iter().any(|open| !open.taken && open.request.uid == uid)
+    }
+
+    /// The server that the one with this UID names.
+    pub(super) fn candidate(&self, uid: &str) -> Option<ServerAddr> {
+        self.open.iter().find(|open| open.request.uid == uid)?.request.candidate.clone()
+    }
+
+    /// What was asked for with this UID has a moment left to begin, whatever its deadline.
+    pub(super) fn renew(&mut self, uid: &str, now: Mono) {
+        for open in self.open.iter_mut().filter(|open| open.request.uid == uid) {
+            let patience_ms = open.request.switchover.as_ref().map_or(0, |wish| wish.patience_ms);
+            open.since = open.since.max(Mono(now.0.saturating_sub(patience_ms.saturating_sub(MOMENT_MS))));
+        }
+    }
+
+    /// What was asked for with this UID was found to be about `primary`: it is never about another one.
+    pub(super) fn means(&mut self, uid: &str, primary: &ServerAddr) {
+        let open = self.open.iter_mut().find(|open| open.request.uid == uid);
+        if let Some(open) = open {
+            open.request.server.get_or_insert_with(|| primary.clone());
+        }
+    }
+
+    /// Nothing came of answering the request with this UID: again, after a pause.
+    pub(super) fn again(&mut self, uid: &str, now: Mono) {
+        self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.told.clear());
+        self.give_back(uid);
+        self.not_before = now.plus_ms(RETRY_MS);
+    }
+
+    /// A recovery that was begun for a request ended; `Pending`: it was not begun at all.
+    pub(super) fn ended(&mut self, record: &Recovery, now: Mono) {
+        let of = |request: &Request| match &record.switchover {
+            Some(switchover) => request.uid == switchover.uid,
+            None => record.cause.is_forced() && request.switchover.is_none() && request.record == record.record,
+        };
+        let asked = self.open.iter().find(|open| of(&open.request)).map(|open| open.request.uid.clone());
+        if let Some(uid) = asked.filter(|_| record.phase == Phase::Pending) {
+            self.again(&uid, now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_core::switchover::Wish;
+
+    fn request(record: &str, uid: &str) -> Request {
+        Request {
+            requested_by: String::new(),
+            record: record.to_owned(),
+            uid: uid.to_owned(),
+            server: None,
+            candidate: None,
+            reason: "a drill".to_owned(),
+            skip_hooks: false,
+            gone: Vec::new(),
+            problem: None,
+            switchover: None,
+        }
+    }
+
+    fn first(requests: &Requests, now: u64) -> Option<(String, u64)> {
+        requests.first(Mono(now)).map(|(request, open_ms)| (request.record.clone(), open_ms))
+    }
+
+    #[test]
+    fn what_was_taken_is_not_taken_again_from_a_late_read() {
+        let mut requests = Requests::default();
+        requests.read(vec![request("a", "1"), request("b", "2")], Mono(10));
+        assert_eq!(first(&requests, 15), Some(("a".to_owned(), 5)));
+        assert_eq!(requests.take(Mono(15)).map(|request| request.uid), Some("1".to_owned()));
+        requests.read(vec![request("a", "1"), request("b", "2")], Mono(20));
+        assert_eq!(first(&requests, 30), Some(("b".to_owned(), 20)));
+        requests.read(vec![request("a", "3")], Mono(40));
+        assert_eq!(first(&requests, 40), Some(("a".to_owned(), 0)), "another object of the same name");
+    }
+
+    fn switchover(record: &str, uid: &str, patience_ms: u64) -> Request {
+        let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms };
+        Request { switchover: Some(wish), ..request(record, uid) }
+    }
+
+    #[test]
+    fn who_cannot_begin_yet_is_in_nobodys_way_and_says_why_once() {
+        let lags = |name| Checked::refused(name, "");
+        let mut requests = Requests::default();
+        requests.read(vec![switchover("a", "1", 60_000), switchover("b", "2", 3000)], Mono(0));
+        let told = requests.put_off(Mono(10), &lags("TargetCaughtUp"));
+        assert_eq!(told.map(|request| request.uid), Some("1".to_owned()));
+        assert_eq!(requests.put_off(Mono(20), &lags("TargetCaughtUp")), None, "b has a moment left");
+        requests.give_back("1");
+        assert_eq!(first(&requests, 30), Some(("a".to_owned(), 30)), "it was put off before b");
+        assert_eq!(requests.put_off(Mono(30), &lags("TargetCaughtUp")), None, "that was told");
+        assert_eq!(first(&requests, 40), Some(("b".to_owned(), 40)));
+        requests.take_this("2");
+        assert!(requests.put_off(Mono(50), &lags("PrimaryHealthy")).is_some());
+    }
+
+    #[test]
+    fn what_nobody_could_answer_before_its_deadline_is_late() {
+        let mut requests = Requests::default();
+        requests.read(vec![switchover("a", "1", 5000)], Mono(0));
+        let late = || Request { problem: Some(("InTime", "late".to_owned())), ..switchover("a", "1", 3000) };
+        requests.read(vec![late()], Mono(5001));
+        assert_eq!(requests.first(Mono(5001)).unwrap().0.problem, None, "its last check is due");
+        requests.read(vec![late()], Mono(8001));
+        assert_eq!(requests.first(Mono(8001)).unwrap().0.problem, late().problem);
+    }
+
+    #[test]
+    fn a_switchover_is_about_the_primary_that_it_was_first_about() {
+        let mut requests = Requests::default();
+        requests.read(vec![request("a", "1")], Mono(0));
+        for primary in ["db-1:3306", "db-2:3306"] {
+            requests.means("1", &primary.parse().unwrap());
+        }
+        // As the API server has it.
+        requests.read(vec![request("a", "1")], Mono(10));
+        let server = requests.take(Mono(10)).unwrap().server;
+        assert_eq!(server.map(|server| server.to_string()), Some("db-1:3306".to_owned()));
+    }
+
+    #[test]
+    fn one_that_is_renewed_has_its_time_anew_and_keeps_its_place() {
+        let mut requests = Requests::default();
+        requests.read(vec![request("a", "1"), request("b", "2")], Mono(0));
+        requests.renew("1", Mono(500));
+        assert_eq!(first(&requests, 510), Some(("a".to_owned(), 10)));
+        assert_eq!(requests.take_this("1").map(|request| request.record), Some("a".to_owned()));
+        assert_eq!((requests.take_this("1"), requests.is_open("1"), requests.is_open("2")), (None, false, true));
+    }
+
+    #[test]
+    fn what_could_not_be_answered_comes_again_after_a_pause() {
+        let mut requests = Requests::default();
+        requests.read(vec![request("a", "1")], Mono(0));
+        requests.take(Mono(0));
+        requests.again("1", Mono(100));
+        assert_eq!(first(&requests, 100), None);
+        assert_eq!(first(&requests, 100 + RETRY_MS), Some(("a".to_owned(), 100 + RETRY_MS)));
+    }
+}

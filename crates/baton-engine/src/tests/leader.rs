@@ -1,0 +1,401 @@
+//! What a leader does with its Jobs: when it leaves a record to one, and how long it lets one have it.
+
+use std::sync::{
+    Mutex,
+    atomic::{AtomicBool, Ordering},
+};
+
+use super::*;
+use crate::ports::Jobs;
+use baton_core::request::Request;
+use baton_core::switchover::{Checked, Wish};
+
+/// Leads and has Jobs. What it does takes no time, but for replication settings and what hooks are asked for, which take
+/// this long.
+struct Leader {
+    clock: Standby,
+    done: Mutex<Vec<(u64, String)>>,
+    /// The record that another one has carried out, which no watch shows, or was carrying out, which no list shows either.
+    unseen: Option<Recovery>,
+    /// It leads no more once it has read all records.
+    reads_last: bool,
+    /// No record can be read.
+    deaf: AtomicBool,
+    /// Nobody may create one.
+    barred: AtomicBool,
+}
+
+const SETTINGS_MS: u64 = 2000;
+const HOOKS_MS: u64 = 5000;
+
+impl Leader {
+    fn note(&self, what: &str) {
+        self.done.lock().unwrap().push((self.clock.now().0, what.to_owned()));
+    }
+
+    /// When it did something first.
+    fn did(&self, what: &str) -> Option<u64> {
+        self.done.lock().unwrap().iter().find(|(_, done)| done == what).map(|(at, _)| *at)
+    }
+
+    fn hears(&self) -> Result<(), JournalError> {
+        let deaf = self.deaf.load(Ordering::Relaxed);
+        if deaf { Err(JournalError::Unavailable("a test".to_owned())) } else { Ok(()) }
+    }
+}
+
+impl Servers for Leader {
+    async fn act(&self, addr: &ServerAddr, action: Action, _: u64) -> Result<Box<Observation>, ActionError> {
+        if matches!(action, Action::EnforceReplicationSettings { .. }) {
+            self.note("settings begin");
+            sleep(Duration::from_millis(SETTINGS_MS)).await;
+            self.note("settings end");
+        } else {
+            self.note("something else");
+        }
+        Err(ActionError::Precondition { server: addr.clone(), reason: "a test".to_owned() })
+    }
+}
+
+impl Journal for Leader {
+    async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        self.note("begin");
+        if self.barred.load(Ordering::Relaxed) {
+            return Err(JournalError::Forbidden("it may not be created".to_owned()));
+        }
+        if !recovery.hooks.is_empty() {
+            sleep(Duration::from_millis(HOOKS_MS)).await;
+        }
+        let taken = self.unseen.as_ref().is_some_and(|unseen| unseen.record == recovery.record);
+        if taken { Err(JournalError::Lost("it was carried out before".to_owned())) } else { Ok(()) }
+    }
+
+    async fn save(&self, _: &Recovery) -> Result<(), JournalError> {
+        Ok(())
+    }
+
+    async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
+        self.note("claim");
+        self.hears()?;
+        let under_way = self.unseen.clone().filter(|unseen| !unseen.phase.finished());
+        under_way.ok_or_else(|| JournalError::Lost("it is gone".to_owned()))
+    }
+
+    async fn history(&self) -> Result<History, JournalError> {
+        self.note("read");
+        self.hears()?;
+        let listed = self.unseen.as_ref().filter(|unseen| unseen.phase.finished());
+        let past = listed.map(|last| baton_core::throttle::Past {
+            name: last.record.clone(),
+            phase: last.phase,
+            acknowledged: false,
+            made: last.new_primary.clone(),
+            old: Some(last.old_primary.clone()),
+            ..held().past.remove(0)
+        });
+        Ok(History { past: past.into_iter().collect(), last: listed.cloned(), ..History::default() })
+    }
+
+    async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
+        self.note(&format!("refuse {name}: {reason}"));
+        Ok(())
+    }
+
+    async fn checked(&self, asked: &Request, checked: Checked) -> Result<Checked, JournalError> {
+        for failed in checked.checks.iter().filter(|check| !check.passed) {
+            self.note(&format!("{} fails {}: {}", asked.record, failed.name, failed.detail));
+        }
+        Ok(checked)
+    }
+
+    async fn members(&self, _: Option<&Membership>, _: &Membership) -> Result<(), JournalError> {
+        Ok(())
+    }
+
+    async fn route(&self, _: Option<&ServerAddr>) -> Result<(), JournalError> {
+        Ok(())
+    }
+}
+
+impl Jobs for Leader {
+    fn job_for(&self, record: &str, _: &str) -> Option<String> {
+        Some(format!("{record}-failover"))
+    }
+
+    async fn start_job(&self, _: &Recovery) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn leave(&self, _: &Recovery) -> Result<(), JournalError> {
+        self.note("leave");
+        Ok(())
+    }
+}
+
+impl Leadership for Leader {
+    fn leader_until(&self) -> Option<Mono> {
+        let leads = !self.reads_last || self.did("read").is_none();
+        leads.then(|| self.clock.now().plus_ms(2000))
+    }
+}
+
+impl Clock for Leader {
+    fn now(&self) -> Mono {
+        self.clock.now()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        0
+    }
+
+    async fn sleep_ms(&self, ms: u64) {
+        self.clock.sleep_ms(ms).await;
+    }
+}
+
+async fn leader(policy: Policy, history: History) -> (Fed, Arc<Leader>) {
+    leader_after(None, false, policy, history).await
+}
+
+async fn leader_after(
+    unseen: Option<Recovery>,
+    reads_last: bool,
+    policy: Policy,
+    history: History,
+) -> (Fed, Arc<Leader>) {
+    let started = Instant::now();
+    let leader = Arc::new(Leader {
+        clock: Standby(started),
+        done: Mutex::default(),
+        unseen,
+        reads_last,
+        deaf: AtomicBool::default(),
+        barred: AtomicBool::default(),
+    });
+    (Fed::of(Arc::clone(&leader), started, policy, history).await, leader)
+}
+
+/// Looks go on for some time; then whether it did something.
+async fn did(fed: &mut Fed, leader: &Leader, what: &str, for_ms: u64) -> Option<u64> {
+    for _ in 0..for_ms / 100 {
+        fed.look().await;
+        sleep(Duration::from_millis(100)).await;
+    }
+    leader.did(what)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_is_left_when_nothing_that_was_begun_before_is_under_way_on_a_server() {
+    let mut policy = policy();
+    (policy.failover.by_job, policy.detection.enforce) = (true, true);
+    let (mut fed, leader) = leader(policy, History::default()).await;
+    fed.seen.server("r1").observation.settings.net_timeout_s = 60;
+    did(&mut fed, &leader, "settings begin", 200).await.expect("settings are kept");
+    lose_primary(&mut fed);
+    let left = did(&mut fed, &leader, "leave", 3000).await.expect("it is left");
+    let (begun, ended) = (leader.did("begin").unwrap(), leader.did("settings end").unwrap());
+    assert!(begun < ended, "a failover waits for no housekeeping");
+    assert!(left >= ended, "left at {left}, under way until {ended}");
+}
+
+/// Somebody may have mended it by then.
+#[tokio::test(start_paused = true)]
+async fn what_is_over_when_hooks_have_answered_is_left_alone() {
+    for back in [true, false] {
+        let mut policy = policy();
+        let on = vec![hook::Event::PreFailover];
+        policy.hooks = vec![hook::Wanted { name: "ask".to_owned(), on, aborts: true, waits: true, never: None }];
+        let (mut fed, leader) = leader(policy, History::default()).await;
+        let well = fed.seen.clone();
+        lose_primary(&mut fed);
+        let begun = did(&mut fed, &leader, "begin", 3000).await.expect("it begins");
+        if back {
+            fed.seen = well;
+        }
+        let did = did(&mut fed, &leader, "something else", HOOKS_MS + 2000).await;
+        assert_eq!(did.is_some(), !back, "{did:?}");
+        assert!(did.is_none_or(|did| did >= begun + HOOKS_MS), "{did:?}");
+    }
+}
+
+/// A record that a Job has claimed.
+fn held() -> History {
+    let past = baton_core::throttle::Past {
+        name: "shop-2".to_owned(),
+        phase: baton_core::recovery::Phase::Fencing,
+        age_ms: 0,
+        acknowledged: true,
+        made: None,
+        old: None,
+        reopened: false,
+    };
+    let hold = Hold { version: "1".to_owned(), patience_ms: 3000, reason: "a test".to_owned() };
+    let unfinished = Some("shop-2".to_owned());
+    History { past: vec![past], unfinished, hold: Some(hold), ..History::default() }
+}
+
+fn request() -> Request {
+    Request {
+        requested_by: String::new(),
+        record: "drill".to_owned(),
+        uid: "1".to_owned(),
+        server: None,
+        candidate: None,
+        reason: "a drill".to_owned(),
+        skip_hooks: false,
+        gone: Vec::new(),
+        problem: None,
+        switchover: None,
+    }
+}
+
+/// Somebody removes the record that a Job has; `then` makes a failover necessary.
+async fn after_its_record_is_gone(then: impl FnOnce(&mut Fed) -> History) {
+    let (mut fed, leader) = leader(policy(), held()).await;
+    assert_eq!(did(&mut fed, &leader, "claim", 1000).await, None, "a Job has it");
+    let gone = then(&mut fed);
+    fed.wishes.1.send_replace(gone.clone());
+    let asked = did(&mut fed, &leader, "claim", 4000).await.expect("it is asked for by its name");
+    fed.wishes.1.send_replace(gone);
+    let begun = did(&mut fed, &leader, "begin", 20_000).await.expect("another failover begins");
+    assert!(begun >= asked + 10_000, "begun after {} ms", begun - asked);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_whose_record_is_gone_may_act_for_a_while() {
+    after_its_record_is_gone(|fed| {
+        lose_primary(fed);
+        History::default()
+    })
+    .await;
+    after_its_record_is_gone(|_| History { requests: vec![request()], ..History::default() }).await;
+}
+
+fn lose_primary(fed: &mut Fed) {
+    fed.seen.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|name| fed.seen.lose_source(name));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_that_no_watch_shows_any_more_is_carried_on_and_none_is_begun_beside_it() {
+    for hold in [None, held().hold] {
+        let mut unseen = baton_core::testing::record::recovery(2, "other", &addr("p"));
+        unseen.phase = baton_core::recovery::Phase::Fencing;
+        let (mut fed, leader) = leader_after(Some(unseen), false, policy(), History::default()).await;
+        leader.deaf.store(true, Ordering::Relaxed);
+        fed.wishes.1.send_replace(History { hold, ..held() });
+        did(&mut fed, &leader, "", 500).await;
+        fed.wishes.1.send_replace(History::default());
+        lose_primary(&mut fed);
+        did(&mut fed, &leader, "", 300).await;
+        leader.deaf.store(false, Ordering::Relaxed);
+        assert_eq!(did(&mut fed, &leader, "begin", 15_000).await, None);
+        assert!(leader.did("something else").is_some(), "it goes on");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_whose_record_is_gone_holds_the_next_one_back_no_more() {
+    let (mut fed, leader) = leader(policy(), History { hold: None, ..held() }).await;
+    lose_primary(&mut fed);
+    did(&mut fed, &leader, "begin", 3000).await.expect("another one begins");
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_asked_for_while_a_job_has_a_record_is_refused() {
+    let history = History { requests: vec![request()], ..held() };
+    let (mut fed, leader) = leader(policy(), history).await;
+    let refused = "refuse drill: another recovery is under way: shop-2";
+    assert!(did(&mut fed, &leader, refused, 1000).await.is_some());
+    assert_eq!(leader.did("begin"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_switchover_that_is_refused_tells_which_check_it_fails() {
+    let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
+    let late = Request { problem: Some(("InTime", "late".to_owned())), switchover: Some(wish), ..request() };
+    let busy = "drill fails NothingElseUnderWay: another recovery is under way: shop-2";
+    for (history, told) in [(History::default(), "drill fails InTime: late"), (held(), busy)] {
+        let (mut fed, leader) = leader(policy(), History { requests: vec![late.clone()], ..history }).await;
+        did(&mut fed, &leader, told, 1000).await.expect(told);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_may_not_be_written_down_is_refused_and_a_failover_is_tried_now_and_then() {
+    let (mut fed, leader) = leader(policy(), History::default()).await;
+    leader.barred.store(true, Ordering::Relaxed);
+    let begun = || leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
+    let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
+    let asked = Request { switchover: Some(wish), ..request() };
+    fed.wishes.1.send_replace(History { requests: vec![asked], ..History::default() });
+    let refused = "drill fails RecordAllowed: it may not be created";
+    did(&mut fed, &leader, refused, 5000).await.expect("it is refused");
+    assert_eq!(begun(), 1);
+    lose_primary(&mut fed);
+    did(&mut fed, &leader, "", 12_000).await;
+    assert!((3..=4).contains(&begun()), "{}", begun());
+    assert_eq!(fed.view.borrow().as_ref().unwrap().readiness.reason, "RecordForbidden");
+}
+
+/// Watches have lost the record of the failover before, and the reign that it began or not. This one meets it, or asks
+/// for it, and waits like any other after it.
+#[tokio::test(start_paused = true)]
+async fn a_failover_that_no_watch_shows_holds_the_next_one_back() {
+    after_unseen(Epoch(0), 1).await;
+    after_unseen(Epoch(1), 0).await;
+}
+
+/// The leader before died in the middle of a failover, and lists are of the time before that.
+async fn after_unlisted(reads_last: bool) -> (Fed, Arc<Leader>) {
+    let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("p"));
+    (unseen.record, unseen.phase) = ("shop-1".to_owned(), baton_core::recovery::Phase::Fencing);
+    let (mut fed, leader) = leader_after(Some(unseen), reads_last, policy(), History::default()).await;
+    lose_primary(&mut fed);
+    did(&mut fed, &leader, "read", 3000).await.expect("all are read");
+    (fed, leader)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_that_no_list_shows_is_carried_on_and_none_is_begun_anew() {
+    let (mut fed, leader) = after_unlisted(false).await;
+    did(&mut fed, &leader, "claim", 1000).await.expect("it is asked for by its name");
+    did(&mut fed, &leader, "", 5000).await;
+    let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
+    assert_eq!(begins, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn who_leads_no_more_once_the_records_are_read_takes_none() {
+    let (mut fed, leader) = after_unlisted(true).await;
+    assert_eq!(did(&mut fed, &leader, "claim", 3000).await, None);
+}
+
+/// The leader before may have died while it waited for hooks that may refuse it.
+#[tokio::test(start_paused = true)]
+async fn the_recovery_of_an_intermediate_primary_is_begun_again_by_who_takes_it_over() {
+    let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("r2"));
+    unseen.record = "shop-relocation-1".to_owned();
+    unseen.part = baton_core::recovery::Part::IntermediatePrimary;
+    let history = History { relocating: Some(unseen.record.clone()), ..History::default() };
+    let (mut fed, leader) = leader_after(Some(unseen), false, policy(), history).await;
+    let begun = did(&mut fed, &leader, "begin", 2000).await;
+    assert!(leader.did("claim").is_some_and(|claimed| begun >= Some(claimed)), "begun at {begun:?}");
+}
+
+/// `begun`: how often one is begun.
+async fn after_unseen(epoch: Epoch, begun: usize) {
+    let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("x"));
+    unseen.record = "shop-1".to_owned();
+    (unseen.phase, unseen.new_primary) = (baton_core::recovery::Phase::Succeeded, Some(addr("p")));
+    let mut policy = policy();
+    policy.failover.block_ms = 8000;
+    let (mut fed, leader) = leader_after(Some(unseen), false, policy, History::default()).await;
+    fed.wishes.0.send_modify(|desired| desired.epoch = epoch);
+    fed.seen.fail("p", FailureKind::Silent);
+    ["r1", "r2"].into_iter().for_each(|name| fed.seen.lose_source(name));
+    did(&mut fed, &leader, "read", 3000).await.expect("all are read");
+    did(&mut fed, &leader, "", 5000).await;
+    let begins = leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
+    assert_eq!(begins, begun, "it was not long ago");
+}

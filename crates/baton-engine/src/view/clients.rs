@@ -1,0 +1,183 @@
+//! Where clients belong: told to whoever leads them there besides the failover itself.
+
+use std::collections::BTreeSet;
+
+use crate::facts::Facts;
+use baton_core::{
+    id::ServerAddr,
+    readers::{self, Scene},
+    recovery::{Phase, Recovery},
+    snapshot::Snapshot,
+    status::{Quarantined, Writer},
+    topology::Topology,
+};
+
+/// The recovery that is under way, by whomever it is carried out: its phase, and what is known of it.
+fn under_way<'a>(facts: &'a Facts<'_>) -> Option<(Phase, Option<&'a Recovery>)> {
+    if let Some(record) = facts.recovering {
+        return Some((record.phase, Some(record)));
+    }
+    let name = facts.history.unfinished.as_ref()?;
+    let phase = facts.history.past.iter().find(|past| past.name == *name).map_or(Phase::Fencing, |past| past.phase);
+    Some((phase, facts.history.last.as_ref().filter(|last| last.record == *name)))
+}
+
+/// Whether the recovery that is under way is a switchover.
+fn hands_over(facts: &Facts<'_>) -> bool {
+    facts.recovering.map_or(facts.history.switching, |record| record.cause.hands_over())
+}
+
+/// Where writing clients belong.
+pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&ServerAddr>) -> Option<Writer> {
+    let accepts = |addr: &ServerAddr| {
+        let seen = snapshot.servers.get(addr).and_then(|state| state.answering());
+        seen.map(|seen| seen.settings.writable())
+    };
+    match under_way(facts) {
+        // Nothing is touched before the owner's hooks agree.
+        Some((Phase::Pending, _)) | None => {}
+        // Clients write there until the new primary is ready for them, and again when it is given up.
+        Some((phase, record))
+            if !phase.promoted() && hands_over(facts) && record.is_none_or(|record| record.new_primary.is_none()) =>
+        {
+            let server = record.map(|record| &record.old_primary).or(primary)?.clone();
+            return (accepts(&server) == Some(true)).then_some(Writer { server, epoch: facts.epoch, sure: false });
+        }
+        Some((phase, record)) => {
+            let record = record?;
+            let server = record.new_primary.clone()?;
+            // A Service that cannot be changed must not keep the others.
+            let promoted = phase.promoted() || record.timings.writable.is_some() && accepts(&server) == Some(true);
+            return promoted.then_some(Writer { server, epoch: record.epoch, sure: true });
+        }
+    }
+    let server = primary?.clone();
+    let others = || snapshot.servers.keys().filter(|addr| **addr != server);
+    match accepts(&server) {
+        Some(true) => Some(Writer { server, epoch: facts.epoch, sure: under_way(facts).is_none() }),
+        Some(false) => None,
+        // Who does not answer Baton may answer them, unless somebody has taken its place.
+        None if others().any(|addr| accepts(addr) == Some(true)) => None,
+        None => Some(Writer { server, epoch: facts.epoch, sure: false }),
+    }
+}
+
+/// The replicas that clients may read from; `None`: nobody can say yet.
+pub(super) fn readers(
+    snapshot: &Snapshot,
+    facts: &Facts<'_>,
+    topology: &Topology,
+    quarantined: &[Quarantined],
+) -> Option<BTreeSet<ServerAddr>> {
+    let moving = under_way(facts).is_some();
+    let policy = &facts.desired.policy;
+    readers::readers(&Scene { snapshot, topology, policy, quarantined, moving }, facts.readers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::facts::{Desired, History};
+    use baton_core::{
+        id::Epoch,
+        observation::FailureKind,
+        recovery::{SWITCHOVER, Timings},
+        testing::{
+            record::recovery,
+            snapshot::{Cluster, addr, policy},
+        },
+        throttle::Past,
+    };
+
+    /// Where clients belong while `record` is under way here, as `name` and whether it is sure.
+    fn of(cluster: &mut Cluster, record: Option<&Recovery>, history: &History) -> Option<(String, bool)> {
+        let (snapshot, desired) = (cluster.look(), Desired::new(policy(), None, Epoch(7)));
+        let facts = Facts {
+            desired: &desired,
+            history,
+            epoch: Epoch(7),
+            opening: false,
+            request: None,
+            recovering: record,
+            relocations: &[],
+            readers: None,
+        };
+        let found = writer(&snapshot, &facts, snapshot.primary.as_ref());
+        found.map(|writer| (writer.server.host().to_owned(), writer.sure))
+    }
+
+    fn past(record: &Recovery, phase: Phase) -> Past {
+        let name = record.record.clone();
+        Past { name, phase, age_ms: 0, acknowledged: false, made: None, old: None, reopened: false }
+    }
+
+    fn is(name: &str, sure: bool) -> Option<(String, bool)> {
+        Some((name.to_owned(), sure))
+    }
+
+    #[test]
+    fn clients_stay_with_a_primary_that_only_baton_cannot_reach() {
+        let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());
+        assert_eq!(of(&mut cluster, None, &none), is("p", true));
+        cluster.fail("p", FailureKind::Silent);
+        assert_eq!(of(&mut cluster, None, &none), is("p", false));
+        // Another operator has promoted it, and this one cannot read that.
+        cluster.server("r1").observation.settings.read_only = false;
+        cluster.server("r1").observation.settings.super_read_only = false;
+        assert_eq!(of(&mut cluster, None, &none), None);
+    }
+
+    #[test]
+    fn a_failover_takes_clients_away_when_it_touches_something_and_gives_them_back_with_the_first_write() {
+        let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());
+        let mut record = recovery(7, "a", &addr("p"));
+        record.phase = Phase::Pending;
+        assert_eq!(of(&mut cluster, Some(&record), &none), is("p", false), "a hook may refuse it");
+        record.phase = Phase::Fencing;
+        assert_eq!(of(&mut cluster, Some(&record), &none), None);
+        (record.phase, record.new_primary) = (Phase::Promoting, Some(addr("r1")));
+        record.timings = Timings { writable: Some(400), ..Timings::default() };
+        assert_eq!(of(&mut cluster, Some(&record), &none), None, "it was fenced again since");
+        cluster.server("r1").observation.settings.read_only = false;
+        cluster.server("r1").observation.settings.super_read_only = false;
+        assert_eq!(of(&mut cluster, Some(&record), &none), is("r1", true), "the Service cannot be changed");
+    }
+
+    /// The target may have to catch up first, and a switchover that is given up must not cost clients their connections.
+    #[test]
+    fn in_a_switchover_clients_stay_until_writes_stop() {
+        let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());
+        let mut record = recovery(7, "a", &addr("p"));
+        (record.phase, record.cause.analysis) = (Phase::Fencing, SWITCHOVER.to_owned());
+        let past = past(&record, Phase::Fencing);
+        let elsewhere = History {
+            past: vec![past],
+            unfinished: Some(record.record.clone()),
+            switching: true,
+            ..History::default()
+        };
+        for (record, history) in [(Some(&record), &none), (None, &elsewhere)] {
+            cluster.server("p").observation.settings.super_read_only = false;
+            assert_eq!(of(&mut cluster, record, history), is("p", false));
+            cluster.server("p").observation.settings.super_read_only = true;
+            assert_eq!(of(&mut cluster, record, history), None);
+        }
+        cluster.server("p").observation.settings.super_read_only = false;
+        record.new_primary = Some(addr("r1"));
+        assert_eq!(of(&mut cluster, Some(&record), &none), None);
+    }
+
+    #[test]
+    fn whoever_does_not_carry_it_out_knows_it_by_the_records() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        let record = Recovery { new_primary: Some(addr("r1")), ..recovery(7, "a", &addr("p")) };
+        let history = |phase| {
+            let past = past(&record, phase);
+            let last = phase.promoted().then(|| Recovery { phase, ..record.clone() });
+            History { past: vec![past], unfinished: Some(record.record.clone()), last, ..History::default() }
+        };
+        assert_eq!(of(&mut cluster, None, &history(Phase::Pending)), is("p", false));
+        assert_eq!(of(&mut cluster, None, &history(Phase::Promoting)), None);
+        assert_eq!(of(&mut cluster, None, &history(Phase::Writable)), is("r1", true));
+    }
+}

@@ -1,0 +1,88 @@
+//! What is foretold of a death is what the task does when it comes: it begins a recovery, or does not.
+
+use baton_core::{
+    observation::FailureKind,
+    policy::{Mode, Policy, PromotionRule},
+    prognosis::{Deed, Prognosis},
+    recovery::Phase,
+    testing::snapshot::{Cluster, addr},
+    throttle::Past,
+};
+use baton_engine::{facts::History, foresee};
+
+use super::task::Task;
+
+/// What the owner wants other than usual.
+type Wish = fn(&mut Policy);
+
+/// `p` with `r1` and `r2`, and `r3` below `r2`.
+fn servers() -> Cluster {
+    let mut servers = Cluster::primary_and_replicas(2);
+    servers.add("r3");
+    servers.follow("r3", "r2");
+    servers
+}
+
+/// What is foretold of the death of `dead`, and whether a recovery begins when it comes.
+async fn dies(dead: &str, history: History, wish: Wish) -> (Prognosis, bool) {
+    let mut task = Task::start_with(servers(), "p", history, |desired| wish(&mut desired.policy));
+    task.look(3).await;
+    let picture = task.picture().await;
+    let foretold = foresee::kill(&picture, &addr(dead)).unwrap();
+    task.servers.fail(dead, FailureKind::Refused);
+    let followers: &[&str] = if dead == "p" { &["r1", "r2"] } else { &["r3"] };
+    followers.iter().for_each(|name| task.servers.lose_source(name));
+    task.look(10).await;
+    (foretold, task.begun() > 0)
+}
+
+/// A failover a moment ago that made `made` the primary.
+fn after(made: &str) -> History {
+    let past = Past {
+        name: "shop-6".to_owned(),
+        phase: Phase::Succeeded,
+        age_ms: 1000,
+        acknowledged: false,
+        made: Some(addr(made)),
+        old: Some(addr("x")),
+        reopened: false,
+    };
+    History { past: vec![past], ..History::default() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_is_replaced_if_that_was_foretold() {
+    let nobody = |policy: &mut Policy| {
+        policy.servers.values_mut().for_each(|facts| facts.promotion = Some(PromotionRule::MustNot));
+    };
+    let cases: [(History, Wish, &str); 7] = [
+        (History::default(), |_| {}, "Ready"),
+        (History::default(), |policy| policy.paused = true, "Paused"),
+        (History::default(), |policy| policy.failover.mode = Mode::DetectOnly, "DetectOnly"),
+        (History::default(), |policy| policy.maintenance.extend([addr("p")]), "Maintenance"),
+        (History::default(), nobody, "NoCandidate"),
+        (after("r1"), |_| {}, "Blocked"),
+        // Whoever was promoted and is gone is another failure.
+        (after("p"), |_| {}, "Ready"),
+    ];
+    for (history, wish, reason) in cases {
+        let (foretold, begun) = dies("p", history, wish).await;
+        assert_eq!((foretold.reason.as_str(), foretold.does == Deed::FailsOver), (reason, begun), "{foretold:?}");
+        assert_eq!(begun, reason == "Ready", "{foretold:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_of_an_intermediate_primary_are_moved_if_that_was_foretold() {
+    let cases: [(Wish, bool); 3] = [
+        (|_| {}, true),
+        (|policy| policy.failover.intermediate = Mode::DetectOnly, false),
+        (|policy| policy.paused = true, false),
+    ];
+    for (wish, moves) in cases {
+        let (foretold, begun) = dies("r2", History::default(), wish).await;
+        assert_eq!((foretold.does == Deed::MovesReplicas, begun), (moves, moves), "{foretold:?}");
+    }
+    let (foretold, begun) = dies("r1", History::default(), |_| {}).await;
+    assert_eq!((foretold.does, foretold.reason.as_str(), begun), (Deed::Nothing, "NothingToDo", false));
+}

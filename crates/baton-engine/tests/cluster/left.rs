@@ -1,0 +1,164 @@
+//! Receivers that are stopped while the primary is away, so that nobody tells whether it is dead: a recovery whose record was
+//! deleted had done it, and nobody else starts them; or somebody who had a reason.
+
+use std::sync::atomic::Ordering;
+
+use baton_core::{
+    id::ServerAddr,
+    observation::{FailureKind, Receiver},
+    policy::Mode,
+    recovery::{Hold, Phase},
+    step::Action,
+    testing::{
+        record::recovery,
+        snapshot::{Cluster, addr, transactions, uuid},
+    },
+};
+use baton_engine::facts::History;
+
+use super::task::{SURE_MS, Task};
+
+const REPLICAS: [&str; 2] = ["r1", "r2"];
+
+/// `p` hangs: its replicas are still connected, and hear nothing.
+async fn hung() -> Task {
+    let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", History::default());
+    task.look(3).await;
+    task.servers.fail("p", FailureKind::Silent);
+    REPLICAS.into_iter().for_each(|name| task.servers.server(name).hears = false);
+    task
+}
+
+fn stop_receivers(task: &mut Task) {
+    for name in REPLICAS {
+        task.servers.server(name).observation.channels[0].receiver = Receiver::Stopped;
+    }
+}
+
+/// Whose receivers are started, each time.
+fn started(task: &Task) -> Vec<ServerAddr> {
+    let starts = task.acts().into_iter().filter(|(_, action, _)| *action == Action::StartReceiver);
+    let mut started: Vec<_> = starts.map(|(server, ..)| server).collect();
+    started.sort();
+    started
+}
+
+/// A failover has stopped the receivers when its record is deleted; these are `left`.
+async fn deleted(left: History) -> Task {
+    let mut task = hung().await;
+    for _ in 0..40 {
+        if task.begun() > 0 {
+            break;
+        }
+        task.look(1).await;
+    }
+    *task.world.records.lock().unwrap() = left;
+    stop_receivers(&mut task);
+    // The next write of the record says that it is not this process' any more.
+    task.look(50).await;
+    assert_eq!(task.begun(), 1, "{:?}", task.acts());
+    task
+}
+
+#[tokio::test(start_paused = true)]
+async fn receivers_that_a_deleted_recovery_left_stopped_are_started_so_that_it_begins_anew() {
+    let mut task = deleted(History::default()).await;
+    assert_eq!(started(&task), REPLICAS.map(addr), "{:?}", task.acts());
+    REPLICAS.into_iter().for_each(|name| task.servers.lose_source(name));
+    task.look(20).await;
+    assert!(task.begun() > 1, "{:?}", task.acts());
+}
+
+/// They would acknowledge for a primary that was replaced.
+#[tokio::test(start_paused = true)]
+async fn they_stay_stopped_when_another_recovery_was_begun_since() {
+    let mut other = recovery(9, "other", &addr("p"));
+    (other.phase, other.new_primary) = (Phase::Succeeded, Some(addr("r1")));
+    let task = deleted(History { last: Some(other), ..History::default() }).await;
+    assert!(started(&task).is_empty(), "{:?}", task.acts());
+}
+
+/// Another leader had chosen `r1`, which may be the primary by now. Nothing else calls for a failover.
+#[tokio::test(start_paused = true)]
+async fn a_deleted_record_is_written_again_where_another_server_may_be_the_primary() {
+    for (phase, again) in [(Phase::Fencing, false), (Phase::Promoting, true)] {
+        let mut record = recovery(8, "other", &addr("p"));
+        (record.phase, record.new_primary) = (phase, again.then(|| addr("r1")));
+        let under_way = History { unfinished: Some(record.record.clone()), ..History::default() };
+        let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", under_way);
+        *task.world.left.lock().unwrap() = Some(record);
+        task.look(30).await;
+        assert_eq!(task.begun() > 0, again, "{phase:?}: {:?}", task.acts());
+    }
+}
+
+/// Forgotten, the old primary would be taken for the primary again, and what was written to the other one be lost.
+#[tokio::test(start_paused = true)]
+async fn it_is_written_again_also_after_a_late_renewal_of_the_lease_or_while_a_watch_shows_it_with_a_job() {
+    for (late_ms, held) in [(SURE_MS / 2, false), (0, true)] {
+        let mut record = recovery(8, "other", &addr("p"));
+        (record.phase, record.new_primary) = (Phase::Promoting, Some(addr("r1")));
+        let hold = held.then(|| Hold { version: "1".to_owned(), patience_ms: 0, reason: String::new() });
+        let under_way = History { unfinished: Some(record.record.clone()), hold, ..History::default() };
+        let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", under_way);
+        *task.world.left.lock().unwrap() = Some(record);
+        for _ in 0..30 {
+            let gone = task.world.saved.load(Ordering::Relaxed) > 0;
+            task.look(1).await;
+            if gone {
+                break;
+            }
+        }
+        assert_eq!(task.begun(), 0);
+        task.world.late_ms.store(late_ms, Ordering::Relaxed);
+        task.look(3).await;
+        task.world.late_ms.store(0, Ordering::Relaxed);
+        task.look(30).await;
+        assert!(task.begun() > 0, "{late_ms} ms late, held: {held}: {:?}", task.acts());
+    }
+}
+
+/// A person or another tool, which fences the primary like that.
+#[tokio::test(start_paused = true)]
+async fn receivers_that_somebody_else_stopped_during_an_outage_stay_stopped() {
+    let mut task = hung().await;
+    stop_receivers(&mut task);
+    task.look(130).await;
+    assert_eq!((task.begun(), task.acts()), (0, Vec::new()));
+}
+
+/// `p` was made the primary in place of `old`, and started anew before `a1` was led to it. It refuses writes.
+#[tokio::test(start_paused = true)]
+async fn a_new_primary_that_closed_before_anybody_followed_it_is_followed_and_then_opened() {
+    for (number, phase) in [(1, Phase::Succeeded), (9, Phase::Succeeded), (1, Phase::Completing)] {
+        let mut servers = Cluster::default();
+        ["p", "a1", "old"].into_iter().for_each(|name| {
+            servers.add(name).observation.settings.read_only = true;
+        });
+        servers.follow("a1", "old").receiver = Receiver::Stopped;
+        let before = transactions(3, 100);
+        let p = &mut servers.server("p").observation;
+        p.executed = p.executed.union(&before);
+        let mut last = recovery(7, "a", &addr("old"));
+        (last.phase, last.new_primary, last.promoted_set) = (phase, Some(addr("p")), Some(before));
+        (last.server_uuids, last.pending_replicas) = ([(addr("p"), uuid(number))].into(), vec![addr("a1")]);
+        let history = History { last: Some(last), ..History::default() };
+        let mut task = Task::start_with(servers, "p", history, |desired| {
+            desired.policy.failover.read_only = Mode::Automatic;
+        });
+        task.world.saves.store(true, Ordering::Relaxed);
+        task.look(10).await;
+        let to_p = |action: &Action| matches!(action, Action::Repoint { source, .. } if *source == addr("p"));
+        let led = |name: &str| task.acts().iter().any(|(server, action, _)| *server == addr(name) && to_p(action));
+        let same = number == 1 && phase == Phase::Succeeded;
+        assert_eq!((led("a1"), led("old"), task.begun()), (same, same, 0), "{number} {phase:?}: {:?}", task.acts());
+        if same {
+            for name in ["a1", "old"] {
+                task.servers.server(name).observation.channels.clear();
+                task.servers.follow(name, "p");
+            }
+            task.look(60).await;
+            assert_eq!((task.begun(), task.primary()), (1, Some(addr("p"))), "{:?}", task.acts());
+        }
+    }
+}

@@ -1,0 +1,385 @@
+//! The task of one cluster over a fake world: who is held to be the primary after a change of leaders,
+//! and for how long anything may still be said to a server.
+#![allow(missing_docs, unreachable_pub, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
+
+mod foretold;
+mod left;
+mod pods;
+mod repair;
+mod replayed;
+mod task;
+
+use std::sync::atomic::Ordering;
+
+use baton_core::{
+    id::{ClusterKey, Epoch, ServerAddr},
+    observation::{Commits, FailureKind, Receiver, ThreadError},
+    operation::{self, Operation},
+    policy::Mode,
+    recovery::{Cause, Phase, machine::Machine},
+    request::Request,
+    step::Action,
+    switchover::Wish,
+    testing::{
+        record::recovery,
+        snapshot::{self, addr, policy},
+    },
+    throttle::Past,
+    time::Mono,
+};
+use baton_engine::{facts::History, ports::Clock, turns::AT_ONCE};
+use tokio::time::{Duration, Instant, sleep};
+
+use task::{SURE_MS, Task};
+
+/// `p` was replaced by `r1` in epoch 7; `r3` was away and still follows `p`, which is back and writable.
+fn after_failover() -> (snapshot::Cluster, History) {
+    let mut servers = snapshot::Cluster::default();
+    for name in ["p", "r1", "r2", "r3"] {
+        servers.add(name);
+    }
+    servers.follow("r2", "r1");
+    servers.follow("r3", "p");
+    let mut before = snapshot::Cluster::primary_and_replicas(3);
+    let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
+    let mut machine = Machine::new(&before.look(), &policy(), cause, Epoch(7), "a", Mono(0));
+    let record = machine.record_mut();
+    (record.phase, record.new_primary) = (Phase::Succeeded, Some(addr("r1")));
+    (servers, History { last: Some(record.clone()), ..History::default() })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_is_believed_before_a_status_that_names_who_was_replaced() {
+    let (servers, history) = after_failover();
+    let mut task = Task::start(servers, "p", history);
+    task.look(3).await;
+    assert_eq!(task.primary(), Some(addr("r1")));
+    let fenced = task.acts().into_iter().filter(|(_, action, _)| *action == Action::Fence).map(|(server, ..)| server);
+    assert!(fenced.eq([addr("p")]), "{:?}", task.acts());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_learns_from_the_record_who_was_promoted() {
+    let (servers, history) = after_failover();
+    let mut task = Task::start(servers, "p", History::default());
+    task.look(3).await;
+    assert_eq!(task.primary(), Some(addr("p")), "what the status says, as long as nothing else is known");
+    task.history.send_replace(history);
+    task.look(1).await;
+    assert_eq!(task.primary(), Some(addr("r1")));
+    // A status that is written later and says the same changes nothing.
+    task.desired.send_modify(|desired| desired.primary = Some(addr("r1")));
+    task.look(1).await;
+    assert_eq!((task.primary(), &task.watching.borrow().primary), (Some(addr("r1")), &Some(addr("r1"))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_primary_is_fenced_also_when_the_new_one_has_another_address_by_now() {
+    let (mut servers, history) = after_failover();
+    servers.fail("p", FailureKind::Refused);
+    let mut task = Task::start(servers, "r1", history.clone());
+    task.look(3).await;
+    let same = task.servers.server("r1").clone();
+    *task.servers.add("address-of-r1") = same;
+    task.desired.send_modify(|desired| {
+        let facts = desired.policy.servers.remove(&addr("r1")).unwrap();
+        desired.policy.servers.insert(addr("address-of-r1"), facts);
+    });
+    task.look(3).await;
+    task.history.send_replace(history);
+    task.look(1).await;
+    assert_eq!(task.primary(), Some(addr("address-of-r1")));
+    task.servers.server("p").failure = None;
+    task.look(3).await;
+    let fenced = task.acts().into_iter().any(|(server, action, _)| server == addr("p") && action == Action::Fence);
+    assert!(fenced, "{:?}", task.acts());
+}
+
+/// The primary dies and every replica loses it.
+async fn dead_primary() -> Task {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.semi_sync(1);
+    let mut task = Task::start(servers, "p", History::default());
+    task.look(3).await;
+    task.servers.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
+    task.look(10).await;
+    task
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_asked_of_a_server_for_longer_than_leadership_is_sure() {
+    let task = dead_primary().await;
+    let acts = task.acts();
+    assert!(acts.iter().any(|(_, action, _)| *action == Action::StopReceiver), "{acts:?}");
+    assert!(acts.iter().all(|(_, _, budget_ms)| *budget_ms <= SURE_MS), "{acts:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_whose_record_somebody_else_carries_out_is_left() {
+    let mut task = dead_primary().await;
+    let saved = || task.world.saved.load(Ordering::Relaxed);
+    // The machine says that it is blocked, and learns that the record is not its own any more.
+    for _ in 0..30 {
+        if saved() > 0 {
+            break;
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(saved(), 1);
+    let before = task.acts().len();
+    task.servers.server("p").failure = None;
+    sleep(Duration::from_millis(400)).await;
+    assert_eq!(task.acts().len(), before, "it went on");
+    assert_eq!(task.begun(), 1);
+}
+
+/// Other clusters have all turns. Once one is over it is this one's, and as no server answers not for long.
+#[tokio::test(start_paused = true)]
+async fn a_recovery_begins_when_it_is_its_clusters_turn_and_makes_room_when_it_waits_for_servers() {
+    let key = |number: usize| ClusterKey { namespace: "default".to_owned(), name: format!("other-{number}") };
+    let mut task = Task::start(snapshot::Cluster::primary_and_replicas(2), "p", History::default());
+    task.world.saves.store(true, Ordering::Relaxed);
+    task.look(3).await;
+    let ask = |task: &Task, number| task.world.turns.ask(&key(number), 0, task.world.now());
+    let mut turns: Vec<_> = (0..AT_ONCE).map(|number| ask(&task, number).unwrap()).collect();
+    task.servers.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
+    task.look(20).await;
+    assert_eq!((task.begun(), task.acts()), (0, Vec::new()));
+    turns.pop();
+    task.look(2).await;
+    assert_eq!(task.begun(), 1);
+    let since = Instant::now();
+    while ask(&task, 100).is_none() && since.elapsed() < Duration::from_secs(20) {
+        task.look(1).await;
+    }
+    let held = since.elapsed();
+    assert!((Duration::from_secs(2)..Duration::from_secs(4)).contains(&held), "{held:?}");
+    assert_eq!(task.begun(), 1, "it goes on");
+}
+
+/// `m` is dead, and `a` and `b` below it have lost it.
+async fn dead_intermediate() -> Task {
+    let mut servers = snapshot::Cluster::default();
+    for name in ["p", "m", "a", "b"] {
+        servers.add(name);
+    }
+    servers.follow("m", "p");
+    ["a", "b"].into_iter().for_each(|name| {
+        servers.follow(name, "m");
+    });
+    let mut task = Task::start(servers, "p", History::default());
+    task.look(3).await;
+    task.servers.fail("m", FailureKind::Refused);
+    ["a", "b"].into_iter().for_each(|name| task.servers.lose_source(name));
+    task
+}
+
+fn moves(task: &Task) -> Vec<(ServerAddr, ServerAddr)> {
+    let repoint = |(server, action, _)| match action {
+        Action::Repoint { source, .. } => Some((server, source)),
+        _ => None,
+    };
+    task.acts().into_iter().filter_map(repoint).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_of_a_dead_intermediate_primary_are_moved_once_its_record_is_written() {
+    let mut task = dead_intermediate().await;
+    task.look(10).await;
+    assert_eq!(task.begun(), 1, "one record");
+    assert!(moves(&task).contains(&(addr("a"), addr("p"))), "{:?}", task.acts());
+    assert_eq!(task.primary(), Some(addr("p")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn nobody_is_moved_while_the_primary_does_not_answer_or_the_owner_does_not_want_it() {
+    let mut task = dead_intermediate().await;
+    task.servers.fail("p", FailureKind::Silent);
+    task.look(10).await;
+    assert_eq!(moves(&task), []);
+    let mut task = dead_intermediate().await;
+    task.desired.send_modify(|desired| desired.policy.failover.intermediate = Mode::DetectOnly);
+    task.look(10).await;
+    assert_eq!((moves(&task), task.begun()), (Vec::new(), 0));
+    let view = task.view.borrow().clone().unwrap();
+    let told = view.servers.iter().find(|server| server.addr == addr("m")).unwrap().problems.join(" ");
+    assert!(told.contains("failover.intermediate is DetectOnly"), "{told}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_primary_allows_a_few_connections_more() {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.semi_sync(1);
+    let refuse = |servers: &mut snapshot::Cluster, refused: bool| {
+        for name in ["r1", "r2"] {
+            let channel = &mut servers.server(name).observation.channels[0];
+            channel.receiver = if refused { Receiver::Connecting } else { Receiver::Running };
+            channel.receiver_error = refused.then(|| ThreadError { code: 1040, message: String::new() });
+        }
+        let source = servers.server("p").observation.semi_sync.source.as_mut().unwrap();
+        (source.clients, source.waiting) = if refused { (0, 3) } else { (2, 0) };
+    };
+    refuse(&mut servers, true);
+    let mut task = Task::start(servers, "p", History::default());
+    let allowed = |task: &Task| {
+        let more = |(_, action, _)| if let Action::AllowConnections { more } = action { Some(more) } else { None };
+        task.acts().into_iter().filter_map(more).collect::<Vec<_>>()
+    };
+    task.look(300).await;
+    assert_eq!(allowed(&task), [10; 6], "a few, and no more after that");
+}
+
+fn request(candidate: Option<ServerAddr>, switchover: Option<Wish>) -> Request {
+    Request {
+        requested_by: String::new(),
+        record: "drill".to_owned(),
+        uid: "1".to_owned(),
+        server: None,
+        candidate,
+        reason: "a drill".to_owned(),
+        skip_hooks: false,
+        gone: Vec::new(),
+        problem: None,
+        switchover,
+    }
+}
+
+/// `below` follows `p` through `r1`, and is told to follow `p` itself for what a person asks for.
+async fn moved_for(ask: impl FnOnce(&mut History)) -> Task {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.add("below");
+    servers.follow("below", "r1");
+    let mut task = Task::start(servers, "p", History::default());
+    task.look(3).await;
+    task.history.send_modify(ask);
+    for _ in 0..40 {
+        if !moves(&task).is_empty() {
+            break;
+        }
+        task.look(1).await;
+    }
+    assert_eq!((moves(&task), task.begun()), (vec![(addr("below"), addr("p"))], 0));
+    task
+}
+
+fn wish(patience_ms: u64) -> Wish {
+    Wish { dry_run: false, max_block_ms: 3000, patience_ms }
+}
+
+async fn moved_for_a_switchover() -> Task {
+    moved_for(|history| history.requests = vec![request(Some(addr("below")), Some(wish(3000)))]).await
+}
+
+/// Three attempts to move the server take more than four seconds.
+#[tokio::test(start_paused = true)]
+async fn a_switchover_waits_for_an_operation_that_is_half_done_as_long_as_it_may() {
+    for (patience_ms, begins) in [(1000, false), (20_000, true)] {
+        let wanted = Ok((addr("below"), operation::Task::Relocate(None)));
+        let asked =
+            Operation { name: "move".to_owned(), uid: "2".to_owned(), wanted, begun: false, asked_ms: 0, kept: None };
+        let mut task = moved_for(|history| history.operations = Some(vec![asked])).await;
+        task.history.send_modify(|history| history.requests = vec![request(None, Some(wish(patience_ms)))]);
+        task.look(20).await;
+        assert_eq!(task.begun(), 0, "{:?}", task.acts());
+        task.look(40).await;
+        assert_eq!(task.begun() > 0, begins, "{:?}", task.acts());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_switchover_to_a_server_below_another_replica_begins_once_that_is_moved() {
+    let mut task = moved_for_a_switchover().await;
+    task.world.saves.store(true, Ordering::Relaxed);
+    task.servers.server("below").observation.channels.clear();
+    task.servers.follow("below", "p");
+    task.look(20).await;
+    assert_eq!(task.begun(), 1, "{:?}", task.acts());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_switchover_whose_server_cannot_be_moved_is_given_up() {
+    let mut task = moved_for_a_switchover().await;
+    task.look(300).await;
+    assert_eq!((moves(&task).len(), task.begun()), (3, 0), "{:?}", task.acts());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_does_not_wait_for_a_server_that_is_moved_for_a_switchover() {
+    let mut task = moved_for_a_switchover().await;
+    task.servers.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
+    task.look(10).await;
+    assert!(task.begun() > 0, "{:?}", task.acts());
+}
+
+/// Actions on the primary after a person forces its failover, when commits have hung there for so long.
+async fn forced_after(hung: Duration) -> Vec<Action> {
+    let mut task = Task::start(snapshot::Cluster::primary_and_replicas(2), "p", History::default());
+    task.desired.send_modify(|desired| desired.policy.failover.stalled = Mode::DetectOnly);
+    task.look(3).await;
+    task.servers.server("p").observation.commits = Some(Commits { waiting: 3, binlog_writes: Some(7) });
+    let rounds = u32::try_from(hung.as_millis() / 115).unwrap();
+    task.look(rounds).await;
+    assert_eq!(task.acts(), []);
+    task.history.send_modify(|history| history.requests = vec![request(None, None)]);
+    task.look(2).await;
+    task.acts().into_iter().filter(|(server, ..)| *server == addr("p")).map(|(_, action, _)| action).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_person_replaces_a_primary_whose_commits_hang_without_waiting_for_them() {
+    let slow = forced_after(Duration::from_millis(500)).await;
+    assert_eq!(slow.first(), Some(&Action::SetReadOnly), "{slow:?}");
+    let hangs = forced_after(Duration::from_secs(4)).await;
+    assert!(hangs.first() == Some(&Action::Fence) && !hangs.contains(&Action::SetReadOnly), "{hangs:?}");
+}
+
+/// Whether a recovery begins when commits hang on `p`, which one for `analysis` made the primary a moment ago.
+async fn begun_for_a_stall_after(analysis: &str) -> bool {
+    let mut last = recovery(6, "a", &addr("x"));
+    (last.phase, last.new_primary) = (Phase::Succeeded, Some(addr("p")));
+    last.cause.analysis = analysis.to_owned();
+    let past = Past {
+        name: last.record.clone(),
+        phase: last.phase,
+        age_ms: 60_000,
+        acknowledged: false,
+        made: last.new_primary.clone(),
+        old: Some(last.old_primary.clone()),
+        reopened: false,
+    };
+    let history = History { past: vec![past], last: Some(last), ..History::default() };
+    let mut task = Task::start(snapshot::Cluster::primary_and_replicas(2), "p", history);
+    task.look(3).await;
+    task.servers.server("p").observation.commits = Some(Commits { waiting: 3, binlog_writes: Some(7) });
+    task.look(70).await;
+    task.begun() > 0
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_primary_whose_commits_hang_is_replaced_unless_that_was_why_it_is_the_primary() {
+    assert!(begun_for_a_stall_after("DeadPrimary").await);
+    assert!(!begun_for_a_stall_after("StalledPrimary").await);
+}
+
+/// Which servers are looked at when only `p` is named, which is dead: nobody who answers names the others, of which `r1` is
+/// the primary by now.
+async fn looked_at(follow: bool) -> Vec<ServerAddr> {
+    let servers = snapshot::Cluster::primary_and_replicas(3);
+    let task = Task::start_with(servers, "r1", History::default(), |desired| {
+        desired.policy.servers.retain(|server, _| *server == addr("p"));
+        desired.policy.discovery.follow = follow;
+        desired.policy.discovery.ignore = vec![regex::Regex::new("^r3:").unwrap()];
+        desired.known = ["p", "r1", "r2", "r3"].map(addr).into();
+    });
+    sleep(Duration::from_millis(300)).await;
+    task.watching.borrow().servers.keys().cloned().collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn servers_that_were_found_before_are_looked_at_from_the_beginning() {
+    assert_eq!(looked_at(true).await, ["p", "r1", "r2"].map(addr));
+    assert_eq!(looked_at(false).await, [addr("p")], "the owner alone says who belongs to it");
+}

@@ -1,0 +1,301 @@
+//! Servers that are pods: made anew, they have another address.
+
+use std::sync::atomic::Ordering;
+
+use baton_core::{
+    durability::Durability,
+    id::ServerAddr,
+    membership::Membership,
+    observation::FailureKind,
+    policy::{Mode, SemiSync, ServerFacts},
+    recovery::Phase,
+    step::Action,
+    testing::{
+        record::recovery,
+        snapshot::{self, Server, addr, transactions, uuid},
+    },
+};
+use baton_engine::facts::{Desired, History};
+
+use super::task::Task;
+
+fn pod(name: &str) -> (ServerAddr, ServerFacts) {
+    (addr(name), ServerFacts { pod: true, ..ServerFacts::default() })
+}
+
+/// The pod `was` is made anew at `now`, as it shows itself: one of a Deployment has another name then.
+fn make_anew(task: &mut Task, was: &str, now: &str) {
+    let mut same = task.servers.server(was).clone();
+    same.failure = None;
+    now.clone_into(&mut same.observation.identity.hostname);
+    *task.servers.add(now) = same;
+    task.desired.send_modify(|desired| {
+        desired.policy.servers.remove(&addr(was)).unwrap();
+        desired.policy.servers.extend([pod(now)]);
+    });
+}
+
+/// Who is written down, by UUID too: `source` is the first server, and the `ackers` come after it.
+fn written(source: &str, ackers: &[&str]) -> Membership {
+    let all = [source].into_iter().chain(ackers.iter().copied());
+    let uuids = all.zip(1..).map(|(name, number)| (addr(name), uuid(number))).collect();
+    Membership { source: addr(source), acks: 1, ackers: ackers.iter().map(|name| addr(name)).collect(), uuids }
+}
+
+/// The failover waits for replicas, none of which can be stopped.
+#[tokio::test(start_paused = true)]
+async fn a_failover_that_waits_ends_when_the_primary_is_back_at_another_address() {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.semi_sync(1);
+    let mut task = Task::start(servers, "p", History::default());
+    task.world.saves.store(true, Ordering::Relaxed);
+    task.look(3).await;
+    task.servers.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
+    task.look(20).await;
+    let goes_on = |task: &Task| task.view.borrow().as_ref().is_some_and(|view| view.recovering.is_some());
+    assert_eq!((task.begun(), goes_on(&task)), (1, true), "{:?}", task.acts());
+    make_anew(&mut task, "p", "10.0.0.9");
+    task.look(40).await;
+    assert!(!goes_on(&task), "{:?}", task.acts());
+    assert_eq!(task.primary(), Some(addr("10.0.0.9")));
+}
+
+/// It is written down; whoever leads next has never seen it.
+#[tokio::test(start_paused = true)]
+async fn an_acker_whose_pod_is_gone_counts_until_the_primary_can_tell() {
+    let gone = addr("10.0.0.9");
+    let mut task = Task::start_with(snapshot::Cluster::primary_and_replicas(2), "p", History::default(), |desired| {
+        let ackers = [addr("r1"), gone.clone()].into();
+        desired.semi_sync = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+    });
+    task.servers.add("10.0.0.9");
+    task.servers.fail("10.0.0.9", FailureKind::Silent);
+    task.servers.fail("p", FailureKind::Silent);
+    let is_looked_at = |task: &Task| task.watching.borrow().servers.contains_key(&gone);
+    task.look(5).await;
+    assert!(is_looked_at(&task));
+    task.servers.server("p").failure = None;
+    task.look(5).await;
+    assert!(!is_looked_at(&task));
+}
+
+/// The owner's own semi-sync: nobody is written down as an acker. The operator was replaced, too.
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_died_with_the_primary_counts_for_a_new_leader() {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.semi_sync(1);
+    servers.add("10.0.0.9");
+    ["p", "10.0.0.9"].into_iter().for_each(|name| servers.fail(name, FailureKind::Silent));
+    ["r1", "r2"].into_iter().for_each(|name| servers.lose_source(name));
+    let mut task = Task::start(servers, "p", History::default());
+    task.world.saves.store(true, Ordering::Relaxed);
+    task.look(5).await;
+    task.desired.send_modify(|desired| drop(desired.policy.servers.remove(&addr("10.0.0.9"))));
+    task.look(100).await;
+    assert_eq!(task.begun(), 0, "{:?}", task.acts());
+}
+
+/// It was lost together with the primary, and is back before a failover can begin.
+#[tokio::test(start_paused = true)]
+async fn an_acker_that_is_made_anew_counts_once() {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.semi_sync(1);
+    let mut task = Task::start_with(servers, "p", History::default(), |desired| {
+        desired.policy.failover.mode = Mode::DetectOnly;
+        desired.semi_sync = Some(written("p", &["r1", "r2"]));
+    });
+    task.look(3).await;
+    ["p", "r2"].into_iter().for_each(|name| task.servers.fail(name, FailureKind::Refused));
+    ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
+    task.look(3).await;
+    make_anew(&mut task, "r2", "10.0.0.9");
+    task.look(3).await;
+    let found = Durability::found(&task.picture().await.snapshot, &addr("p"));
+    assert_eq!((&found.ackers, found.unknown_ackers), (&[addr("r1"), addr("10.0.0.9")].into(), 0), "{found:?}");
+}
+
+/// All pods were made anew, the operator's too, and refuse writes. Semi-sync is off.
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_is_made_anew_is_opened_once_its_new_address_is_written_down() {
+    let wish = |desired: &mut Desired| {
+        desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
+        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+        desired.policy.failover.read_only = Mode::Automatic;
+        desired.semi_sync = Some(written("old-p", &["old-r1", "old-r2"]));
+    };
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.server("p").observation.settings.read_only = true;
+    let mut task = Task::start_with(servers, "p", History::default(), wish);
+    task.world.saves.store(true, Ordering::Relaxed);
+    task.look(60).await;
+    assert_eq!(task.begun(), 0, "its commits would wait for nobody");
+    task.world.keeps.store(true, Ordering::Relaxed);
+    task.look(20).await;
+    assert_eq!(*task.world.members.lock().unwrap(), Some(written("p", &["r1", "r2"])));
+    assert_eq!(task.begun(), 1, "{:?}", task.acts());
+}
+
+/// Pods with semi-sync. It is written down who may acknowledge.
+fn start(servers: snapshot::Cluster, wish: impl FnOnce(&mut Desired)) -> Task {
+    let task = Task::start_with(servers, "p", History::default(), |desired| {
+        desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
+        desired.semi_sync = Some(written("p", &["r1", "r2"]));
+        wish(desired);
+    });
+    task.world.saves.store(true, Ordering::Relaxed);
+    task.world.keeps.store(true, Ordering::Relaxed);
+    task
+}
+
+/// The pod `was`, which is away, is made anew at the address that `other` had until now.
+fn take_place(task: &mut Task, was: &str, other: &str) {
+    let same = Server { failure: None, ..task.servers.server(was).clone() };
+    *task.servers.server(other) = same;
+    task.desired.send_modify(|desired| {
+        desired.policy.servers.remove(&addr(was)).unwrap();
+    });
+}
+
+/// It does not come back.
+#[tokio::test(start_paused = true)]
+async fn a_dead_primary_is_replaced_also_when_an_acker_has_its_address() {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.semi_sync(1);
+    let mut task = start(servers, |_| {});
+    task.look(3).await;
+    task.servers.fail("r1", FailureKind::Refused);
+    task.look(2).await;
+    take_place(&mut task, "r1", "p");
+    ["p", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
+    task.look(20).await;
+    let acts = task.acts();
+    let asked = |wanted: Action| acts.iter().any(|(server, action, _)| *server == addr("p") && *action == wanted);
+    assert_eq!(task.begun(), 1, "{acts:?}");
+    assert!(asked(Action::StopReceiver) && !asked(Action::Fence), "{acts:?}");
+}
+
+/// While nobody tells what the primary has.
+#[tokio::test(start_paused = true)]
+async fn ackers_that_have_each_others_address_by_now_have_lost_nothing() {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.semi_sync(1);
+    let mut task = start(servers, |desired| desired.policy.failover.mode = Mode::DetectOnly);
+    task.look(3).await;
+    ["p", "r1", "r2"].into_iter().for_each(|name| task.servers.fail(name, FailureKind::Refused));
+    task.look(3).await;
+    let [one, two] = ["r1", "r2"].map(|name| Server { failure: None, ..task.servers.server(name).clone() });
+    *task.servers.server("r1") = two;
+    *task.servers.server("r2") = one;
+    task.look(3).await;
+    let picture = task.picture().await;
+    assert!(picture.snapshot.servers.values().all(|state| state.forgot.is_none()), "{:?}", picture.snapshot);
+}
+
+/// It may alone have what it acknowledged. `seen`: this process has seen it.
+#[tokio::test(start_paused = true)]
+async fn an_acker_stays_written_down_when_another_one_has_its_address() {
+    for seen in [true, false] {
+        let mut servers = snapshot::Cluster::primary_and_replicas(2);
+        servers.semi_sync(1);
+        servers.server("p").observation.executed = transactions(1, 101);
+        servers.server("r1").looked_at = seen;
+        let mut task = start(servers, |desired| desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 }));
+        task.look(3).await;
+        ["r1", "r2"].into_iter().for_each(|name| task.servers.fail(name, FailureKind::Refused));
+        task.look(3).await;
+        take_place(&mut task, "r2", "r1");
+        task.look(10).await;
+        let members = task.world.members.lock().unwrap().clone();
+        assert_eq!(members.map(|known| known.ackers), Some(["r1", "r2"].map(addr).into()), "{seen}");
+    }
+}
+
+/// All pods were made anew, the operator's too, and refuse writes.
+#[tokio::test(start_paused = true)]
+async fn a_primary_is_opened_where_it_is_when_an_acker_has_its_address() {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.server("p").observation.settings.read_only = true;
+    // It takes longer than the others.
+    servers.fail("p", FailureKind::Silent);
+    let mut task = start(servers, |desired| {
+        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+        desired.policy.failover.read_only = Mode::Automatic;
+        desired.primary = Some(addr("r1"));
+        desired.semi_sync = Some(written("r1", &["old-r1", "r2"]));
+    });
+    task.look(10).await;
+    task.servers.server("p").failure = None;
+    task.look(60).await;
+    assert_eq!((task.begun(), task.primary()), (1, Some(addr("p"))), "{:?}", task.acts());
+}
+
+/// What is written down about semi-sync is older than the failover.
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_was_replaced_is_not_followed_to_its_new_address() {
+    let mut servers = snapshot::Cluster::default();
+    servers.add("p").observation.settings.read_only = true;
+    servers.add("r1");
+    let mut last = recovery(8, "a", &addr("r1"));
+    (last.phase, last.old_primary_uuid, last.new_primary) = (Phase::Succeeded, Some(uuid(1)), Some(addr("r1")));
+    let history = History { last: Some(last), ..History::default() };
+    let mut task = Task::start_with(servers, "r1", history, |desired| {
+        desired.policy.servers = ["p", "r1"].map(pod).into();
+        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+        desired.semi_sync = Some(written("r1", &["old-r1"]));
+    });
+    task.look(5).await;
+    assert_eq!(task.primary(), Some(addr("r1")));
+}
+
+/// The new primary's pod was made anew, and so was the operator's: nobody has seen it where the status and the failover have it.
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_was_made_anew_before_anybody_looked_is_known_by_its_uuid() {
+    let gone = addr("10.0.0.9");
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.server("p").observation.settings.read_only = true;
+    let mut task = Task::start_with(servers, "10.0.0.9", History::default(), |desired| {
+        desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
+    });
+    task.look(5).await;
+    let mut last = recovery(8, "other", &addr("r1"));
+    (last.phase, last.new_primary) = (Phase::Succeeded, Some(gone.clone()));
+    last.server_uuids = [(gone.clone(), uuid(1))].into();
+    task.history.send_replace(History { last: Some(last), ..History::default() });
+    task.look(5).await;
+    assert_eq!(task.primary(), Some(addr("p")));
+    assert!(!task.watching.borrow().servers.contains_key(&gone));
+}
+
+/// Nobody follows the new primary yet, which was made anew, perhaps at the address that another one had until then.
+#[tokio::test(start_paused = true)]
+async fn replicas_are_led_to_a_new_primary_at_its_new_address() {
+    let gone = addr("10.0.0.9");
+    for before in [None, Some((addr("p"), uuid(3)))] {
+        let mut servers = snapshot::Cluster::primary_and_replicas(2);
+        servers.server("p").observation.settings.read_only = true;
+        for name in ["r1", "r2"] {
+            let seen = &mut servers.server(name).observation;
+            (seen.settings.read_only, seen.settings.super_read_only) = (true, true);
+            seen.channels.clear();
+        }
+        let mut last = recovery(8, "other", &addr("r1"));
+        (last.phase, last.new_primary) = (Phase::Succeeded, Some(gone.clone()));
+        (last.old_primary_uuid, last.promoted_set) =
+            (Some(uuid(2)), Some(servers.server("p").observation.executed.clone()));
+        last.server_uuids = [(gone.clone(), uuid(1))].into_iter().chain(before).collect();
+        let history = || History { last: Some(last.clone()), ..History::default() };
+        let mut task = Task::start_with(servers, "10.0.0.9", history(), |desired| {
+            desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
+        });
+        for _ in 0..3 {
+            task.look(5).await;
+            task.history.send_replace(history());
+        }
+        let acts = task.acts();
+        let led = |(server, action, _): &(ServerAddr, Action, u64)| {
+            *server == addr("r1") && matches!(action, Action::Repoint { source, .. } if *source == addr("p"))
+        };
+        assert!(acts.iter().any(led), "{:?}: {acts:?}", last.server_uuids);
+    }
+}

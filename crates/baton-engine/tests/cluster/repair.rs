@@ -1,0 +1,55 @@
+//! Repairs of replicas never stand in the way of a failover.
+
+use std::sync::atomic::Ordering;
+
+use baton_core::{
+    observation::{FailureKind, Receiver},
+    step::Action,
+    testing::snapshot::{Cluster, addr},
+};
+use baton_engine::facts::History;
+
+use super::task::Task;
+
+/// The primary dies while the receiver of `r3` is stopped, and its repair hangs. With the rounds of looks until a failover began.
+async fn failing_over(repairs: bool) -> (Task, usize) {
+    let mut servers = Cluster::primary_and_replicas(3);
+    servers.server("r3").observation.channels[0].receiver = Receiver::Stopped;
+    let mut task = Task::start_with(servers, "p", History::default(), |wanted| wanted.policy.repair_replicas = repairs);
+    task.world.saves.store(true, Ordering::Relaxed);
+    task.world.hangs_ms.store(if repairs { 60_000 } else { 0 }, Ordering::Relaxed);
+    for _ in 0..100 {
+        if task.acts().is_empty() {
+            task.look(1).await;
+        }
+    }
+    assert_eq!(started(&task), usize::from(repairs), "{:?}", task.acts());
+    task.servers.fail("p", FailureKind::Refused);
+    ["r1", "r2"].into_iter().for_each(|name| task.servers.lose_source(name));
+    for rounds in 1..50 {
+        task.look(1).await;
+        if task.begun() > 0 {
+            return (task, rounds);
+        }
+    }
+    panic!("no failover: {:?}", task.acts());
+}
+
+fn started(task: &Task) -> usize {
+    task.acts().iter().filter(|(_, action, _)| *action == Action::StartReceiver).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repair_that_hangs_delays_no_failover_and_what_that_stops_is_not_repaired() {
+    let (_, usual) = failing_over(false).await;
+    let (mut task, rounds) = failing_over(true).await;
+    assert_eq!(rounds, usual);
+    for name in ["r1", "r2"] {
+        task.servers.server(name).observation.channels[0].receiver = Receiver::Stopped;
+    }
+    task.world.acts.lock().unwrap().clear();
+    task.look(100).await;
+    assert_eq!(started(&task), 0, "{:?}", task.acts());
+    let stopped = |name| task.acts().iter().any(|(to, action, _)| *to == addr(name) && *action == Action::StopReceiver);
+    assert!(["r1", "r2", "r3"].into_iter().all(stopped), "{:?}", task.acts());
+}

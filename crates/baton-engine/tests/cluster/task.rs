@@ -1,0 +1,218 @@
+//! The task of one cluster over a fake world, in which nothing that is asked of a server is answered.
+
+use std::sync::{
+    Arc, Mutex,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+use baton_core::{
+    id::{ClusterKey, Epoch, ServerAddr},
+    membership::Membership,
+    observation::{Failure, FailureKind, Observation},
+    recovery::{Hold, Recovery},
+    status::ClusterView,
+    step::Action,
+    testing::snapshot::{self, addr, policy},
+    time::Mono,
+};
+use baton_engine::{
+    cluster::{Cluster, Inputs, Outputs},
+    facts::{Desired, History},
+    picture::{Ask, Picture},
+    ports::{ActionError, Clock, Journal, JournalError, Leadership, NoJobs, Servers},
+    turns::{Turn, Turns},
+    watching::Watching,
+};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::{Duration, Instant, sleep},
+};
+
+/// How long leadership is sure from any moment on, in milliseconds.
+pub const SURE_MS: u64 = 800;
+
+pub struct World {
+    pub start: Instant,
+    /// For how long the process did not run.
+    pub skipped_ms: AtomicU64,
+    /// By how much the Lease is renewed late.
+    pub late_ms: AtomicU64,
+    /// How long the next action hangs.
+    pub hangs_ms: AtomicU64,
+    pub acts: Mutex<Vec<(ServerAddr, Action, u64)>>,
+    pub begun: AtomicU64,
+    pub saved: AtomicU64,
+    /// Records can be saved; else another executor has them.
+    pub saves: AtomicBool,
+    /// The records, as a fresh read shows them.
+    pub records: Mutex<History>,
+    /// What another executor has left, and is claimed next.
+    pub left: Mutex<Option<Recovery>>,
+    /// Who may acknowledge can be written down.
+    pub keeps: AtomicBool,
+    pub members: Mutex<Option<Membership>>,
+    pub turns: Turns,
+}
+
+impl Clock for World {
+    fn now(&self) -> Mono {
+        let passed_ms = u64::try_from(self.start.elapsed().as_millis()).unwrap();
+        Mono(100_000 + passed_ms + self.skipped_ms.load(Ordering::Relaxed))
+    }
+    fn wall_ms(&self) -> u64 {
+        0
+    }
+    async fn sleep_ms(&self, ms: u64) {
+        sleep(Duration::from_millis(ms)).await;
+    }
+}
+
+impl NoJobs for World {}
+
+impl Leadership for World {
+    fn leader_until(&self) -> Option<Mono> {
+        Some(self.now().plus_ms(SURE_MS - self.late_ms.load(Ordering::Relaxed)))
+    }
+}
+
+impl Servers for World {
+    async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
+        self.acts.lock().unwrap().push((addr.clone(), action, budget_ms));
+        sleep(Duration::from_millis(self.hangs_ms.swap(0, Ordering::Relaxed).max(50))).await;
+        let failure = Failure { at: self.now(), kind: FailureKind::Silent, message: "no answer".to_owned() };
+        Err(ActionError::Contact { server: addr.clone(), failure })
+    }
+}
+
+impl Journal for World {
+    fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
+        self.turns.ask(cluster, priority, now)
+    }
+    async fn begin(&self, _: &Recovery) -> Result<(), JournalError> {
+        self.begun.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+    async fn history(&self) -> Result<History, JournalError> {
+        Ok(self.records.lock().unwrap().clone())
+    }
+    async fn save(&self, _: &Recovery) -> Result<(), JournalError> {
+        self.saved.fetch_add(1, Ordering::Relaxed);
+        match self.saves.load(Ordering::Relaxed) {
+            true => Ok(()),
+            false => Err(JournalError::Lost("another executor".to_owned())),
+        }
+    }
+    async fn claim(&self, _: &str, _: &str, _: Option<&Hold>) -> Result<Recovery, JournalError> {
+        self.left.lock().unwrap().take().ok_or_else(|| JournalError::Lost("not here".to_owned()))
+    }
+
+    async fn refuse(&self, _: &str, _: &str) -> Result<(), JournalError> {
+        Ok(())
+    }
+    async fn members(&self, _: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
+        if !self.keeps.load(Ordering::Relaxed) {
+            return Err(JournalError::Unavailable("not here".to_owned()));
+        }
+        *self.members.lock().unwrap() = Some(to.clone());
+        Ok(())
+    }
+    async fn route(&self, _: Option<&ServerAddr>) -> Result<(), JournalError> {
+        Ok(())
+    }
+}
+
+/// A running task with what feeds it.
+pub struct Task {
+    pub world: Arc<World>,
+    pub servers: snapshot::Cluster,
+    pub looks: mpsc::Sender<(ServerAddr, baton_core::observation::Look)>,
+    pub history: watch::Sender<History>,
+    pub desired: watch::Sender<Desired>,
+    pub view: watch::Receiver<Option<ClusterView>>,
+    pub watching: watch::Receiver<Watching>,
+    pub asks: mpsc::Sender<Ask>,
+}
+
+impl Task {
+    pub fn start(servers: snapshot::Cluster, primary: &str, history: History) -> Self {
+        Self::start_with(servers, primary, history, |_| {})
+    }
+
+    /// With other wishes than that all servers are named.
+    pub fn start_with(
+        servers: snapshot::Cluster,
+        primary: &str,
+        history: History,
+        wish: impl FnOnce(&mut Desired),
+    ) -> Self {
+        let world = Arc::new(World {
+            start: Instant::now(),
+            skipped_ms: AtomicU64::default(),
+            late_ms: AtomicU64::default(),
+            hangs_ms: AtomicU64::default(),
+            acts: Mutex::default(),
+            begun: AtomicU64::default(),
+            saved: AtomicU64::default(),
+            saves: AtomicBool::default(),
+            records: Mutex::default(),
+            left: Mutex::default(),
+            keeps: AtomicBool::default(),
+            members: Mutex::default(),
+            turns: Turns::default(),
+        });
+        let mut policy = policy();
+        policy.servers = servers.names().iter().map(|name| (addr(name), Default::default())).collect();
+        let mut wanted = Desired::new(policy, Some(addr(primary)), Epoch(7));
+        wish(&mut wanted);
+        let (desired, desired_receiver) = watch::channel(wanted);
+        let (history, history_receiver) = watch::channel(history);
+        let (looks, looks_receiver) = mpsc::channel(64);
+        let (asks, asks_receiver) = mpsc::channel(1);
+        let (view_sender, view) = watch::channel(None);
+        let (watching_sender, watching) = watch::channel(Watching::default());
+        let inputs =
+            Inputs { looks: looks_receiver, desired: desired_receiver, history: history_receiver, asks: asks_receiver };
+        let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
+        let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
+        tokio::spawn(Cluster::new(key, "b", Arc::clone(&world), inputs, outputs).run());
+        Self { world, servers, looks, history, desired, view, watching, asks }
+    }
+
+    /// Looks at every server again and again.
+    pub async fn look(&mut self, rounds: u32) {
+        for _ in 0..rounds {
+            let snapshot = self.servers.look();
+            for (server, state) in &snapshot.servers {
+                let at = self.world.now();
+                let look = match (&state.failure, &state.last) {
+                    (Some(failure), _) => Err(Failure { at, ..failure.clone() }),
+                    (None, Some(seen)) => Ok(Box::new(Observation { at, ..seen.clone() })),
+                    (None, None) => continue,
+                };
+                self.looks.send((server.clone(), look)).await.unwrap();
+                sleep(Duration::from_millis(5)).await;
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// What the task knows now.
+    pub async fn picture(&self) -> Arc<Picture> {
+        let (ask, answer) = oneshot::channel();
+        self.asks.send(ask).await.unwrap();
+        answer.await.unwrap()
+    }
+
+    /// How many recoveries have begun.
+    pub fn begun(&self) -> u64 {
+        self.world.begun.load(Ordering::Relaxed)
+    }
+
+    pub fn primary(&self) -> Option<ServerAddr> {
+        self.view.borrow().as_ref().and_then(|view| view.primary.clone())
+    }
+
+    pub fn acts(&self) -> Vec<(ServerAddr, Action, u64)> {
+        self.world.acts.lock().unwrap().clone()
+    }
+}

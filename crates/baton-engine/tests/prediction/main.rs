@@ -1,0 +1,112 @@
+//! Whom `foresee` promises is whom the state machine promotes when the primary then dies, and nobody where it promises
+//! nobody.
+#![allow(
+    missing_docs,
+    unreachable_pub,
+    clippy::unwrap_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test"
+)]
+#![allow(dead_code, unused_imports, reason = "the fake servers are shared with the tests of the core")]
+
+#[path = "../../../baton-core/tests/failover/drive.rs"]
+mod drive;
+#[path = "../../../baton-core/tests/failover/fleet.rs"]
+mod fleet;
+#[path = "../../../baton-core/tests/failover/invariants.rs"]
+mod invariants;
+#[path = "../../../baton-core/tests/failover/records.rs"]
+mod records;
+#[path = "../../../baton-core/tests/failover/servers.rs"]
+mod servers;
+
+use baton_core::{
+    id::Epoch,
+    policy::{Policy, PromotionRule},
+    prognosis::{Deed, Prognosis},
+    recovery::Phase,
+    snapshot::Snapshot,
+};
+use baton_engine::{facts::History, foresee, picture::Picture};
+use proptest::prelude::*;
+
+use fleet::{Server, World, addr, policy};
+
+/// Transactions that the primary has written.
+const WRITTEN: u64 = 20;
+
+/// A replica, which has applied all that it received: how much that is if its receiver is stopped, acker, rule, under
+/// maintenance.
+type Shape = (Option<u64>, bool, PromotionRule, bool);
+
+fn shapes() -> impl Strategy<Value = Vec<Shape>> {
+    use PromotionRule::{MustNot, Neutral, Prefer, PreferNot};
+    let stopped = prop_oneof![4 => Just(None), 1 => (1u64..=WRITTEN).prop_map(Some)];
+    let rule = prop::sample::select(vec![Neutral, Neutral, Neutral, Prefer, PreferNot, MustNot]);
+    let shape = (stopped, prop::bool::weighted(0.8), rule, prop::bool::weighted(0.1));
+    prop::collection::vec(shape, 1..5)
+}
+
+/// The world after the death, and what was seen right before it.
+fn world(shapes: &[Shape], wait_count: u32) -> (World, Snapshot, Policy) {
+    let mut policy = policy(shapes.len() + 1);
+    let replica = |(index, shape): (usize, &Shape)| {
+        let (stopped, acker, ..) = *shape;
+        let received = stopped.unwrap_or(WRITTEN);
+        let mut server = Server::replica(index + 1, received, received);
+        (server.receiver, server.acker) = (stopped.is_none(), acker);
+        server
+    };
+    for (index, (.., rule, rests)) in shapes.iter().enumerate() {
+        policy.servers.get_mut(&addr(index + 1)).unwrap().promotion = Some(*rule);
+        if *rests {
+            policy.maintenance.insert(addr(index + 1));
+        }
+    }
+    let mut world = World::new(shapes.iter().enumerate().map(replica).collect(), wait_count, WRITTEN);
+    // Who is preferred and behind gets what it lacks from another one.
+    (world.open_book, world.sends) = (true, true);
+    let clients = u32::try_from(world.attached(0).len()).unwrap();
+    let mut before = Snapshot { at: world.now, primary: Some(addr(0)), ..Snapshot::default() };
+    for (key, server) in &world.servers {
+        let clients = if server.index == 0 { clients } else { 0 };
+        let seen = server.observe(world.now, clients, wait_count, true);
+        before.servers.entry(key.clone()).or_default().apply(Ok(Box::new(seen)));
+    }
+    (world, before, policy)
+}
+
+/// What would happen, and whether the cluster is said to be ready for it.
+fn foretold(snapshot: Snapshot, policy: &Policy) -> (Prognosis, bool) {
+    let history = History::default();
+    let view = foresee::decided(policy, &history, (Epoch(6), None), snapshot.clone()).1.view;
+    let ready = view.readiness.ready;
+    let picture = Picture::new(snapshot, policy.clone(), history, Some(view));
+    (foresee::kill(&picture, &addr(0)).unwrap(), ready)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn whom_it_promises_is_promoted(shapes in shapes(), wait_count in 0u32..3) {
+        let (mut world, before, policy) = world(&shapes, wait_count);
+        let (foretold, ready) = foretold(before, &policy);
+        if !matches!(foretold.reason.as_str(), "Ready" | "Waits") {
+            // No recovery begins then: crates/baton-engine/tests/cluster/main.rs.
+            return Ok(());
+        }
+        let mut machine = world.machine(&policy);
+        world.run(&mut machine, 4000, |_| 0);
+        let record = machine.record();
+        let promoted = record.new_primary.as_ref().filter(|_| record.phase == Phase::Succeeded);
+        prop_assert_eq!(foretold.would_promote.as_ref(), promoted, "{:?}\n{:?}\n{}", foretold, record, world.log.join("\n"));
+        prop_assert_eq!(foretold.does == Deed::FailsOver, promoted.is_some());
+        prop_assert_eq!(ready, promoted.is_some(), "{:?}", foretold);
+        for one in foretold.replicas.iter().filter(|one| !one.fate.starts_with("is left alone")) {
+            let lost = record.lost_replicas.contains(&one.server);
+            prop_assert_eq!(lost, one.fate.starts_with("is left behind"), "{:?}\n{:?}", one, record);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! What an operator commits on a server, and what belongs to it (crates/baton-mysql/src/execute).
+
+use baton_core::{
+    id::{Epoch, ServerAddr},
+    observation::{Channel, FailureKind, Receiver},
+    time::Mono,
+};
+
+use super::{
+    actions::{Failed, Work, drained},
+    statements::{Answer, Statement},
+};
+
+/// Longest wait for a commit of the operator's own, in milliseconds.
+const EMPTY_COMMIT_MS: u64 = 1000;
+
+impl Work<'_> {
+    pub(super) async fn newest_epoch(&mut self) -> Result<Epoch, Failed> {
+        let answer = self.ask(Statement::NewestEpoch).await?;
+        if let Answer::Epoch(newest) = answer { Ok(newest) } else { Err(Failed::Session(FailureKind::NotMysql)) }
+    }
+
+    pub(super) async fn write_epoch(&mut self, epoch: Epoch, wait_ms: u64) -> Result<(), Failed> {
+        self.look().await?;
+        self.say(Statement::StopReplication).await?;
+        self.still_claimed().await?;
+        self.say(Statement::AdministratorsOnly).await?;
+        let newest = self.newest_epoch().await?;
+        if newest > epoch {
+            return Err(Failed::Precondition(format!("a higher epoch than {epoch} is written on the server")));
+        }
+        if newest == epoch {
+            return Ok(());
+        }
+        self.still_claimed().await?;
+        let until = self.until.min(self.ports.now_here().plus_ms(wait_ms));
+        let reused = self.slot.writer.is_some();
+        match self.insert_epoch(epoch, until).await {
+            Err(Failed::Writer(FailureKind::Refused)) if reused => self.insert_epoch(epoch, until).await,
+            result => result,
+        }
+    }
+
+    pub(super) async fn forget_at_once(&mut self, old_primary: Option<&ServerAddr>) -> Result<(), Failed> {
+        let seen = self.look().await?;
+        let gone = |channel: &Channel| channel.receiver == Receiver::Stopped && drained(channel, &seen).is_ok();
+        let due = !seen.channels.is_empty() && seen.channels.iter().all(gone);
+        if due && old_primary != Some(self.addr) { self.say(Statement::ForgetSource).await } else { Ok(()) }
+    }
+
+    /// On the connection for writing, which is lost when there is no answer.
+    async fn insert_epoch(&mut self, epoch: Epoch, until: Mono) -> Result<(), Failed> {
+        let writer = match self.slot.writer.take() {
+            Some(writer) => writer,
+            None => self.ports.connect(self.addr, Some(epoch), self.until).await.map_err(on_writer)?,
+        };
+        let answer = self.ports.say(self.server, writer.id, Statement::WriteEpoch(epoch), until);
+        self.ports.answer(answer, until).await.map_err(on_writer)?;
+        self.slot.writer = Some(writer);
+        Ok(())
+    }
+
+    /// On a connection of its own: it may hang as the commits of clients do.
+    pub(super) async fn empty_commit(&mut self) -> Result<(), Failed> {
+        if !self.look().await?.settings.writable() {
+            return Err(Failed::Precondition("it refuses writes".to_owned()));
+        }
+        let until = self.until.min(self.ports.now_here().plus_ms(EMPTY_COMMIT_MS));
+        let session = self.ports.connect(self.addr, None, until).await.map_err(on_writer)?;
+        let answer = self.ports.say(self.server, session.id, Statement::EmptyCommit, until);
+        self.ports.answer(answer, until).await.map_err(on_writer).map(drop)
+    }
+}
+
+/// What failed on another connection than the one that is kept.
+fn on_writer(failed: Failed) -> Failed {
+    match failed {
+        Failed::Session(kind) => Failed::Writer(kind),
+        Failed::Refused(..) => Failed::Writer(FailureKind::Statement),
+        other => other,
+    }
+}

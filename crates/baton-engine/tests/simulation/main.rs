@@ -1,0 +1,205 @@
+//! The whole operator over a simulated fleet and API server: the real election, the real task of a
+//! cluster, everything else made of a seed. One seed is one run, to the event; the invariants of
+//! docs/safety.md are checked after every event and in the end, but for I10: there are no hooks here.
+//!
+//! A seed that fails prints its whole log. `BATON_SEED=n` runs that seed alone and prints it in any case:
+//! `BATON_SEED=42 cargo test -p baton-engine --test simulation one -- --nocapture`.
+//! Every seed that ever found a fault is kept in `simulation/seeds.txt`.
+#![allow(
+    missing_docs,
+    unreachable_pub,
+    clippy::unwrap_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stdout
+)]
+
+#[path = "world.rs"]
+mod world;
+
+use baton_core::gtid::GtidSet;
+use world::{
+    aimed::LATER_FROM,
+    coverage::PROMISE_KEPT,
+    run::{self, run},
+    scenario::{
+        AIMED_FROM, CHANGED_FROM, ERRORS_FROM, FOUND_FROM, INSTALLATIONS_FROM, JOBS_FROM, KEPT_FROM, MORE_FROM,
+        RULED_FROM, STALLED_FROM, SWITCHED_FROM, Scenario, ZONED_FROM,
+    },
+    sim::State,
+    statements::{Answer, Statement},
+    sweep,
+};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Seeds that every test run tries, besides the kept ones.
+const SEEDS: u64 = 60;
+
+/// A failing seed with everything that happened in it.
+fn told(seed: u64) -> String {
+    let again = run(seed, true);
+    let failure =
+        again.failure.unwrap_or_else(|| "it passes when it is run again: the run is not deterministic".into());
+    format!("{}\nseed {seed}: {failure}", again.log.join("\n"))
+}
+
+fn number(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text:?}")))
+}
+
+#[test]
+fn seeds_that_once_failed_pass() {
+    let kept = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#') && !line.is_empty());
+    for line in kept {
+        let seed = line.split_whitespace().next().unwrap().parse().unwrap();
+        assert!(run(seed, false).failure.is_none(), "{}", told(seed));
+    }
+}
+
+#[test]
+fn some_seeds_pass() {
+    let (mut unanswered, mut stalled, mut promises) = (0, 0, 0);
+    let kinds = [
+        1,
+        MORE_FROM,
+        AIMED_FROM,
+        AIMED_FROM + LATER_FROM,
+        JOBS_FROM,
+        KEPT_FROM,
+        ERRORS_FROM,
+        FOUND_FROM,
+        SWITCHED_FROM,
+        ZONED_FROM,
+        RULED_FROM,
+        CHANGED_FROM,
+        STALLED_FROM,
+        INSTALLATIONS_FROM,
+    ];
+    for first in kinds {
+        let swept = sweep::sweep(first..=first + SEEDS / 2, 2);
+        unanswered += swept.unanswered.0 + swept.unanswered.1;
+        stalled += swept.stalled;
+        if first == INSTALLATIONS_FROM {
+            assert!(swept.situations.values().all(|seeds| *seeds > 0), "a situation was never reached: {swept}");
+        } else {
+            promises += swept.situations[PROMISE_KEPT];
+        }
+        let failed = swept.failures.first().map(|(seed, _)| told(*seed));
+        assert!(failed.is_none(), "{}", failed.unwrap_or_default());
+        let made = swept.failovers + swept.handed_over;
+        assert!(made * 5 > usize::try_from(SEEDS).unwrap(), "the runs are empty: {swept}");
+    }
+    assert!(unanswered > 0, "no client was left without an answer");
+    assert!(promises > 0, "I13 was checked only with the set-ups of real installations");
+    assert!(stalled > 0, "no primary was replaced because its disk stalled");
+}
+
+/// A cluster whose primary has a write that waits for an acknowledgement when it is killed, and starts again.
+fn with_an_unanswered_write() -> State {
+    let mut state = Scenario::draw(3, false).state;
+    let fleet = &mut state.fleet;
+    let primary = &mut fleet.servers[0];
+    (primary.config.boots_fenced, primary.source_side, primary.wait_count) = (true, true, 1);
+    (0..fleet.servers.len()).for_each(|replica| fleet.stop_receiver(replica));
+    assert!(fleet.write(0) && fleet.acknowledged.is_empty());
+    fleet.kill(0);
+    fleet.boot(0, false);
+    let primary = &mut fleet.servers[0];
+    (primary.read_only, primary.super_read_only) = (false, false);
+    state
+}
+
+/// I2: a write that was found and is gone later, and one that was not there and is later.
+#[test]
+fn a_write_that_turns_out_both_ways_is_noticed() {
+    for found_first in [true, false] {
+        let mut state = with_an_unanswered_write();
+        let (with, without) = (state.fleet.servers[0].executed.clone(), GtidSet::default());
+        assert_eq!(with.count(), 1);
+        let (first, second) = if found_first { (with, without) } else { (without, with) };
+        for set in [first.clone(), first, second] {
+            assert_eq!(state.fleet.broken, None);
+            state.fleet.servers[0].executed = set;
+            state.look_for_unanswered();
+        }
+        assert!(state.fleet.broken.is_some_and(|broken| broken.starts_with("I2")));
+    }
+}
+
+/// As on a real server (`tests/mysql/stall.rs`): the commit is counted while nothing is written, the fence takes hold all the
+/// same, and when the disk goes on the commit is there, and nobody was told.
+#[test]
+fn a_commit_that_waits_for_the_disk_is_shown_and_fenced() {
+    let mut state = Scenario::draw(3, false).state;
+    let fleet = &mut state.fleet;
+    fleet.stall_disk(0);
+    assert!(fleet.write(0));
+    let shown = |now: u64| fleet.servers[0].commits(now);
+    let (early, late) = (shown(fleet.now), shown(fleet.now + 1000));
+    assert_eq!((early.waiting, late.waiting), (0, 1));
+    assert!(late.binlog_writes.is_some() && late == shown(fleet.now + 5000));
+    let Answer::Session(session) = fleet.execute(0, 0, &Statement::Connect(None), 0) else { panic!("no session") };
+    for statement in [Statement::Offline(true), Statement::SemiSyncSource(false, 0)] {
+        assert!(matches!(fleet.execute(0, session, &statement, 0), Answer::Done));
+    }
+    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 0), Answer::Wait));
+    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 400), Answer::Done));
+    assert!(!fleet.servers[0].open() && !fleet.servers[0].read_only && fleet.servers[0].executed.is_empty());
+    fleet.heal_disk(0);
+    assert!(fleet.servers[0].executed.count() == 1 && fleet.acknowledged.is_empty());
+    assert!(matches!(fleet.execute(0, session, &Statement::CloseOffline, 0), Answer::Done));
+    assert!(fleet.servers[0].read_only);
+}
+
+/// A cluster whose replicas have applied one confirmed write. Replica 1 has a filter that dropped its rows.
+fn with_a_filtered_replica() -> State {
+    let mut state = Scenario::draw(3, false).state;
+    let fleet = &mut state.fleet;
+    (fleet.servers[0].source_side, fleet.servers[1].drops_rows) = (false, true);
+    assert!(fleet.write(0));
+    let written = fleet.acknowledged.clone();
+    for replica in [1, 2] {
+        fleet.filter_received(replica, 0, &written);
+        fleet.servers[replica].executed = written.clone();
+    }
+    state
+}
+
+#[test]
+fn promoting_a_replica_that_has_gtids_without_rows_is_detected() {
+    let mut fleet = with_a_filtered_replica().fleet;
+    fleet.check_rows(2);
+    assert_eq!(fleet.broken, None);
+    fleet.check_rows(1);
+    assert!(fleet.broken.is_some_and(|broken| broken.starts_with("I1")));
+}
+
+#[test]
+fn a_seed_is_a_run() {
+    let (first, second) = (run(3, true), run(3, true));
+    assert!(first.log.len() > 100, "{}", first.log.len());
+    assert_eq!(first.log, second.log);
+}
+
+/// The seed of `BATON_SEED` with its log.
+#[test]
+fn one() {
+    let Some(seed) = number("BATON_SEED") else { return };
+    let outcome = run(seed, true);
+    println!("{}", outcome.log.join("\n"));
+    println!("seed {seed}: {outcome:?}", outcome = run::Outcome { log: Vec::new(), ..outcome });
+}
+
+/// `BATON_SEEDS` seeds from `BATON_FIRST_SEED` on, on `BATON_JOBS` cores, by `make simulate`.
+#[test]
+#[ignore = "dev/simulate.sh runs it, optimised"]
+fn many() {
+    let (first, count) = (number("BATON_FIRST_SEED").unwrap_or(1), number("BATON_SEEDS").unwrap_or(1000));
+    let jobs = number("BATON_JOBS").and_then(|jobs| usize::try_from(jobs).ok());
+    let threads = jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(2, usize::from));
+    let swept = sweep::sweep(first..=first + count - 1, threads);
+    println!("{swept}");
+    assert!(swept.failures.is_empty(), "{}", told(swept.failures[0].0));
+}

@@ -1,0 +1,215 @@
+//! The standing watch of one server by one operator: looks at the pace that the engine asks for, a
+//! closed connection seen at once (crates/baton-mysql/src/watch).
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use baton_core::{
+    id::ServerAddr,
+    observation::{Commits, Failure, FailureKind, Look, Observation},
+    policy::Policy,
+    time::Mono,
+};
+use baton_engine::watching::Watching;
+use tokio::sync::{mpsc, watch};
+
+use super::{
+    operator::Process,
+    readers::{failure_at, is_outside},
+    server::{Power, Server, addr_of, index_of, life_of},
+    sim::{Sim, State, pause},
+};
+
+/// Pause between attempts to connect, in milliseconds.
+const RETRY_MS: u64 = 100;
+
+/// A look that is not answered yet is looked after this often, in milliseconds.
+const UNANSWERED_MS: u64 = 10;
+
+/// A pod that is not made yet is looked for this often, in milliseconds.
+const UNMADE_MS: u64 = 200;
+
+/// What changes rarely is asked for this often, in milliseconds.
+const SLOW_MS: u64 = 1000;
+
+/// How a server is to be looked at.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Pace {
+    interval_ms: u64,
+    answer_ms: u64,
+    hurry_ms: Option<u64>,
+    /// It is the primary: commits under way are asked for.
+    held: bool,
+}
+
+impl Pace {
+    pub fn of(addr: &ServerAddr, watching: &Watching) -> Self {
+        Self {
+            interval_ms: watching.servers.get(addr).copied().unwrap_or(100),
+            answer_ms: watching.answer_ms.max(100),
+            hurry_ms: watching.hurry_ms,
+            held: watching.primary.as_ref() == Some(addr),
+        }
+    }
+}
+
+/// What was read with the newest slow look, and when.
+#[derive(Debug, Default)]
+struct Kept {
+    at: Option<Mono>,
+    commits: Option<Commits>,
+}
+
+impl Kept {
+    /// Has a look tell what a real one does; `slow`: each is a slow one at the primary. The first on a new connection always is.
+    fn fill(&mut self, look: &mut Look, held: bool, slow: bool) {
+        let Ok(seen) = look else {
+            *self = Self::default();
+            return;
+        };
+        if held && slow || self.at.is_none_or(|at| seen.at.since_ms(at) >= SLOW_MS) {
+            *self = Self { at: Some(seen.at), commits: seen.commits.filter(|_| held) };
+        }
+        seen.commits = self.commits;
+    }
+}
+
+/// Hands on what the engine asks for. Each probe has a channel of its own: one with several receivers
+/// wakes them in an order that tokio draws by itself.
+pub async fn set_pace(mut watching: watch::Receiver<Watching>, paces: Vec<(ServerAddr, watch::Sender<Pace>)>) {
+    while watching.changed().await.is_ok() {
+        let wanted = watching.borrow_and_update().clone();
+        for (addr, pace) in &paces {
+            let wanted = Pace::of(addr, &wanted);
+            pace.send_if_modified(|old| {
+                // It is no reason to look at once.
+                let changed = Pace { held: wanted.held, ..old.clone() } != wanted;
+                *old = wanted;
+                changed
+            });
+        }
+    }
+}
+
+impl State {
+    /// Servers that are looked at: what is shown of one that is no part of the cluster yet, nobody takes.
+    pub fn probed(&self, policy: &Policy) -> Vec<ServerAddr> {
+        let found = self.fleet.servers.iter().filter(|server| self.fleet.lists_replicas && !server.hidden);
+        let addresses = |server: &Server| {
+            let index = server.index;
+            (0..self.changes.lives()).map(move |life| addr_of(index, life))
+        };
+        let found: BTreeSet<_> = found.flat_map(addresses).chain(self.fleet.reader_addresses()).collect();
+        found.union(&policy.servers.keys().cloned().collect()).cloned().collect()
+    }
+}
+
+pub async fn watch(
+    sim: Arc<Sim>,
+    process: Arc<Process>,
+    addr: ServerAddr,
+    mut paces: watch::Receiver<Pace>,
+    looks: mpsc::Sender<(ServerAddr, Look)>,
+) {
+    // Nobody looks at a pod that is not made yet.
+    while !is_outside(&addr) && sim.with(|state| state.fleet.servers[index_of(&addr)].life < life_of(&addr)) {
+        pause(UNMADE_MS).await;
+    }
+    let slow = sim.with(|state| state.keeps_semi_sync());
+    let (mut failing, mut kept) = (false, Kept::default());
+    loop {
+        let pace = paces.borrow_and_update().clone();
+        let mut look = look(&sim, &process, &addr, pace.answer_ms).await;
+        kept.fill(&mut look, pace.held, slow);
+
+        let again = std::mem::replace(&mut failing, look.is_err());
+        if looks.send((addr.clone(), look)).await.is_err() {
+            return;
+        }
+        let pause_ms = match (failing, again) {
+            (true, false) => 0,
+            (true, true) => RETRY_MS,
+            (false, _) => pace.hurry_ms.unwrap_or(pace.interval_ms),
+        };
+        rest(&sim, &process, &addr, &mut paces, pause_ms).await;
+    }
+}
+
+/// Until the next look is due, there is hurry, or the connection closes.
+async fn rest(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, paces: &mut watch::Receiver<Pace>, pause_ms: u64) {
+    let wait = pause(process.wait_ms(pause_ms));
+    tokio::pin!(wait);
+    loop {
+        tokio::select! {
+            biased;
+            () = sim.deaths.notified() => {
+                let server = index_of(addr);
+                let closed = |state: &mut State| {
+                    state.fleet.servers[server].power == Power::Dead && !state.seats[process.operator].deaf.contains(&server)
+                };
+                if !is_outside(addr) && sim.with(closed) {
+                    return;
+                }
+            }
+            Ok(()) = paces.changed() => {
+                if paces.borrow_and_update().hurry_ms.is_some() {
+                    return;
+                }
+            }
+            () = &mut wait => return,
+        }
+    }
+}
+
+async fn look(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u64) -> Look {
+    let operator = process.operator;
+    let began = process.clock(sim.now());
+    let (there_ms, back_ms) = sim.with(|state| {
+        let late_ms = if state.random.chance(5) { state.random.below(60) } else { 0 };
+        (state.random.between(0, 1), late_ms)
+    });
+    pause(there_ms).await;
+    let mut found = None;
+    while found.is_none() && process.clock(sim.now()).since_ms(began) < answer_ms {
+        found = sim.with(|state| ask(state, operator, addr));
+        if found.is_none() {
+            pause(UNANSWERED_MS).await;
+        }
+    }
+    let Some(look) = found else {
+        let at = process.clock(sim.now());
+        return Err(Failure { at, ..failure(FailureKind::Silent) });
+    };
+    pause(back_ms).await;
+    let at = process.clock(sim.now());
+    match look {
+        Ok(mut seen) => {
+            (seen.at, seen.took_ms) = (at, at.since_ms(began));
+            Ok(seen)
+        }
+        Err(failure) => Err(Failure { at, ..failure }),
+    }
+}
+
+/// What a server answers; `None`: nothing arrives.
+fn ask(state: &State, operator: usize, addr: &ServerAddr) -> Option<Look> {
+    if is_outside(addr) {
+        return Some(failure_at(addr)).filter(|kind| *kind != FailureKind::Silent).map(|kind| Err(failure(kind)));
+    }
+    let (seat, server) = (&state.seats[operator], index_of(addr));
+    let found = &state.fleet.servers[server];
+    if seat.unheard.contains(&server) || seat.deaf.contains(&server) || !found.is_at(addr) {
+        return None;
+    }
+    match found.power {
+        Power::Running => {
+            let commits = Some(found.commits(state.fleet.now));
+            Some(Ok(Box::new(Observation { commits, ..state.fleet.look(server) })))
+        }
+        Power::Frozen => None,
+        Power::Dead => Some(Err(failure(FailureKind::Refused))),
+    }
+}
+
+fn failure(kind: FailureKind) -> Failure {
+    Failure { at: Mono(0), kind, message: format!("{kind:?}").to_lowercase() }
+}

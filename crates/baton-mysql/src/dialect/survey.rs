@@ -1,0 +1,62 @@
+//! Statements that read a server's configuration, and those of the owner lock.
+
+use super::quote;
+use baton_core::version::Version;
+
+/// Global variables. A server leaves out those that it does not have.
+pub(crate) const VARIABLES: &str = "SHOW GLOBAL VARIABLES \
+    WHERE Variable_name IN ('have_ssl', 'require_secure_transport', 'event_scheduler', 'replica_skip_errors', \
+    'slave_skip_errors', 'replica_exec_mode', 'slave_exec_mode') OR Variable_name LIKE 'replicate_%'";
+
+/// Expiry of the server's certificate, which is empty without one. MySQL 8.4 removed `have_ssl`.
+pub(crate) const CERTIFICATE: &str = "SHOW GLOBAL STATUS LIKE 'Ssl_server_not_after'";
+
+/// Server-wide replication filters of MySQL 8.0 and newer.
+pub(crate) const GLOBAL_FILTERS: &str =
+    "SELECT FILTER_NAME, FILTER_RULE FROM performance_schema.replication_applier_global_filters";
+
+/// Channel options that `SHOW REPLICA STATUS` does not show. The columns differ by version.
+pub(crate) const CHANNEL_OPTIONS: &str = "SELECT * FROM performance_schema.replication_connection_configuration \
+    JOIN performance_schema.replication_applier_configuration USING (CHANNEL_NAME)";
+
+/// The stored account of each channel. The password is selected only on an encrypted connection.
+pub(crate) fn stored_accounts(version: Version, encrypted: bool) -> String {
+    let channel = if version.has_channels() { "Channel_name" } else { "''" };
+    let password = if encrypted { "User_password" } else { "NULL" };
+    format!("SELECT {channel} AS channel, User_name AS user, {password} AS password FROM mysql.slave_master_info")
+}
+
+/// Shows `binlog-do-db` and `binlog-ignore-db`. It waits while a commit writes the binary log.
+pub(crate) fn binlog_filters(version: Version) -> &'static str {
+    if version.has_binary_log_words() { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
+}
+
+/// The number of connections, then its limit.
+pub(crate) const CONNECTIONS: &str = "SHOW GLOBAL STATUS LIKE 'Threads_connected'; SELECT @@max_connections AS Value";
+
+/// Ends the session that holds the owner lock soon after its operator has hung or lost its network.
+pub(crate) const SHORT_IDLE: &str = "SET SESSION wait_timeout = 30";
+
+/// A named lock cannot be shared or carry a value. The owner therefore holds two in one session: `baton.owner`, and one whose
+/// name identifies the owner.
+fn signature(owner: &str) -> String {
+    quote(&format!("baton.owner.{owner}"))
+}
+
+/// Selects the connections that hold the owner lock (`holder`) and the signature of `owner` (`ours`).
+pub(crate) fn owner_lock(owner: &str) -> String {
+    format!("SELECT IS_USED_LOCK('baton.owner') AS holder, IS_USED_LOCK({}) AS ours", signature(owner))
+}
+
+/// Takes the owner lock without waiting. The answer is 1 on success; otherwise neither lock is held.
+pub(crate) fn take_owner_lock(owner: &str) -> String {
+    let signature = signature(owner);
+    format!(
+        "SELECT IF(GET_LOCK({signature}, 0), IF(GET_LOCK('baton.owner', 0), 1, RELEASE_LOCK({signature}) - 1), 0) AS answer"
+    )
+}
+
+/// Releases the owner lock before its signature.
+pub(crate) fn release_owner_lock(owner: &str) -> String {
+    format!("DO RELEASE_LOCK('baton.owner'), RELEASE_LOCK({})", signature(owner))
+}

@@ -1,0 +1,91 @@
+//! The table of epochs, made and read while all is well: a failover that has to make it lets clients wait for two commits more.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use super::{
+    canary::{ask, writable},
+    dialect::reign,
+    error::SessionError,
+    options::Options,
+    session::{Known, Session},
+};
+use baton_core::id::{Epoch, ServerAddr};
+
+/// Pause before another attempt.
+const RETRY: Duration = Duration::from_secs(60);
+/// Budget of each statement.
+const STATEMENT: Duration = Duration::from_secs(2);
+
+/// Makes the table on a primary that lacks it; ends when there is one.
+pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
+    let known = Known::default();
+    loop {
+        let now = options.borrow().clone();
+        match Box::pin(make(&addr, &now, &known)).await {
+            Ok(true) => return,
+            Ok(false) => {}
+            Err(error) => tracing::debug!(server = %addr, "{addr}: no table of epochs yet: {error}"),
+        }
+        sleep(RETRY).await;
+    }
+}
+
+/// Tells the newest epoch that is written down on a primary, once. Whose object was deleted and made anew begins with the first
+/// one, which no server would take.
+pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newest: watch::Sender<Epoch>) {
+    let known = Known::default();
+    loop {
+        let now = options.borrow().clone();
+        match Box::pin(written(&addr, &now, &known)).await {
+            Ok(epoch) => {
+                newest.send_if_modified(|known| {
+                    let newer = *known < epoch;
+                    *known = epoch.max(*known);
+                    newer
+                });
+                return;
+            }
+            Err(error) => tracing::debug!(server = %addr, "{addr}: the newest epoch cannot be read yet: {error}"),
+        }
+        sleep(RETRY).await;
+    }
+}
+
+async fn written(addr: &ServerAddr, options: &Options, known: &Known) -> Result<Epoch, SessionError> {
+    let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
+    let mut newest = None;
+    if ask(&mut session, reign::EPOCH_TABLE).await? == Some(1) {
+        newest = ask(&mut session, reign::EPOCH_NEWEST).await?;
+    }
+    session.close().await;
+    Ok(Epoch(newest.unwrap_or_default()))
+}
+
+/// Whether there is one now.
+async fn make(addr: &ServerAddr, options: &Options, known: &Known) -> Result<bool, SessionError> {
+    let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
+    if !session.version.has_super_read_only() {
+        // Baton's account would write there also when it has just been replaced.
+        return Ok(true);
+    }
+    // A commit that hangs keeps the lock, so that there is never a second one.
+    let mut there = ask(&mut session, reign::EPOCH_TABLE).await? == Some(1);
+    if !there && ask(&mut session, reign::EPOCH_TABLE_LOCK).await? == Some(1) {
+        for text in reign::epoch_table_make() {
+            let until = Instant::now() + STATEMENT;
+            if !writable(&mut session).await? {
+                return Ok(false);
+            }
+            session.change("make the table of epochs", text, until).await?;
+        }
+        there = true;
+        tracing::info!(server = %addr, "{addr}: made the table baton.epoch, which a failover will need");
+    }
+    session.close().await;
+    Ok(there)
+}

@@ -1,0 +1,61 @@
+//! Reads scheduled events and changes their status.
+
+use std::collections::BTreeSet;
+
+use mysql_async::Row;
+use tokio::time::Instant;
+
+use super::{
+    dialect::events::{self as texts, Event, Status},
+    error::SessionError,
+    rows::Named,
+    session::Session,
+};
+use baton_core::observation::EventName;
+
+/// Budget for listing the events, in milliseconds.
+const LIST_MS: u64 = 1000;
+
+/// The events that the account can see.
+pub(super) async fn list(session: &mut Session) -> Result<Vec<Event>, SessionError> {
+    let rows = session.optional_rows("list events", texts::LIST, LIST_MS).await?;
+    Ok(rows.iter().flatten().filter_map(event).collect())
+}
+
+fn event(row: &Row) -> Option<Event> {
+    let text = |column| Named(row).text(&[column]);
+    Some(Event {
+        name: EventName { schema: text("EVENT_SCHEMA")?, name: text("EVENT_NAME")? },
+        status: match text("STATUS")?.as_str() {
+            "ENABLED" => Status::Enabled,
+            "DISABLED" => Status::Disabled,
+            _ => Status::ReplicaSideDisabled,
+        },
+        definer: text("DEFINER")?,
+        charset: text("CHARACTER_SET_CLIENT")?,
+        collation: text("COLLATION_CONNECTION")?,
+    })
+}
+
+/// Gives the named events that have status `from` their new status, on this server only. An event that cannot be altered does
+/// not keep the others from it; the first error is returned. The session is closed, because its settings are changed.
+pub(super) async fn alter(
+    mut session: Session,
+    from: Status,
+    changes: &[(&BTreeSet<EventName>, Status)],
+    until: Instant,
+) -> Result<(), SessionError> {
+    let events = list(&mut session).await?;
+    session.change("turn binary logging off", texts::UNLOGGED, until).await?;
+    let mut result = Ok(());
+    for event in events.iter().filter(|event| event.status == from) {
+        let Some((_, status)) = changes.iter().find(|(names, _)| names.contains(&event.name)) else { continue };
+        session.change("set the event's character set", &texts::names(event), until).await?;
+        match session.change("alter an event", &texts::alter(event, *status), until).await {
+            Err(error) if error.code.is_none() => return Err(error),
+            altered => result = result.and(altered),
+        }
+    }
+    session.close().await;
+    result
+}

@@ -1,0 +1,127 @@
+//! The knowledge about all servers of a cluster that an action on one of them needs.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+
+use super::super::{account, definition::Definition, login::Trial, look::Beside, options::Account, survey::Survey};
+use baton_core::{id::ServerAddr, snapshot::scope::Scope};
+
+/// Most channel definitions that are remembered.
+const DEFINITIONS_MAX: usize = 4096;
+/// Time in which a new table is expected to reach every replica.
+const REPLICATION_GRACE: Duration = Duration::from_secs(10);
+
+/// The scope, and what the watches found out about each server.
+#[derive(Debug, Default)]
+pub(crate) struct Inventory {
+    pub(crate) scope: Arc<Scope>,
+    beside: BTreeMap<ServerAddr, Beside>,
+    /// The last working definition of each channel, by server and name. It outlives the channel and the server: a promoted replica
+    /// forgets its channel just before the old primary needs one like it, and a dead primary's feed has to be recreated.
+    definitions: BTreeMap<(ServerAddr, String), (Instant, Definition)>,
+    /// When a server that lacked the epoch table was first seen with it.
+    epoch_table_since: BTreeMap<ServerAddr, Instant>,
+}
+
+impl Inventory {
+    pub(super) fn note(&mut self, addr: &ServerAddr, beside: Beside) {
+        let before = self.survey(addr).map(|survey| (survey.at, survey.has_epoch_table));
+        if let Some(survey) = beside.survey.as_ref().filter(|survey| before.is_none_or(|(at, _)| at != survey.at)) {
+            if survey.has_epoch_table && before.is_some_and(|(_, had)| !had) {
+                self.epoch_table_since.insert(addr.clone(), survey.at);
+            }
+            for channel in survey.channels.iter().filter(|channel| channel.connected) {
+                self.definitions.insert((addr.clone(), channel.name.clone()), (survey.at, channel.clone()));
+            }
+            while self.definitions.len() > DEFINITIONS_MAX {
+                let oldest = self.definitions.iter().min_by_key(|(_, (at, _))| *at).map(|(key, _)| key.clone());
+                self.definitions.retain(|key, _| Some(key) != oldest.as_ref());
+            }
+        }
+        self.beside.insert(addr.clone(), beside);
+    }
+
+    pub(super) fn keep_only(&mut self, keep: impl Fn(&ServerAddr) -> bool) {
+        self.beside.retain(|addr, _| keep(addr));
+        self.epoch_table_since.retain(|addr, _| keep(addr));
+    }
+
+    pub(super) fn beside(&self, addr: &ServerAddr) -> Option<&Beside> {
+        self.beside.get(addr)
+    }
+
+    pub(super) fn survey(&self, addr: &ServerAddr) -> Option<&Survey> {
+        self.beside.get(addr)?.survey.as_deref()
+    }
+
+    /// An account that a replica replicates with, or did.
+    pub(crate) fn shown_account(&self) -> Option<Arc<Account>> {
+        account::best(self.beside.values().map(|beside| &beside.account))
+    }
+
+    /// The last result of trying `account` on a server.
+    pub(super) fn trial(&self, addr: &ServerAddr, account: &Account) -> Option<&Trial> {
+        self.beside.get(addr)?.trials.iter().find(|trial| trial.account.is(account))
+    }
+
+    /// Whether some server accepts `account`.
+    pub(super) fn is_accepted(&self, account: &Account) -> bool {
+        self.beside.keys().any(|addr| self.trial(addr, account).is_some_and(|trial| trial.refusal.is_none()))
+    }
+
+    fn inside(&self) -> impl Iterator<Item = (&ServerAddr, Instant, &Definition)> {
+        let all = self.definitions.iter().map(|((addr, _), (at, channel))| (addr, *at, channel));
+        all.filter(|(addr, _, channel)| !self.scope.is_outside(addr, &channel.name, channel.source.as_ref()))
+    }
+
+    /// The model for a new channel to `source`: the channel that `source` had as a replica, or else a sibling's.
+    pub(super) fn template(&self, source: &ServerAddr) -> Option<Definition> {
+        // A former feed is not outside any more once its server has left the cluster.
+        let members = self.inside().filter(|(addr, ..)| self.beside.contains_key(*addr));
+        members.max_by_key(|(addr, at, _)| (*addr == source, *at)).map(|(.., channel)| channel.clone())
+    }
+
+    /// The last working definition of the feed from `source`.
+    pub(super) fn feed(&self, source: &ServerAddr) -> Option<Definition> {
+        let feeds = self.definitions.values().filter(|(_, channel)| channel.source.as_ref() == Some(source));
+        feeds.max_by_key(|(at, _)| *at).map(|(_, channel)| channel.clone())
+    }
+
+    /// A stopped channel from `source`, for an operator that started after the feed was stopped. Channels that differ in their
+    /// filters leave open which of them was the feed.
+    pub(super) fn stopped_feed(&self, source: &ServerAddr) -> Option<Definition> {
+        let channels = self.beside.keys().filter_map(|addr| self.survey(addr)).flat_map(|survey| &survey.channels);
+        let mut copies = channels.filter(|channel| channel.source.as_ref() == Some(source));
+        let first = copies.next()?;
+        copies.all(|other| other.filters == first.filters).then(|| first.clone())
+    }
+
+    /// The server on which the feed from `source` worked last.
+    pub(super) fn feed_server(&self, source: &ServerAddr) -> Option<ServerAddr> {
+        let feeds = self.definitions.iter().filter(|(_, (_, channel))| channel.source.as_ref() == Some(source));
+        feeds.max_by_key(|(_, (at, _))| *at).map(|((addr, _), _)| addr.clone())
+    }
+
+    /// A server with a channel that checks privileges, and would stop at a write of Baton's. An old primary inherits the option.
+    pub(super) fn restricted_applier(&self) -> Option<&ServerAddr> {
+        let current = self.beside.keys().filter_map(|addr| Some((addr, self.survey(addr)?)));
+        let mut current = current.filter(|(_, survey)| survey.channels.iter().any(Definition::is_restricted));
+        let mut former =
+            self.inside().filter(|(addr, _, channel)| channel.is_restricted() && self.beside.contains_key(*addr));
+        current.next().map(|(addr, _)| addr).or_else(|| former.next().map(|(addr, ..)| addr))
+    }
+
+    /// A server that lacks the epoch table of `writer`, for example after a restore of the application's schemas alone. It would stop
+    /// at the next row. A server with filters lacks the table because it drops the rows too.
+    pub(super) fn without_epoch_table(&self, writer: &ServerAddr) -> Option<&ServerAddr> {
+        self.survey(writer).filter(|survey| survey.has_epoch_table)?;
+        let expected = |survey: &Survey| {
+            self.epoch_table_since.get(writer).is_none_or(|since| survey.at > *since + REPLICATION_GRACE)
+        };
+        let unfiltered =
+            |survey: &Survey| survey.filters.is_empty() && survey.channels.iter().all(|it| it.filters.is_empty());
+        let lacks = |survey: &Survey| !survey.has_epoch_table && expected(survey) && unfiltered(survey);
+        self.beside.keys().find(|addr| self.survey(addr).is_some_and(lacks))
+    }
+}

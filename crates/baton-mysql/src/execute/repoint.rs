@@ -1,0 +1,222 @@
+//! Points this cluster's channel of a server at a source, and creates the channel if there is none.
+
+use std::collections::BTreeMap;
+
+use super::{
+    super::{
+        definition::{self, Definition},
+        dialect::{
+            self,
+            change::{self, ChannelTls, Repoint, Threads},
+        },
+        login,
+        options::{Account, Tls, TlsMode},
+        rows::Named,
+    },
+    left_ms,
+    work::{Failed, Work},
+};
+use baton_core::{
+    gtid::GtidSet,
+    id::ServerAddr,
+    observation::{Channel, Observation},
+    snapshot::scope::is_same_dns_name,
+};
+
+/// Budget for trying an account that no watch has tried yet, in milliseconds.
+const TRIAL_MS: u64 = 500;
+/// `ER_ACCESS_DENIED_ERROR`.
+const ACCESS_DENIED: u32 = 1045;
+
+impl Work<'_> {
+    /// Replicates from `source`. An existing channel keeps its options; a new one gets those of its siblings. Fails if the server has
+    /// a transaction that is not in `within`.
+    pub(super) async fn repoint(
+        &mut self,
+        source: &ServerAddr,
+        semi_sync: Option<bool>,
+        within: Option<&GtidSet>,
+    ) -> Result<(), Failed> {
+        let version = self.version();
+        let seen = self.quick_look().await?;
+        check_movable(&seen, source, within)?;
+        let had = seen.channels.first();
+        let account = self.account_for(source, had).await?;
+        let template = if had.is_none() { self.inventory().template(source) } else { None };
+        let how = self.channel_for(source, &seen, template.as_ref()).await?;
+        if how.live {
+            self.stop_receiver_alone(&seen).await?;
+        } else {
+            self.stop_drained(&seen).await?;
+        }
+        if had.is_none() && self.is_mariadb() {
+            self.say("start at the own end", change::MARIADB_START_AT_OWN_END).await?;
+        }
+        let options = template.map(|template| template.options).unwrap_or_default();
+        let text = change::configure(version, &how, account.as_ref().map(Account::credentials), &options);
+        self.say("change the source", &text).await.map_err(Failed::without_secrets)?;
+        if let Some(names) = self.own_channels.as_mut().filter(|names| names.is_empty()) {
+            names.push(how.channel);
+        }
+        if let Some(on) = semi_sync {
+            self.semi_sync_replica(on).await?;
+        }
+        self.start_threads(if how.live { Threads::Receiver } else { Threads::Both }).await
+    }
+
+    /// The account to store in the channel; `None` keeps its own. A working account is only replaced by one that `source` accepts.
+    async fn account_for(&self, source: &ServerAddr, had: Option<&Channel>) -> Result<Option<Account>, Failed> {
+        let secret = self.options.replication.clone().filter(|account| login::fits(account, self.version()));
+        let shown = self.inventory().shown_account().as_deref().cloned();
+        let denied =
+            |channel: &Channel| channel.receiver_error.as_ref().is_some_and(|error| error.code == ACCESS_DENIED);
+        let works = had.is_some_and(|channel| channel.setup.user.as_deref() != Some("") && !denied(channel));
+        match secret {
+            Some(secret) if !works && shown.is_none() || self.accepts(source, &secret, had).await => Ok(Some(secret)),
+            _ if works || shown.is_none() && had.is_some() => Ok(None),
+            _ if shown.is_some() => Ok(shown),
+            _ => Err(Failed::Precondition(
+                "it has no replication account, the Secret has no usable replication-username, and no replica shows one".to_owned(),
+            )),
+        }
+    }
+
+    async fn accepts(&self, source: &ServerAddr, account: &Account, channel: Option<&Channel>) -> bool {
+        // The watch tries accounts with Baton's own TLS. Another user may require TLS where the channel has none.
+        let in_clear = channel.is_some_and(|it| {
+            !it.tls && it.setup.user.as_ref().is_some_and(|user| !user.is_empty() && *user != account.user)
+        });
+        let tried = self.inventory().trial(source, account).map(|trial| trial.refusal.is_none());
+        if let Some(accepted) = tried.filter(|accepted| !accepted || !in_clear) {
+            return accepted;
+        }
+        let mut options = self.options.clone();
+        if in_clear {
+            options.tls = Tls::new(TlsMode::Disabled, None, None, BTreeMap::new());
+        }
+        let budget_ms = TRIAL_MS.min(left_ms(self.until) / 3);
+        let known = super::super::session::Known::default();
+        matches!(login::refusal((source, self.version()), account, &options, &known, budget_ms).await, Ok(None))
+    }
+
+    async fn channel_for(
+        &mut self,
+        source: &ServerAddr,
+        seen: &Observation,
+        template: Option<&Definition>,
+    ) -> Result<Repoint, Failed> {
+        let had = seen.channels.first();
+        let (tls, model_source) = match had {
+            Some(channel) => self.existing_tls(&channel.name).await?,
+            None => (self.new_tls(source, template).await?, template.and_then(|template| template.source.clone())),
+        };
+        let source =
+            if tls.on && tls.verify { self.certified_address(source, model_source.as_ref()) } else { source.clone() };
+        let host_len_max = self.version().source_host_len_max();
+        if source.host().len() > host_len_max {
+            return Err(Failed::Precondition(format!(
+                "it would cut the host name {} at {host_len_max} characters; name that server by a shorter name or its IP address",
+                source.host()
+            )));
+        }
+        // A replica that gets fewer heartbeats than its timeout needs reconnects all the time.
+        let often_ms = self.options.heartbeat_ms.min(seen.settings.net_timeout_s.max(1) * 500);
+        let wanted_name = template.map(|template| template.name.as_str()).unwrap_or_default();
+        Ok(Repoint {
+            channel: had
+                .map_or_else(|| self.free_channel_name(seen, wanted_name, "baton"), |had| Ok(had.name.clone()))?,
+            live: seen.repoints_live(),
+            source,
+            tls,
+            heartbeat_ms: had
+                .and_then(|channel| channel.heartbeat_interval_ms)
+                .filter(|ms| *ms > 0)
+                .unwrap_or(often_ms),
+            connect_retry_s: had.map_or(1, |channel| channel.connect_retry_s.max(1)),
+            retry_count: had.map_or(86_400, |channel| channel.retry_count),
+        })
+    }
+
+    /// `wanted` if no channel has that name, else the first free name that begins with `prefix`.
+    pub(super) fn free_channel_name(&self, seen: &Observation, wanted: &str, prefix: &str) -> Result<String, Failed> {
+        let channels = || seen.channels.iter().chain(&seen.outside.channels);
+        if !self.version().has_channels() && !self.is_mariadb() {
+            let taken = channels().next().map(|channel| format!("it supports one channel and has {}", channel.label()));
+            return taken.map_or(Ok(String::new()), |reason| Err(Failed::Precondition(reason)));
+        }
+        let numbered = (2..channels().count() + 2).map(|number| format!("{prefix}{number}"));
+        let mut names = [wanted.to_owned(), prefix.to_owned()].into_iter().chain(numbered);
+        Ok(names.find(|name| channels().all(|channel| channel.name != *name)).unwrap_or_default())
+    }
+
+    /// The TLS options of a channel, and its source as it is configured.
+    async fn existing_tls(&mut self, channel: &str) -> Result<(ChannelTls, Option<ServerAddr>), Failed> {
+        let rows = self.ask("read the channel", &dialect::look::channels(self.version())).await?;
+        let row = rows.iter().find(|row| definition::name(row) == channel);
+        let row =
+            row.ok_or_else(|| Failed::Precondition(format!("its channel '{channel}' was removed a moment ago")))?;
+        Ok((definition::tls(row), definition::source(row)))
+    }
+
+    /// TLS for a new channel: a sibling's if that uses TLS, else what `spec.tls` or the source demands.
+    async fn new_tls(&mut self, source: &ServerAddr, template: Option<&Definition>) -> Result<ChannelTls, Failed> {
+        if let Some(template) = template.filter(|template| template.tls.on) {
+            return Ok(template.tls.clone());
+        }
+        let mode = self.options.tls.mode;
+        let verify = matches!(mode, TlsMode::VerifyCa | TlsMode::VerifyIdentity);
+        let required = self.inventory().survey(source).is_some_and(|survey| survey.requires_tls);
+        // The CA of spec.tls is a file of the operator's; the server can only check with one of its own.
+        let ca = if verify { self.ask("read ssl_ca", dialect::SSL_CA).await? } else { Vec::new() };
+        let ca = ca.first().and_then(|row| Named(row).text(&["ssl_ca"])).filter(|ca| !ca.is_empty());
+        if verify && ca.is_none() {
+            return Err(Failed::Precondition("it has no ssl_ca to verify its source with".to_owned()));
+        }
+        Ok(ChannelTls {
+            on: verify || required || mode == TlsMode::Required,
+            verify: mode == TlsMode::VerifyIdentity,
+            files: ca.map(|ca| ("CA", ca)).into_iter().collect(),
+            versions: None,
+        })
+    }
+
+    /// The address of a pod for a channel that verifies the host name. A certificate has the pod's DNS name and not its IP address.
+    fn certified_address(&self, source: &ServerAddr, model: Option<&ServerAddr>) -> ServerAddr {
+        let name = self.options.tls.names.get(source).map(|name| spell_like(name, model.map(ServerAddr::host)));
+        name.and_then(|name| ServerAddr::new(&name, source.port()).ok()).unwrap_or_else(|| source.clone())
+    }
+}
+
+/// A pod's DNS name with as much of its domain as `model`, a sibling pod's name that is known to pass verification.
+fn spell_like(name: &str, model: Option<&str>) -> String {
+    let pod = name.split('.').next().unwrap_or(name);
+    let spelled = model.and_then(|model| model.split_once('.')).map(|(_, domain)| format!("{pod}.{domain}"));
+    spelled.filter(|spelled| is_same_dns_name(spelled, name)).unwrap_or_else(|| name.to_owned())
+}
+
+fn check_movable(seen: &Observation, source: &ServerAddr, within: Option<&GtidSet>) -> Result<(), Failed> {
+    let more = within.map_or(0, |set| seen.total().subtract(set).count());
+    let reason = match seen.channels.as_slice() {
+        _ if more > 0 => format!("it has {more} transactions that {source} has not"),
+        [first, second, ..] => {
+            format!("it has channels {:?} and {:?}: which to repoint is unknown", first.name, second.name)
+        }
+        _ => return Ok(()),
+    };
+    Err(Failed::Precondition(reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::spell_like;
+
+    #[test]
+    fn a_pod_name_is_spelled_like_the_name_that_the_channel_verified() {
+        let name = "db-1.db.shop.svc";
+        assert_eq!(spell_like(name, Some("db-0.db")), "db-1.db");
+        assert_eq!(spell_like(name, Some("db-0.db.shop.svc.cluster.local")), "db-1.db.shop.svc.cluster.local");
+        for other in [Some("10.0.0.1"), Some("primary.example.com"), None] {
+            assert_eq!(spell_like(name, other), name);
+        }
+    }
+}

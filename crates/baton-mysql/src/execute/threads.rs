@@ -1,0 +1,177 @@
+//! Starts and stops replication threads: those of this cluster's channels only, and with an account where the channel has none.
+
+use super::{
+    super::{
+        definition::Definition,
+        dialect::change::{self, Threads},
+        login,
+        options::Account,
+    },
+    work::{Failed, Work},
+};
+use baton_core::observation::{Channel, Receiver};
+
+impl Work<'_> {
+    /// The statement that stops threads of this cluster's channels.
+    pub(super) fn stop_text(&self, which: Threads) -> String {
+        change::stop(self.version(), which, self.own_channels.as_deref())
+    }
+
+    pub(super) async fn stop_threads(&mut self, which: Threads) -> Result<(), Failed> {
+        let what = match which {
+            Threads::Receiver => "stop receiver",
+            Threads::Applier => "stop applier",
+            Threads::Both => "stop replication",
+        };
+        self.switch_threads(what, &self.stop_text(which)).await
+    }
+
+    pub(super) async fn start_threads(&mut self, which: Threads) -> Result<(), Failed> {
+        let what = match which {
+            Threads::Receiver => "start receiver",
+            Threads::Applier => "start applier",
+            Threads::Both => "start replication",
+        };
+        let account = if which == Threads::Applier { None } else { self.start_account().await? };
+        let text = change::start(
+            self.version(),
+            which,
+            self.own_channels.as_deref(),
+            account.as_ref().map(Account::credentials),
+        );
+        let started = self.switch_threads(what, &text).await;
+        if account.is_some() { started.map_err(Failed::without_secrets) } else { started }
+    }
+
+    /// Executes a statement about replication threads. A server without a channel has nothing to do.
+    pub(super) async fn switch_threads(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
+        match self.say(what, text).await {
+            // Already running or stopped (MariaDB and old versions).
+            Err(Failed::Refused(_, error)) if matches!(error.code, Some(1199 | 1254 | 1255)) => Ok(()),
+            // Servers have several numbers for "not configured".
+            Err(Failed::Refused(_, _)) if self.look().await?.channels.is_empty() => Ok(()),
+            other => other,
+        }
+    }
+
+    /// The surveyed definitions of this cluster's channels.
+    fn own_definitions(&self) -> Vec<&Definition> {
+        let channels = self.ready.kept.beside.survey.iter().flat_map(|survey| &survey.channels);
+        channels.filter(|channel| !self.scope.is_outside(self.addr, &channel.name, channel.source.as_ref())).collect()
+    }
+
+    /// The account for a receiver that cannot use a stored one: the Secret's if it works, else a sibling's, else the Secret's.
+    fn spare_account(&self) -> Option<Account> {
+        let secret = self.options.replication.as_ref().filter(|account| login::fits(account, self.version()));
+        let inventory = self.inventory();
+        let accepted = secret.filter(|account| inventory.is_accepted(account)).cloned();
+        accepted.or_else(|| inventory.shown_account().as_deref().cloned()).or_else(|| secret.cloned())
+    }
+
+    /// Whether the stored password was changed on the source after the receiver connected.
+    fn stored_password_is_outdated(&self) -> bool {
+        let inventory = self.inventory();
+        let outdated = |channel: &&Definition| {
+            let stored = Account { user: channel.user.clone(), password: channel.password()?.clone() };
+            Some(
+                inventory.trial(channel.source.as_ref()?, &stored)?.refusal.is_some()
+                    && !inventory.is_accepted(&stored),
+            )
+        };
+        let replaced = self.options.replication.as_ref().is_some_and(|secret| inventory.is_accepted(secret));
+        replaced && self.own_definitions().iter().any(|channel| outdated(channel) == Some(true))
+    }
+
+    /// Whether `START REPLICA` is known to work without an account, or there is none to give it.
+    fn starts_as_it_is(&self) -> bool {
+        let own = self.own_definitions();
+        let stored =
+            !own.is_empty() && own.iter().all(|channel| channel.stored.is_some() && !channel.lacks_stored_account());
+        self.is_mariadb() || stored && !self.stored_password_is_outdated() || self.spare_account().is_none()
+    }
+
+    /// The account that `START REPLICA` needs. A stopped channel shows whether it has one of its own.
+    async fn start_account(&mut self) -> Result<Option<Account>, Failed> {
+        if self.starts_as_it_is() {
+            return Ok(None);
+        }
+        let seen = self.quick_look().await?;
+        let forgotten = seen.channels.iter().any(|channel| channel.setup.user.as_deref() == Some(""));
+        Ok(self.spare_account().filter(|_| forgotten || self.stored_password_is_outdated()))
+    }
+
+    /// Fails if a receiver is known not to start again once it is stopped.
+    pub(super) fn check_restartable(&self) -> Result<(), Failed> {
+        if self.own_definitions().iter().any(|channel| channel.lacks_stored_account()) && self.spare_account().is_none()
+        {
+            let reason = "its receiver would not start again: the account was given to START REPLICA, and the Secret has no \
+                          replication-username";
+            return Err(Failed::Precondition(reason.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Stops the receivers. MariaDB discards its relay logs when a thread starts while both are stopped, so an applier that a user
+    /// stopped is started while the receiver still runs.
+    pub(super) async fn stop_receiver(&mut self) -> Result<(), Failed> {
+        if self.is_mariadb() {
+            let seen = self.look().await?;
+            let idle = |channel: &Channel| !channel.applier_running && channel.applier_error.is_none();
+            if seen.channels.iter().any(|channel| idle(channel) && channel.receiver != Receiver::Stopped) {
+                self.start_threads(Threads::Applier).await?;
+            }
+        }
+        self.stop_threads(Threads::Receiver).await
+    }
+
+    /// Restarts the receivers. Where possible both statements are sent at once, so that an operator that dies in between does not
+    /// leave them stopped. On MariaDB that could cost relay logs.
+    pub(super) async fn restart_receiver(&mut self) -> Result<(), Failed> {
+        self.check_restartable()?;
+        if self.is_mariadb() {
+            self.stop_receiver().await?;
+            // MariaDB may fetch unapplied transactions again, and the source may be gone by then.
+            self.wait_drained().await?;
+            return self.start(Threads::Receiver).await;
+        }
+        let account = self.spare_account().filter(|_| self.stored_password_is_outdated());
+        let start = change::start(
+            self.version(),
+            Threads::Receiver,
+            self.own_channels.as_deref(),
+            account.as_ref().map(Account::credentials),
+        );
+        let text = format!("{}; {start}", self.stop_text(Threads::Receiver));
+        self.switch_threads("restart receiver", &text).await.map_err(Failed::without_secrets)?;
+        if account.is_none() && self.start_account().await?.is_some() {
+            // The channel forgot its account when it stopped. The receiver that is failing for that reason may still be running.
+            self.stop_threads(Threads::Receiver).await?;
+            self.start_threads(Threads::Receiver).await?;
+        }
+        Ok(())
+    }
+
+    /// Starts threads, unless that would cost relay logs.
+    pub(super) async fn start(&mut self, which: Threads) -> Result<(), Failed> {
+        self.keep_relay_logs(false).await?;
+        self.start_threads(which).await
+    }
+
+    /// Fails if MariaDB would discard unapplied transactions, because a thread would start while both are stopped. `restart`: the
+    /// receivers will be stopped first, which leaves an applier stopped that met an error.
+    pub(super) async fn keep_relay_logs(&mut self, restart: bool) -> Result<(), Failed> {
+        if !self.is_mariadb() {
+            return Ok(());
+        }
+        let seen = self.look().await?;
+        let discards = |channel: &Channel| {
+            let stopped = channel.receiver == Receiver::Stopped || restart && channel.applier_error.is_some();
+            stopped && !channel.applier_running && !channel.drained(&seen.executed)
+        };
+        if seen.channels.iter().any(discards) {
+            let reason = "its applier is stopped: starting a thread would discard what is not applied";
+            return Err(Failed::Precondition(reason.to_owned()));
+        }
+        Ok(())
+    }
+}

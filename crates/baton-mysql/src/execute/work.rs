@@ -1,0 +1,240 @@
+//! One action under way on one session: what it may use, how it speaks, and the actions that are one
+//! statement or two.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use mysql_async::Row;
+use tokio::time::{Duration, Instant};
+
+use super::{
+    super::{
+        dialect::{
+            SemiSyncWords,
+            change::{self, Threads},
+            errant, reign,
+        },
+        error::SessionError,
+        look::{self, Glance},
+        options::Options,
+        rows::Named,
+    },
+    Ready, Slot,
+    inventory::Inventory,
+    left_ms,
+};
+use baton_core::{
+    id::ServerAddr,
+    observation::{FailureKind, Lock, Observation},
+    snapshot::scope::Scope,
+    step::Action,
+    time::Mono,
+    version::{Flavor, Version},
+};
+
+/// Why an action came to nothing.
+#[derive(Debug)]
+pub(super) enum Failed {
+    /// No answer, or none that can be used.
+    Session(SessionError),
+    /// The same on the session for writing: the other one is still good.
+    Writer(SessionError),
+    /// The server refused the named statement.
+    Refused(&'static str, SessionError),
+    /// Something did not hold; nothing was done.
+    Precondition(String),
+    /// A write waited for another session's lock and was cancelled.
+    Locked(Lock),
+}
+
+impl Failed {
+    /// Removes the server's message if it may quote a password: a syntax error, or a value that is too long.
+    pub(super) fn without_secrets(self) -> Self {
+        match self {
+            Self::Refused(what, error) if matches!(error.code, Some(1064 | 1470 | 1525)) => {
+                Self::Refused(what, error.without_words())
+            }
+            other => other,
+        }
+    }
+}
+
+impl From<SessionError> for Failed {
+    fn from(error: SessionError) -> Self {
+        Self::Session(error)
+    }
+}
+
+/// One action under way: the session, the server's words and what is left of the budget.
+pub(super) struct Work<'a> {
+    pub(super) addr: &'a ServerAddr,
+    pub(super) ready: &'a mut Ready,
+    pub(super) slot: &'a mut Slot,
+    pub(super) options: &'a Options,
+    pub(super) inventory: &'a Mutex<Inventory>,
+    pub(super) scope: Arc<Scope>,
+    /// Names of this cluster's channels at the last probe; `None` if the server has no others.
+    pub(super) own_channels: Option<Vec<String>>,
+    pub(super) until: Instant,
+    /// When the action was asked for.
+    pub(super) begun: Instant,
+    pub(super) now: Arc<dyn Fn() -> Mono + Send + Sync>,
+}
+
+impl Work<'_> {
+    pub(super) fn version(&self) -> Version {
+        self.ready.session.version
+    }
+
+    pub(super) fn inventory(&self) -> MutexGuard<'_, Inventory> {
+        self.inventory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn is_mariadb(&self) -> bool {
+        self.version().flavor == Flavor::MariaDb
+    }
+
+    pub(super) async fn run(&mut self, action: &Action) -> Result<Box<Observation>, Failed> {
+        let version = self.version();
+        match action {
+            Action::Look => {}
+            Action::StopReceiver => self.stop_receiver().await?,
+            Action::StartReceiver => self.start(Threads::Receiver).await?,
+            Action::RestartReceiver => {
+                self.keep_relay_logs(true).await?;
+                self.restart_receiver().await?;
+            }
+            Action::StartApplier => self.start(Threads::Applier).await?,
+            Action::StartReplication => self.start(Threads::Both).await?,
+            Action::StopReplication => self.stop_replication().await?,
+            Action::WaitApplied { set, wait_ms } => {
+                let wait_ms = (*wait_ms).min(left_ms(self.until));
+                self.ask("wait for the applier", &change::wait_applied(version, set, wait_ms)).await?;
+            }
+            Action::Fence => {
+                self.fence().await?;
+                self.demote_events().await;
+                self.stop_feeds().await?;
+            }
+            Action::SetReadOnly => {
+                self.say("set read only", &reign::read_only(version)).await?;
+                if let Some(text) = reign::offline(version, false) {
+                    self.say("end offline mode", &text).await?;
+                }
+            }
+            Action::BlockWrites => self.block_writes().await?,
+            Action::SemiSyncSource { on, wait_count } => self.semi_sync_source(*on, *wait_count).await?,
+            Action::LosslessSemiSync { acks, on } => self.lossless_semi_sync(*acks, *on).await?,
+            Action::Acknowledge { on } => self.acknowledge(*on).await?,
+            Action::LoadSemiSync => self.load_semi_sync().await?,
+            Action::EmptyCommit => self.empty_commit().await?,
+            Action::AllowConnections { more } => self.say("allow connections", &change::connections(*more)).await?,
+            Action::SemiSyncReplica { on } => self.semi_sync_replica(*on).await?,
+            Action::Claim { epoch, valid_ms } => self.claim(*epoch, *valid_ms).await?,
+            Action::WriteEpoch { epoch, old_primary, wait_ms } => {
+                self.write_epoch(*epoch, old_primary.as_ref(), *wait_ms).await?;
+            }
+            Action::Unfence => return self.unfence().await,
+            Action::ForgetSource => self.forget_source().await?,
+            Action::Repoint { source, semi_sync } => Box::pin(self.repoint(source, *semi_sync, None)).await?,
+            Action::Join { source, has } => Box::pin(self.repoint(source, Some(true), Some(has))).await?,
+            Action::SkipTransaction => self.skip_transaction().await?,
+            Action::InjectEmpty { set } => self.inject_empty(set).await?,
+            Action::ResetGtids { from, to } => self.reset_gtids(from, to).await?,
+            Action::PurgeBinaryLogs { to } => self.say("purge binary logs", &errant::purge(to)).await?,
+            Action::FlushBinaryLogs { to } => self.flush_binary_logs(to.as_deref()).await?,
+            Action::StartFeed { source } => Box::pin(self.start_feed(source)).await?,
+            Action::ReleaseFeed { source } => self.release_feed(source).await?,
+            Action::RestoreEvents { events } => self.restore_events(events).await?,
+            Action::DisableEvents { events } => self.disable_events(events).await?,
+            Action::DelayReplication { seconds } => self.delay(*seconds).await?,
+            Action::EnforceReplicationSettings { heartbeat_ms, net_timeout_s } => {
+                self.enforce(*heartbeat_ms, *net_timeout_s).await?;
+            }
+        }
+        // Clients may be waiting, and what these change is in the shortest look.
+        let short = matches!(
+            action,
+            Action::BlockWrites | Action::WaitApplied { .. } | Action::Claim { .. } | Action::WriteEpoch { .. }
+        );
+        Ok(if short { self.quick_look().await? } else { self.look().await? })
+    }
+
+    /// A complete look in this session.
+    pub(super) async fn look(&mut self) -> Result<Box<Observation>, SessionError> {
+        self.glance(true).await
+    }
+
+    /// A look within an action; what changes rarely is as it was.
+    pub(super) async fn quick_look(&mut self) -> Result<Box<Observation>, SessionError> {
+        let whole = self.version().names_half_received();
+        self.glance(whole).await
+    }
+
+    async fn glance(&mut self, slow: bool) -> Result<Box<Observation>, SessionError> {
+        let now = Arc::clone(&self.now);
+        let glance = Glance { slow, budget_ms: left_ms(self.until), ..Glance::default() };
+        let Ready { session, kept, .. } = &mut *self.ready;
+        let mut seen = look::take(session, kept, glance, move || now()).await?;
+        self.scope.apply(self.addr, &mut seen);
+        let names = || seen.channels.iter().map(|channel| channel.name.clone()).collect();
+        self.own_channels = (!seen.outside.channels.is_empty()).then(names);
+        Ok(seen)
+    }
+
+    /// Says something that changes something; a refusal names the statement, never its text. It happens within the
+    /// time or not at all ([`Session::change`]).
+    ///
+    /// [`Session::change`]: super::super::session::Session::change
+    pub(super) async fn say(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
+        self.in_time(what)?;
+        self.ready.session.change(what, text, self.until).await.map_err(|error| refused(what, error))
+    }
+
+    /// The same for what is better done late than never.
+    pub(super) async fn insist(&mut self, what: &'static str, text: &str, late: Duration) -> Result<(), Failed> {
+        self.in_time(what)?;
+        let latest = self.until + late;
+        self.ready.session.insist(what, text, self.until, latest).await.map_err(|error| refused(what, error))
+    }
+
+    /// Fails when the time is over: a statement is sent whether its answer is awaited or not, and a process
+    /// that was frozen must not say what it had to say to a server that somebody else works on by now.
+    pub(super) fn in_time(&self, what: &str) -> Result<(), SessionError> {
+        let in_time = Instant::now() < self.until;
+        in_time.then_some(()).ok_or_else(|| SessionError::new(FailureKind::Silent, &format!("too late to {what}")))
+    }
+
+    /// Asks for rows.
+    pub(super) async fn ask(&mut self, what: &'static str, text: &str) -> Result<Vec<Row>, Failed> {
+        self.in_time(what)?;
+        let results = self.ready.session.query(what, text, 1, left_ms(self.until)).await;
+        Ok(results.map_err(|error| refused(what, error))?.into_iter().flatten().collect())
+    }
+
+    /// Says something that a server may not know.
+    pub(super) async fn say_if_known(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
+        match self.say(what, text).await {
+            Err(Failed::Refused(_, error)) if error.code == Some(1193) => Ok(()),
+            other => other,
+        }
+    }
+
+    /// The words of the semi-sync plugins; `None`: there are none.
+    pub(super) fn words(&self) -> Option<SemiSyncWords> {
+        self.ready.kept.words()
+    }
+
+    /// Numbers in the column `id`.
+    pub(super) async fn ids(&mut self, what: &'static str, text: &str) -> Result<Vec<u64>, Failed> {
+        let rows = self.ask(what, text).await?;
+        Ok(rows.iter().filter_map(|row| Named(row).number(&["id"])).collect())
+    }
+}
+
+/// An answer of the server is a refusal; anything else leaves open what happened.
+pub(super) fn refused(what: &'static str, error: SessionError) -> Failed {
+    if error.came_too_late() {
+        return Failed::Precondition(format!("by its own clock it was too late to {what}"));
+    }
+    if error.code.is_some() { Failed::Refused(what, error) } else { Failed::Session(error) }
+}

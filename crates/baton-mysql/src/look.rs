@@ -1,0 +1,448 @@
+//! One look: asks, reads the answer by name, keeps what is asked for only now and then.
+
+mod channels;
+pub(super) mod processes;
+mod semi_sync;
+mod sets;
+mod setup;
+mod texts;
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use mysql_async::Row;
+
+use self::{processes::Process, sets::Sets, texts::Texts};
+use super::{
+    account,
+    checkup::Checkup,
+    dialect::{
+        SemiSyncWords,
+        look::{Ask, LookText, Part},
+    },
+    error::SessionError,
+    login::Trial,
+    rows::{Named, pair},
+    session::Session,
+    survey::Survey,
+};
+use baton_core::{
+    gtid::GtidSet,
+    id::ServerAddr,
+    observation::{
+        BinlogFormat, Commits, Downstream, Facts, Failure, FailureKind, GtidMode, Holder, HolderKind, Identity, Lock,
+        Observation, Outside, Settings,
+    },
+    time::Mono,
+    version::{Flavor, Version},
+};
+
+/// Replicas read from one server at most.
+const DOWNSTREAM_MAX: usize = 200;
+
+/// What is found out beside the looks, on connections of its own.
+#[derive(Debug, Clone, Default)]
+pub struct Beside {
+    /// Answers of the user's queries.
+    pub facts: Facts,
+    /// Why new connections are not taken.
+    pub refuses_new: Option<Failure>,
+    /// What is asked now and then.
+    pub checkup: Checkup,
+    /// The account that it replicates with.
+    pub account: account::Found,
+    /// Its configuration; `None` until the first survey.
+    pub survey: Option<Arc<Survey>>,
+    /// Results of logging in to it with the replication accounts.
+    pub trials: Vec<Trial>,
+    /// The connection that holds its owner lock for another `MysqlCluster`.
+    pub other_owner: Option<u64>,
+    /// Length of its host name.
+    pub host_len: usize,
+    /// The name in its certificate, if it is a pod with a stable name.
+    pub certificate_name: Option<String>,
+    /// The Secret has a replication account.
+    pub secret_account: bool,
+    /// The TLS error because of which the newest connection fell back to plaintext.
+    pub tls_fallback: Option<String>,
+}
+
+/// What was read with the newest slow look.
+#[derive(Debug, Clone, Default)]
+pub struct Kept {
+    /// Semi-sync variables by name.
+    semi_sync: Vec<(String, String)>,
+    status: Vec<(String, String)>,
+    intervals: Vec<(String, u64)>,
+    downstream: Vec<Downstream>,
+    binlog_readers: BTreeSet<String>,
+    registered: Option<Vec<Downstream>>,
+    lock: Option<Lock>,
+    /// UUIDs of connections that acknowledge, one for each; empty where a replica did not say its own.
+    acknowledging: Vec<String>,
+    /// How many were counted right after they were listed.
+    clients_after: Option<u32>,
+    commits: Option<Commits>,
+    /// `Uptime` when it was first read, and the time of that probe. It stays fixed so that equal probes compare equal.
+    uptime: Option<(u64, Mono)>,
+    /// What is found out beside the looks.
+    pub beside: Beside,
+    sets: Sets,
+    texts: Texts,
+    /// A slow look was taken on this connection.
+    pub filled: bool,
+    /// Parts that this account may not read.
+    pub denied: Vec<Part>,
+}
+
+impl Kept {
+    /// The lock that the last complete probe showed.
+    pub(crate) fn lock(&self) -> Option<Lock> {
+        self.lock
+    }
+
+    /// The words the server's semi-sync plugins use; `None`: there are none.
+    #[must_use]
+    pub fn words(&self) -> Option<SemiSyncWords> {
+        let has = |prefix: &str| self.semi_sync.iter().any(|(name, _)| name.starts_with(prefix));
+        if has("rpl_semi_sync_source_") || has("rpl_semi_sync_replica_") {
+            Some(SemiSyncWords::SourceReplica)
+        } else if has("rpl_semi_sync_master_") || has("rpl_semi_sync_slave_") {
+            Some(SemiSyncWords::MasterSlave)
+        } else {
+            None
+        }
+    }
+}
+
+/// One look: what it asks beyond the ordinary, and how long it may take.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Glance {
+    /// Also what changes rarely or costs more; else that is as it was in the last slow look.
+    pub slow: bool,
+    /// Also `SHOW REPLICAS`.
+    pub replica_hosts: bool,
+    /// Also commits under way.
+    pub commits: bool,
+    /// Also who would hold it up, or lose a transaction, if it were to refuse writes.
+    pub holders: bool,
+    /// The server waits that long first.
+    pub pause_ms: Option<u64>,
+    /// Longest time to the complete answer, the pause not counted.
+    pub budget_ms: u64,
+}
+
+/// Looks at the server. A part that the account may not read is left out from then on, so that a
+/// missing privilege costs that part and not the look.
+///
+/// # Errors
+/// [`SessionError`]; after `Silent` the session must be dropped.
+pub async fn take(
+    session: &mut Session,
+    kept: &mut Kept,
+    glance: Glance,
+    now: impl Fn() -> Mono,
+) -> Result<Box<Observation>, SessionError> {
+    let pause_ms = glance.pause_ms.unwrap_or_default();
+    loop {
+        let names = if glance.slow { semi_sync::all_names(&kept.semi_sync) } else { Vec::new() };
+        let asked = kept.texts.get(Ask {
+            version: session.version,
+            performance_schema: session.performance_schema,
+            slow: glance.slow,
+            replica_hosts: glance.replica_hosts,
+            commits: glance.commits,
+            holders: glance.holders,
+            pause_ms: glance.pause_ms,
+            denied: &kept.denied,
+            semi_sync: &names,
+        });
+        let started = now();
+        let LookText { text, parts } = &*asked;
+        let results = session.query("a look", text, parts.len(), glance.budget_ms.saturating_add(pause_ms)).await;
+        let results = match results {
+            Err(error) if error.lacks_privilege() => {
+                let part = parts.get(error.answered).copied().filter(|part| part.optional()).ok_or(error)?;
+                if part == Part::SemiSyncVariables && !names.is_empty() {
+                    // A plugin was unloaded, and with it went its variables.
+                    (kept.semi_sync, kept.texts) = (Vec::new(), Texts::default());
+                } else {
+                    kept.denied.push(part);
+                }
+                continue;
+            }
+            results => results?,
+        };
+        let at = now();
+        let answer = Answer { version: session.version, results: parts.iter().copied().zip(results).collect() };
+        answer.keep(kept, glance);
+        kept.sets.turn();
+        kept.filled |= glance.slow;
+        let mut seen = answer.observation(kept, at, at.since_ms(started).saturating_sub(pause_ms))?;
+        seen.setup.started = session.started;
+        let uptime = || kept.status.iter().find(|(name, _)| name == "uptime")?.1.parse().ok();
+        kept.uptime = kept.uptime.or_else(|| Some((uptime()?, at)));
+        seen.setup.uptime = kept.uptime;
+        seen.setup.tls_fallback = session.tls_fallback.clone().or_else(|| kept.beside.tls_fallback.clone());
+        session
+            .passwords
+            .scrub(&mut seen, kept.beside.survey.as_ref().map_or(&[], |survey| survey.channels.as_slice()));
+        seen.holders = glance.holders.then(|| answer.holders());
+        return Ok(seen);
+    }
+}
+
+struct Answer {
+    version: Version,
+    results: Vec<(Part, Vec<Row>)>,
+}
+
+impl Answer {
+    fn rows(&self, part: Part) -> &[Row] {
+        self.results.iter().find(|(found, _)| *found == part).map(|(_, rows)| rows.as_slice()).unwrap_or_default()
+    }
+
+    fn keep(&self, kept: &mut Kept, glance: Glance) {
+        let status: Vec<_> = self.rows(Part::Status).iter().filter_map(pair).collect();
+        if !status.is_empty() {
+            kept.status = status;
+        }
+        if !glance.slow {
+            return;
+        }
+        kept.semi_sync = self.rows(Part::SemiSyncVariables).iter().filter_map(pair).collect();
+        let interval = |row: &Row| {
+            let row = Named(row);
+            let seconds: f64 = row.number(&["HEARTBEAT_INTERVAL"])?;
+            Some((row.text(&["CHANNEL_NAME"]).unwrap_or_default(), channels::seconds_to_ms(seconds)))
+        };
+        kept.intervals = self.rows(Part::Intervals).iter().filter_map(interval).collect();
+        (kept.downstream, kept.binlog_readers) = self.downstream(glance.replica_hosts);
+        kept.registered = self.registered();
+        kept.lock = self.lock();
+        kept.commits = self.commits();
+        kept.clients_after = self.rows(Part::Clients).iter().filter_map(pair).find_map(|(_, value)| value.parse().ok());
+        let acknowledging = |row: &Row| {
+            let row = Named(row);
+            row.flag(&["acknowledges"])?.then(|| row.text(&["uuid"]).unwrap_or_default())
+        };
+        kept.acknowledging = self.dumps().filter_map(acknowledging).collect();
+    }
+
+    /// One row for each connection that reads the binary log. Of two rows for a thread, one that acknowledges is kept.
+    fn dumps(&self) -> impl Iterator<Item = &Row> {
+        let mut rows: Vec<_> = self.rows(Part::Dumps).iter().collect();
+        rows.sort_by_cached_key(|row| {
+            (Named(row).number::<u64>(&["thread"]), Named(row).flag(&["acknowledges"]) != Some(true))
+        });
+        rows.dedup_by_key(|row| Named(row).number::<u64>(&["thread"]));
+        rows.into_iter()
+    }
+
+    fn commits(&self) -> Option<Commits> {
+        if let Some(row) = self.rows(Part::Commits).first().map(Named) {
+            return Some(Commits { waiting: row.number(&["waiting"])?, binlog_writes: row.number(&["writes"]) });
+        }
+        let processes = self.rows(Part::Processes);
+        let waiting = processes.iter().filter_map(Process::read).filter(Process::commits).count();
+        (!processes.is_empty())
+            .then(|| Commits { waiting: u32::try_from(waiting).unwrap_or(u32::MAX), binlog_writes: None })
+    }
+
+    /// The registered replicas, if the connections come from `SHOW PROCESSLIST`. A client that registers no port is not a server.
+    fn registered(&self) -> Option<Vec<Downstream>> {
+        let was_read = |part| self.results.iter().any(|(found, _)| *found == part);
+        let replica = |row: Named<'_>| Downstream {
+            host: row.text(&["Host"]).unwrap_or_default(),
+            port: row.number(&["Port"]),
+            server_id: row.number(&["Server_Id"]),
+            uuid: None,
+        };
+        let rows = self.rows(Part::ReplicaHosts);
+        (was_read(Part::Processes) && was_read(Part::ReplicaHosts) && rows.len() <= DOWNSTREAM_MAX).then(|| {
+            let mut all: Vec<_> = rows.iter().map(Named).map(replica).filter(|it| it.port != Some(0)).collect();
+            all.sort();
+            all
+        })
+    }
+
+    /// The replicas that the server lists, and the hosts of the other clients that read its binary log. `replica_hosts`: include
+    /// the replicas in `SHOW REPLICAS`.
+    fn downstream(&self, replica_hosts: bool) -> (Vec<Downstream>, BTreeSet<String>) {
+        let dump = |row: &Row| {
+            let host = host_part(&Named(row).text(&["host"])?);
+            Some(Downstream { host, port: None, server_id: None, uuid: Named(row).text(&["uuid"]) })
+        };
+        let registered = |row: &Row| {
+            let row = Named(row);
+            let uuid = row.text(&["Replica_UUID", "Slave_UUID"]);
+            // A replica without report_host registers its port alone.
+            let connected_from =
+                || self.dumps().filter_map(dump).find(|it| uuid.is_some() && it.uuid == uuid).map(|it| it.host);
+            Some(Downstream {
+                host: row.text(&["Host"]).filter(|host| !host.is_empty()).or_else(connected_from)?,
+                port: row.number(&["Port"]),
+                server_id: row.number(&["Server_Id", "Server_id"]),
+                uuid,
+            })
+        };
+        let is_replica =
+            |row: &&Row| Named(row).flag(&["is_server"]) == Some(true) && Named(row).text(&["uuid"]).is_some();
+        let (replicas, readers): (Vec<_>, Vec<_>) = self.dumps().partition(is_replica);
+        let readers: Vec<_> = readers.into_iter().filter_map(dump).take(DOWNSTREAM_MAX).collect();
+        let dumps = replicas.into_iter().filter_map(dump);
+        let processes = self.rows(Part::Processes).iter().filter_map(Process::read).filter(Process::dumps);
+        let listed = processes.map(|process| Downstream {
+            host: host_part(&process.host),
+            port: None,
+            server_id: None,
+            uuid: None,
+        });
+        // Some readers, such as canal, register as replicas.
+        let is_reader = |host: &Downstream| {
+            readers.iter().any(|it| it.uuid.as_deref().unwrap_or_default() == host.uuid.as_deref().unwrap_or_default())
+        };
+        let hosts = self
+            .rows(Part::ReplicaHosts)
+            .iter()
+            .filter_map(registered)
+            .filter(|host| replica_hosts && !is_reader(host));
+        let mut all: Vec<_> = dumps.chain(listed).chain(hosts).take(DOWNSTREAM_MAX).collect();
+        all.sort();
+        all.dedup();
+        (all, readers.into_iter().map(|reader| reader.host).collect())
+    }
+
+    fn holders(&self) -> Vec<Holder> {
+        let uncommitted = |row: &Row| held(row, HolderKind::Uncommitted);
+        let blocking = self.rows(Part::Holders).iter().filter_map(holder);
+        blocking.chain(self.rows(Part::Uncommitted).iter().filter_map(uncommitted)).collect()
+    }
+
+    fn observation(&self, kept: &mut Kept, at: Mono, took_ms: u64) -> Result<Box<Observation>, SessionError> {
+        let unusable = |what: &str| SessionError::new(FailureKind::Statement, &format!("unusable answer: {what}"));
+        let row = self.rows(Part::Settings).first().map(Named).ok_or_else(|| unusable("no settings"))?;
+        let executed = self.executed(&row, kept).ok_or_else(|| unusable("GTID set"))?;
+        let purged = kept.sets.parse(row.text(&["gtid_purged"]).unwrap_or_default());
+        let purged = purged.ok_or_else(|| unusable("gtid_purged"))?;
+        let channels = self.channels(kept);
+        let setup = setup::read(kept, self.version, &executed);
+        Ok(Box::new(Observation {
+            at,
+            took_ms,
+            identity: self.identity(&row),
+            settings: self.settings(&row),
+            executed,
+            purged,
+            written: written(&row).ok_or_else(|| unusable("gtid_binlog_state"))?,
+            channels: channels.ok_or_else(|| unusable("replication status"))?,
+            downstream: kept.downstream.clone(),
+            semi_sync: semi_sync::read(kept),
+            commits: kept.commits,
+            facts: kept.beside.facts.clone(),
+            refuses_new: kept.beside.refuses_new.clone(),
+            lacks: owned(&kept.beside.checkup.lacks),
+            open_at_start: owned(&kept.beside.checkup.open_at_start),
+            full: kept.beside.checkup.full,
+            no_account: kept.beside.account.none(),
+            holders: None,
+            outside: Outside::default(),
+            setup,
+        }))
+    }
+
+    fn executed(&self, row: &Named<'_>, kept: &mut Kept) -> Option<GtidSet> {
+        let mut set = |name| kept.sets.parse(row.text(&[name]).unwrap_or_default());
+        match self.version.flavor {
+            Flavor::MySql => set("gtid_executed"),
+            Flavor::MariaDb => Some(set("gtid_binlog_pos")?.union(&set("gtid_slave_pos")?)),
+        }
+    }
+
+    fn identity(&self, row: &Named<'_>) -> Identity {
+        let server_id = row.number(&["server_id"]).unwrap_or_default();
+        let reported = row.text(&["report_host"]).zip(row.number(&["report_port"]));
+        Identity {
+            uuid: row.text(&["server_uuid"]).unwrap_or_else(|| format!("server-id:{server_id}")),
+            server_id,
+            version: self.version,
+            hostname: row.text(&["hostname"]).unwrap_or_default(),
+            reported: reported.and_then(|(host, port)| ServerAddr::new(&host, port).ok()),
+        }
+    }
+
+    fn settings(&self, row: &Named<'_>) -> Settings {
+        let format = row.text(&["binlog_format"]).unwrap_or_default().to_ascii_uppercase();
+        let mode = row.text(&["gtid_mode"]).unwrap_or_default().to_ascii_uppercase();
+        let flag = |name: &str| row.flag(&[name]).unwrap_or(false);
+        Settings {
+            read_only: row.text(&["read_only"]).is_some_and(|value| refuses_writes(&value)),
+            super_read_only: flag("super_read_only"),
+            offline_mode: flag("offline_mode"),
+            log_bin: flag("log_bin"),
+            log_replica_updates: flag("log_replica_updates"),
+            binlog_format: match format.as_str() {
+                "STATEMENT" => BinlogFormat::Statement,
+                "MIXED" => BinlogFormat::Mixed,
+                _ => BinlogFormat::Row,
+            },
+            gtid_mode: match mode.as_str() {
+                _ if self.version.flavor == Flavor::MariaDb => GtidMode::On,
+                "ON" => GtidMode::On,
+                "ON_PERMISSIVE" => GtidMode::OnPermissive,
+                "OFF_PERMISSIVE" => GtidMode::OffPermissive,
+                _ => GtidMode::Off,
+            },
+            relay_log_recovery: flag("relay_log_recovery"),
+            net_timeout_s: row.number(&["net_timeout"]).unwrap_or_default(),
+            durable_commits: row.number::<u32>(&["sync_binlog"]) == Some(1)
+                && row.number::<u32>(&["flush_log"]) == Some(1),
+        }
+    }
+}
+
+fn owned(texts: &[&str]) -> Vec<String> {
+    texts.iter().copied().map(str::to_owned).collect()
+}
+
+/// One row of [`reign::holders`](super::dialect::reign::holders).
+pub(super) fn holder(row: &Row) -> Option<Holder> {
+    let idle = Named(row).flag(&["idle"])?;
+    held(row, if idle { HolderKind::Locks } else { HolderKind::Writes })
+}
+
+fn held(row: &Row, kind: HolderKind) -> Option<Holder> {
+    let row = Named(row);
+    Some(Holder { id: row.number(&["id"])?, seconds: row.number(&["seconds"])?, kind })
+}
+
+/// What a value of `read_only` says: since 12.0.1 MariaDB has words for it, and more than two.
+fn refuses_writes(read_only: &str) -> bool {
+    read_only != "0" && !read_only.eq_ignore_ascii_case("off")
+}
+
+/// What MariaDB's binary log and applier say of domains and servers; empty elsewhere.
+fn written(row: &Named<'_>) -> Option<GtidSet> {
+    let state = |name| GtidSet::of_binlog_state(&row.text(&[name]).unwrap_or_default()).ok();
+    Some(state("gtid_binlog_state")?.union(&state("gtid_slave_pos")?))
+}
+
+/// The host of a process list's `host:port`; a bare one stays.
+fn host_part(text: &str) -> String {
+    match text.rsplit_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() && (!host.contains(':') || host.ends_with(']')) => {
+            host.trim_start_matches('[').trim_end_matches(']').to_owned()
+        }
+        _ => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::refuses_writes;
+
+    #[test]
+    fn every_word_for_read_only_but_off_refuses_writes() {
+        let closed = ["0", "1", "OFF", "ON", "NO_LOCK", "NO_LOCK_NO_ADMIN"].map(refuses_writes);
+        assert_eq!(closed, [false, true, false, true, true, true]);
+    }
+}

@@ -1,0 +1,486 @@
+//! One connection to one server, with a deadline on everything.
+//!
+//! A session whose deadline passed is dropped and never used again: the answer may still come, and it
+//! would be taken for the answer to something else.
+
+use std::{
+    net::IpAddr,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use mysql_async::{BinlogStream, BinlogStreamRequest, Conn, OptsBuilder, Row, SslOpts, prelude::Queryable};
+use secrecy::ExposeSecret;
+use tokio::time::{Instant, timeout};
+
+use super::{
+    dialect,
+    error::SessionError,
+    options::{Account, Networks, Options, Tls, TlsMode},
+    passwords::{self, Passwords},
+    rows,
+};
+use baton_core::{
+    id::ServerAddr,
+    observation::FailureKind,
+    rules::{Rule, holds},
+    version::{Flavor, Version},
+};
+
+/// Longest answer accepted, in bytes.
+const PACKET_MAX: usize = 16 * 1024 * 1024;
+/// Longest row in the result of a user's query, in bytes. The driver refuses a longer one when it reads the packet header.
+const USER_ROW_MAX: usize = 64 * 1024;
+/// Memory for the rows of one text of Baton's own statements, in bytes.
+const RESULT_MAX: usize = 32 * 1024 * 1024;
+/// The server ends a session that is idle for longer, in seconds.
+const IDLE_S: usize = 3600;
+
+/// Server ids under which binary logs are read.
+const READER_ID: u32 = 4_294_900_000;
+const READERS: u32 = 60_000;
+
+/// Share of a connection's budget that finding the address may take: its failure must not look like a
+/// silent server.
+const RESOLVE_SHARE: u32 = 2;
+/// How long what a connection taught is taken to hold.
+const KNOWN_FOR: Duration = Duration::from_secs(600);
+
+/// How long a mark of the server's clock is used: its clock may run faster or slower than ours. Sessions for actions are
+/// made anew more often.
+const MARKED_FOR: Duration = Duration::from_secs(15);
+/// A mark whose answer took longer is made again: what passed between the two is lost to the statements after it.
+const MARK_TOOK: Duration = Duration::from_millis(50);
+/// Attempts at a better one.
+const MARK_TRIES: u32 = 3;
+
+/// What connections to a server taught.
+#[derive(Debug, Default)]
+pub struct Known(Mutex<Lessons>);
+
+#[derive(Debug, Default)]
+struct Lessons {
+    /// Time and error of the last failed TLS handshake under `Preferred`. TLS is not tried again with every connection, because
+    /// an aborted handshake counts against the operator's host (`max_connect_errors`).
+    plain: Option<(Instant, String)>,
+    /// Where it takes administrators when it has no connection left, and when it was asked.
+    admin: Option<(String, u16)>,
+    asked: Option<Instant>,
+}
+
+impl Known {
+    fn lessons(&self) -> MutexGuard<'_, Lessons> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The TLS error because of which new connections do not try TLS.
+    fn tls_error(&self) -> Option<String> {
+        self.lessons().plain.clone().filter(|(since, _)| since.elapsed() < KNOWN_FOR).map(|(_, error)| error)
+    }
+}
+
+/// A connection in a known state: fixed SQL mode, no transaction.
+pub struct Session {
+    conn: Conn,
+    /// Who made the server and which version it is.
+    pub version: Version,
+    /// `performance_schema` is on.
+    pub performance_schema: bool,
+    /// The connection is encrypted.
+    pub tls: bool,
+    /// The TLS error because of which the connection fell back to plaintext.
+    pub(crate) tls_fallback: Option<String>,
+    /// The passwords that are kept out of its errors and results.
+    pub(super) passwords: Passwords,
+    /// Why it goes through the port for administrators: the ordinary one took no connection.
+    pub refused: Option<SessionError>,
+    /// Start time of the server process in Unix seconds; MariaDB only.
+    pub(crate) started: Option<u64>,
+    /// When the server's clock was last marked.
+    marked: Option<Instant>,
+}
+
+impl std::fmt::Debug for Session {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Session").field("version", &self.version).field("tls", &self.tls).finish_non_exhaustive()
+    }
+}
+
+impl Session {
+    /// Connects within `budget_ms`; `program` is shown by the server as the client's name.
+    ///
+    /// # Errors
+    /// [`SessionError`] with the kind of failure.
+    pub async fn connect(
+        addr: &ServerAddr,
+        options: &Options,
+        known: &Known,
+        program: &str,
+        budget_ms: u64,
+    ) -> Result<Self, SessionError> {
+        Self::open(addr, options, known, program, PACKET_MAX, budget_ms).await
+    }
+
+    /// Connects for [`Session::user_query`], with the row limit of user queries.
+    pub(super) async fn connect_for_user_queries(
+        addr: &ServerAddr,
+        options: &Options,
+        known: &Known,
+    ) -> Result<Self, SessionError> {
+        Self::open(addr, options, known, "baton/queries", USER_ROW_MAX, options.connect_ms).await
+    }
+
+    async fn open(
+        addr: &ServerAddr,
+        options: &Options,
+        known: &Known,
+        program: &str,
+        packet_max: usize,
+        budget_ms: u64,
+    ) -> Result<Self, SessionError> {
+        let limit = Duration::from_millis(budget_ms);
+        let connect = async {
+            let ips = resolve(addr, &options.networks, limit / RESOLVE_SHARE).await?;
+            let target = Target { addr, port: addr.port(), ips, options, known, program, packet_max };
+            let first = target.connect(&options.operator).await;
+            match (first, &options.operator_before) {
+                (Err(error), Some(before)) if error.kind == FailureKind::Credentials => target.connect(before).await,
+                (Err(error), _) if error.kind == FailureKind::Saturated => target.connect_admin(error).await,
+                (result, _) => result,
+            }
+        };
+        let connect = async {
+            let mut session = connect.await?;
+            session.passwords = Passwords::of(options);
+            session.learn(known).await?;
+            Ok(session)
+        };
+        timeout(limit, connect).await.unwrap_or_else(|_| Err(SessionError::silent("the connection", budget_ms)))
+    }
+
+    async fn prepare(mut conn: Conn, tls: bool) -> Result<Self, SessionError> {
+        let row: Option<Row> = conn.query_first(dialect::VERSION).await.map_err(SessionError::from)?;
+        let row = row.as_ref().map(rows::Named);
+        let text = row.as_ref().and_then(|row| row.text(&["version"])).unwrap_or_default();
+        let performance_schema = row.and_then(|row| row.flag(&["performance_schema"])).unwrap_or(false);
+        let version: Version =
+            text.parse().map_err(|error| SessionError::new(FailureKind::NotMysql, &format!("{error}")))?;
+        let mut session = Self {
+            conn,
+            version,
+            performance_schema,
+            tls,
+            tls_fallback: None,
+            passwords: Passwords::default(),
+            refused: None,
+            started: None,
+            marked: None,
+        };
+        let asked = Instant::now();
+        session.run_all(&dialect::prepare(version), 3).await?;
+        session.marked = Some(Instant::now()).filter(|_| asked.elapsed() <= MARK_TOOK);
+        if version.flavor == Flavor::MariaDb {
+            let rows = session.run_all(dialect::STARTED, 1).await?;
+            session.started = rows.iter().flatten().find_map(|row| rows::Named(row).number(&["started"]));
+        }
+        Ok(session)
+    }
+
+    /// Asks now and then where the server takes administrators.
+    async fn learn(&mut self, known: &Known) -> Result<(), SessionError> {
+        let fresh = known.lessons().asked.is_some_and(|at| at.elapsed() < KNOWN_FOR);
+        let Some(text) = dialect::admin(self.version).filter(|_| !fresh) else { return Ok(()) };
+        let rows = self.run_all(text, 1).await?;
+        let row = rows.first().and_then(|rows| rows.first()).map(rows::Named);
+        let found = row.and_then(|row| Some((row.text(&["address"])?, row.number(&["port"])?)));
+        let mut lessons = known.lessons();
+        (lessons.admin, lessons.asked) = (found.filter(|(_, port)| *port > 0), Some(Instant::now()));
+        Ok(())
+    }
+
+    /// Runs statements as one text and answers with the rows of each, within `budget_ms`.
+    ///
+    /// # Errors
+    /// [`SessionError`]; after `Silent` the session must be dropped.
+    pub async fn query(
+        &mut self,
+        what: &str,
+        text: &str,
+        results: usize,
+        budget_ms: u64,
+    ) -> Result<Vec<Vec<Row>>, SessionError> {
+        let (begun, limit) = (Instant::now(), Duration::from_millis(budget_ms));
+        let answered = timeout(limit, self.run_all(text, results)).await;
+        tracing::trace!(session = self.id(), took_us = begun.elapsed().as_micros(), "{what}");
+        answered.map_err(|_| SessionError::silent(what, budget_ms))?.map_err(|error| self.passwords.redact(error))
+    }
+
+    /// Runs one query and returns its rows; `None` if the server refuses it, for example for lack of a privilege.
+    pub(crate) async fn optional_rows(
+        &mut self,
+        what: &str,
+        text: &str,
+        budget_ms: u64,
+    ) -> Result<Option<Vec<Row>>, SessionError> {
+        match self.query(what, text, 1, budget_ms).await {
+            Ok(results) => Ok(results.into_iter().next()),
+            Err(error) if error.code.is_some() => {
+                tracing::debug!(%error, "failed to {what}");
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Runs a statement that changes something, and answers when it is done. It does nothing when it reaches the server
+    /// after `until`: what is said to a server that hangs, or is out of reach, arrives when it is back, and would change
+    /// what somebody else has done there by then.
+    ///
+    /// # Errors
+    /// [`SessionError`]; [`SessionError::came_too_late`] tells that it did nothing. After `Silent` the session must be
+    /// dropped.
+    pub async fn change(&mut self, what: &str, text: &str, until: Instant) -> Result<(), SessionError> {
+        let marked = match self.marked.filter(|marked| marked.elapsed() < MARKED_FOR) {
+            Some(marked) => marked,
+            None => self.mark(until).await?,
+        };
+        self.change_by(what, text, until, marked, until).await
+    }
+
+    /// The same for what is better done late than never: the server does it until `latest`, whether anybody waits for it
+    /// or not.
+    ///
+    /// # Errors
+    /// As [`Session::change`].
+    pub async fn insist(
+        &mut self,
+        what: &str,
+        text: &str,
+        until: Instant,
+        latest: Instant,
+    ) -> Result<(), SessionError> {
+        // One that hangs would not answer a question before.
+        let marked = match self.marked {
+            Some(marked) => marked,
+            None => self.mark(until).await?,
+        };
+        self.change_by(what, text, until, marked, latest).await
+    }
+
+    async fn change_by(
+        &mut self,
+        what: &str,
+        text: &str,
+        until: Instant,
+        marked: Instant,
+        latest: Instant,
+    ) -> Result<(), SessionError> {
+        let latest = if holds(Rule::InTime) { latest } else { latest + Duration::from_secs(3600) };
+        let text = format!("{}; {text}", dialect::in_time(ms(latest.saturating_duration_since(marked))));
+        let left_ms = ms(until.saturating_duration_since(Instant::now())).max(1);
+        let result = self.query(what, &text, 2, left_ms).await;
+        if result.as_ref().is_err_and(SessionError::came_too_late) {
+            // Or its clock was set.
+            self.marked = None;
+        }
+        result.map(drop)
+    }
+
+    /// Marks the server's clock. The mark is older than the time that is noted for it, so that the server's time is over
+    /// before ours.
+    async fn mark(&mut self, until: Instant) -> Result<Instant, SessionError> {
+        for attempt in 1.. {
+            let asked = Instant::now();
+            let left_ms = ms(until.saturating_duration_since(asked)).max(1);
+            self.query("mark the server's clock", dialect::MARK, 1, left_ms).await?;
+            if asked.elapsed() <= MARK_TOOK || attempt >= MARK_TRIES {
+                break;
+            }
+        }
+        Ok(*self.marked.insert(Instant::now()))
+    }
+
+    async fn run_all(&mut self, text: &str, results: usize) -> Result<Vec<Vec<Row>>, SessionError> {
+        let mut answer = self.conn.query_iter(text).await.map_err(SessionError::from)?;
+        let (mut all, mut size) = (Vec::with_capacity(results), 0_usize);
+        for answered in 0..results {
+            let failed = |error: SessionError| SessionError { answered, ..error };
+            let mut kept = Vec::new();
+            while let Some(row) = answer.next().await.map_err(|error| failed(error.into()))? {
+                size = size.saturating_add(rows::size(&row));
+                if size > RESULT_MAX {
+                    let message = format!("the result is larger than the limit of {RESULT_MAX} bytes");
+                    return Err(failed(SessionError::new(FailureKind::Statement, &message)));
+                }
+                kept.push(row);
+            }
+            all.push(kept);
+        }
+        answer.drop_result().await.map_err(|error| SessionError { answered: results, ..SessionError::from(error) })?;
+        Ok(all)
+    }
+
+    /// The server's number of this connection, with which another one can end it.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        u64::from(self.conn.id())
+    }
+
+    /// One value of a user's query: prepared, so that it is one statement, and read only.
+    ///
+    /// # Errors
+    /// [`SessionError`]. The session must be dropped after `Silent`, and after `NotMysql`, which reports an oversized row.
+    pub async fn user_query(&mut self, text: &str, budget_ms: u64) -> Result<Option<String>, SessionError> {
+        if !dialect::only_reads(text) {
+            return Err(SessionError::new(FailureKind::Statement, "only a SELECT without INTO or a SHOW is asked"));
+        }
+        passwords::check_query(text)?;
+        let ask = async {
+            self.conn.query_drop(dialect::READ_ONLY_BEGIN).await?;
+            let row: Result<Option<Row>, _> = self.conn.exec_first(text, ()).await;
+            if !row.as_ref().is_err_and(is_oversized) {
+                self.conn.query_drop(dialect::READ_ONLY_END).await?;
+            }
+            row
+        };
+        let limit = Duration::from_millis(budget_ms);
+        let row = timeout(limit, ask).await.map_err(|_| SessionError::silent("a query of the cluster", budget_ms))?;
+        if row.as_ref().is_err_and(is_oversized) {
+            let message = format!("it returned a row larger than the limit of {USER_ROW_MAX} bytes");
+            return Err(SessionError::new(FailureKind::NotMysql, &message));
+        }
+        let row = row.map_err(|error| self.passwords.redact(error.into()))?;
+        self.passwords.check(row.and_then(|row| rows::first_text(&row)))
+    }
+
+    /// Asks for a binary log from its beginning on, and for all after it, up to where they end now. The session
+    /// becomes the stream.
+    ///
+    /// # Errors
+    /// [`SessionError`].
+    pub(super) async fn into_binlog(mut self, file: &str, budget_ms: u64) -> Result<BinlogStream, SessionError> {
+        if self.version.flavor == Flavor::MariaDb {
+            self.query("prepare to read binary logs", dialect::binlog::MARIADB_READS_GTIDS, 0, budget_ms).await?;
+        }
+        // A number that no replica has: the server ends another connection of the same.
+        let reader = READER_ID + std::process::id() % READERS;
+        let request = BinlogStreamRequest::new(reader).with_filename(file.as_bytes()).with_non_blocking();
+        let stream = timeout(Duration::from_millis(budget_ms), self.conn.get_binlog_stream(request)).await;
+        let stream = stream.map_err(|_| SessionError::silent("the request for binary logs", budget_ms))?;
+        stream.map_err(SessionError::from)
+    }
+
+    /// Ends the session politely; the server may not answer any more.
+    pub async fn close(self) {
+        let _ended = timeout(Duration::from_millis(200), self.conn.disconnect()).await;
+    }
+}
+
+/// Where and how to connect, with the address found.
+struct Target<'a> {
+    addr: &'a ServerAddr,
+    port: u16,
+    ips: Vec<IpAddr>,
+    options: &'a Options,
+    known: &'a Known,
+    program: &'a str,
+    packet_max: usize,
+}
+
+impl Target<'_> {
+    /// Through the port for administrators, when there is one and the ordinary one takes no connection more.
+    async fn connect_admin(self, refused: SessionError) -> Result<Session, SessionError> {
+        let Some((address, port)) = self.known.lessons().admin.clone() else { return Err(refused) };
+        // Anything but one address of its own means that the server listens where it does for everybody.
+        let own = address.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified());
+        let ips = own.map_or(self.ips, |ip| vec![ip]);
+        let session = Target { port, ips, ..self }.connect(&self.options.operator).await?;
+        Ok(Session { refused: Some(refused), ..session })
+    }
+
+    async fn connect(&self, account: &Account) -> Result<Session, SessionError> {
+        let tls = &self.options.tls;
+        let preferred = tls.mode == TlsMode::Preferred;
+        let mut tls_fallback = self.known.tls_error().filter(|_| preferred);
+        if tls.mode != TlsMode::Disabled && tls_fallback.is_none() {
+            let conn = Conn::new(self.builder(account, true)).await.map_err(SessionError::from);
+            match conn {
+                Err(error) if preferred && error.kind == FailureKind::Tls => {
+                    self.known.lessons().plain = Some((Instant::now(), error.message.clone()));
+                    tls_fallback = Some(error.message);
+                }
+                other => return Session::prepare(other?, true).await,
+            }
+        }
+        let conn = Conn::new(self.builder(account, false)).await.map_err(SessionError::from)?;
+        Ok(Session { tls_fallback, ..Session::prepare(conn, false).await? })
+    }
+
+    /// The name stays the one that TLS checks; the driver gets the addresses and resolves nothing.
+    fn builder(&self, account: &Account, encrypted: bool) -> OptsBuilder {
+        let tls = &self.options.tls;
+        let builder = if encrypted {
+            let name = tls.names.get(self.addr);
+            OptsBuilder::from_opts(tls.template(name, || OptsBuilder::default().ssl_opts(ssl_opts(tls, name)).into()))
+        } else {
+            OptsBuilder::default()
+        };
+        builder
+            .ip_or_hostname(self.addr.host())
+            .tcp_port(self.port)
+            .resolved_ips(Some(self.ips.clone()))
+            .user(Some(account.user.clone()))
+            .pass(Some(account.password.expose_secret().to_owned()))
+            .prefer_socket(false)
+            .stmt_cache_size(0)
+            .tcp_nodelay(true)
+            .tcp_keepalive(Some(Duration::from_secs(10)))
+            .max_allowed_packet(Some(self.packet_max))
+            .wait_timeout(Some(IDLE_S))
+            .connect_attribute("program_name", self.program)
+    }
+}
+
+/// Whether the driver refused a packet for its size. The connection is unusable then. The driver does not export the type
+/// of this error, so its text is compared.
+fn is_oversized(error: &mysql_async::Error) -> bool {
+    matches!(error, mysql_async::Error::Io(_)) && error.to_string().contains("larger than max_allowed_packet")
+}
+
+fn ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The addresses of a host that `networks` allows. An IP address is returned as it is.
+async fn resolve(addr: &ServerAddr, networks: &Networks, limit: Duration) -> Result<Vec<IpAddr>, SessionError> {
+    if let Ok(ip) = addr.host().parse() {
+        return Ok(vec![ip]);
+    }
+    let unknown =
+        |why: &str| SessionError::new(FailureKind::Address, &format!("cannot resolve {}: {why}", addr.host()));
+    let lookup = timeout(limit, tokio::net::lookup_host((addr.host(), addr.port()))).await;
+    let found = lookup.map_err(|_| unknown("no answer in time"))?.map_err(|error| unknown(&error.to_string()))?;
+    let (ips, outside): (Vec<_>, Vec<_>) = found.map(|it| it.ip()).partition(|ip| networks.allow(addr.host(), *ip));
+    match (ips.is_empty(), outside.is_empty()) {
+        (false, _) => Ok(ips),
+        (true, true) => Err(unknown("no address")),
+        (true, false) => Err(unknown("no address inside discovery.networks")),
+    }
+}
+
+fn ssl_opts(tls: &Tls, name: Option<&String>) -> Option<SslOpts> {
+    let verify = matches!(tls.mode, TlsMode::VerifyCa | TlsMode::VerifyIdentity);
+    let roots = tls.ca.iter().map(|ca| ca.0.clone().into()).collect();
+    let identity = tls
+        .client
+        .as_ref()
+        .map(|(cert, key)| mysql_async::ClientIdentity::new(cert.0.clone().into(), key.0.clone().into()));
+    let options = SslOpts::default()
+        .with_root_certs(roots)
+        .with_disable_built_in_roots(tls.ca.is_some())
+        .with_danger_accept_invalid_certs(!verify)
+        .with_danger_skip_domain_validation(tls.mode != TlsMode::VerifyIdentity)
+        .with_danger_tls_hostname_override(name.cloned())
+        .with_client_identity(identity);
+    Some(options)
+}

@@ -1,0 +1,155 @@
+//! One statement on any database that speaks MySQL's protocol, for the `sql` hook and for inventories. Not a session of
+//! Baton's: what the server's own defaults are holds.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, SslOpts, Value, prelude::Queryable};
+use secrecy::ExposeSecret;
+use tokio::time::timeout;
+
+use super::{
+    error::SessionError,
+    options::{Account, Pem},
+};
+use baton_core::{id::ServerAddr, observation::FailureKind};
+
+/// Longest packet that is sent or received, in bytes. One row is one packet.
+const PACKET_MAX: usize = 4 << 20;
+
+/// Where a statement is run.
+#[derive(Debug, Clone)]
+pub struct Database {
+    /// The server.
+    pub addr: ServerAddr,
+    /// The account.
+    pub account: Account,
+    /// The database that names without one are of.
+    pub name: Option<String>,
+    /// The authority that the server's certificate must be of; `None`: any will do, and none, too.
+    pub ca: Option<Pem>,
+}
+
+async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, SessionError>>) -> Result<T, SessionError> {
+    let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+    timeout(limit, work).await.unwrap_or_else(|_| Err(SessionError::silent("the statement", limit_ms)))
+}
+
+/// Returns the lower-case name and the value of each column.
+fn cells(row: &Row) -> Vec<(String, Option<String>)> {
+    let value = |index: usize| match row.as_ref(index)? {
+        Value::NULL => None,
+        Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
+        other => Some(other.as_sql(true).trim_matches('\'').to_owned()),
+    };
+    let columns = row.columns_ref().iter().enumerate();
+    columns.map(|(index, column)| (column.name_str().to_ascii_lowercase(), value(index))).collect()
+}
+
+/// Names the limit if a row exceeds [`PACKET_MAX`]. The driver does not export the type of this error.
+fn row_error(error: Error) -> SessionError {
+    if matches!(error, Error::Io(_)) && error.to_string().contains("larger than max_allowed_packet") {
+        let message = format!("a row is larger than the limit of {} MiB; select fewer columns", PACKET_MAX >> 20);
+        return SessionError::new(FailureKind::Statement, &message);
+    }
+    SessionError::from(error)
+}
+
+impl Database {
+    fn options(&self, tls: bool) -> Opts {
+        let ssl = tls.then(|| {
+            let roots = self.ca.iter().map(|ca| ca.0.clone().into()).collect();
+            let any = self.ca.is_none();
+            SslOpts::default()
+                .with_root_certs(roots)
+                .with_disable_built_in_roots(!any)
+                .with_danger_accept_invalid_certs(any)
+                .with_danger_skip_domain_validation(any)
+        });
+        OptsBuilder::default()
+            .ip_or_hostname(self.addr.host())
+            .tcp_port(self.addr.port())
+            .user(Some(self.account.user.clone()))
+            .pass(Some(self.account.password.expose_secret().to_owned()))
+            .db_name(self.name.clone())
+            .prefer_socket(false)
+            .max_allowed_packet(Some(PACKET_MAX))
+            .ssl_opts(ssl)
+            .into()
+    }
+
+    async fn connect(&self) -> Result<Conn, SessionError> {
+        match Conn::new(self.options(true)).await.map_err(SessionError::from) {
+            Err(error) if error.kind == FailureKind::Tls && self.ca.is_none() => {
+                Conn::new(self.options(false)).await.map_err(SessionError::from)
+            }
+            result => result,
+        }
+    }
+
+    /// Runs `statement` with one of `values` for each `?`; how many rows it changed.
+    ///
+    /// # Errors
+    /// [`SessionError`]; after `Silent` it may have been run.
+    pub async fn run(&self, statement: &str, values: Vec<String>, limit: Duration) -> Result<u64, SessionError> {
+        let run = async {
+            let mut conn = self.connect().await?;
+            let values: Vec<_> = values.into_iter().map(Value::from).collect();
+            let changed = {
+                let result = conn.exec_iter(statement, values).await.map_err(SessionError::from)?;
+                let changed = result.affected_rows();
+                result.drop_result().await.map_err(SessionError::from)?;
+                changed
+            };
+            let _ended = conn.disconnect().await;
+            Ok(changed)
+        };
+        within(limit, run).await
+    }
+
+    /// The first `most` rows that `query` answers with: values as text by the name of their column, without those that
+    /// are NULL.
+    ///
+    /// # Errors
+    /// [`SessionError`].
+    pub async fn rows(
+        &self,
+        query: &str,
+        most: usize,
+        limit: Duration,
+    ) -> Result<Vec<BTreeMap<String, String>>, SessionError> {
+        let mut rows: Vec<BTreeMap<String, String>> = Vec::new();
+        let each = |cells: Vec<(String, Option<String>)>| {
+            let wanted = rows.len() < most;
+            if wanted {
+                rows.push(cells.into_iter().filter_map(|(name, value)| Some((name, value?))).collect());
+            }
+            wanted
+        };
+        self.each_row(query, limit, each).await?;
+        Ok(rows)
+    }
+
+    /// Passes each row of `query` to `each` as it arrives, until `each` returns false. NULL is `None`.
+    pub async fn each_row(
+        &self,
+        query: &str,
+        limit: Duration,
+        mut each: impl FnMut(Vec<(String, Option<String>)>) -> bool,
+    ) -> Result<(), SessionError> {
+        let read = async {
+            let mut conn = self.connect().await?;
+            {
+                let mut result = conn.query_iter(query).await.map_err(SessionError::from)?;
+                while let Some(row) = result.next().await.map_err(row_error)? {
+                    if !each(cells(&row)) {
+                        break;
+                    }
+                }
+            }
+            // What is left of a long answer goes with the connection.
+            drop(conn);
+            Ok(())
+        };
+        within(limit, read).await
+    }
+}

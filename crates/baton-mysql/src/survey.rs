@@ -1,0 +1,152 @@
+//! Reads the configuration of a server that changes rarely: filters, TLS, channel definitions, events and privileges.
+//!
+//! Some of these statements can wait for the disk, so they are not part of a probe.
+
+use std::collections::BTreeSet;
+
+use mysql_async::Row;
+use tokio::time::Instant;
+
+use super::{
+    canary::ask,
+    definition::Definition,
+    dialect::{
+        self, change,
+        events::{self as event_texts, Status},
+        reign, survey as texts,
+    },
+    error::SessionError,
+    events, rights,
+    rows::{Named, is_on, pair},
+    session::Session,
+};
+use baton_core::{
+    observation::{Events, FilterKind, Filters},
+    version::Flavor,
+};
+
+/// Budget of each statement, in milliseconds.
+const STATEMENT_MS: u64 = 1000;
+
+/// The configuration of one server.
+#[derive(Debug, Clone)]
+pub struct Survey {
+    pub(crate) at: Instant,
+    pub(crate) filters: Filters,
+    pub(crate) hides_filters: bool,
+    pub(crate) skips_errors: bool,
+    pub(crate) no_tls: bool,
+    pub(crate) requires_tls: bool,
+    pub(crate) channels: Vec<Definition>,
+    pub(crate) events: Events,
+    /// The global privileges of Baton's account.
+    pub(crate) privileges: BTreeSet<String>,
+    /// Privileges that moving the server's events would need.
+    pub(crate) missing_for_events: Vec<&'static str>,
+    pub(crate) has_epoch_table: bool,
+}
+
+async fn rows(session: &mut Session, what: &str, text: &str) -> Result<Vec<Row>, SessionError> {
+    Ok(session.optional_rows(what, text, STATEMENT_MS).await?.unwrap_or_default())
+}
+
+/// Reads `binlog-do-db` and `binlog-ignore-db`, which cannot change while the server runs.
+pub(crate) async fn binlog_filters(session: &mut Session) -> Result<Filters, SessionError> {
+    let mut filters = Filters::default();
+    for row in rows(session, "read the binary log filters", texts::binlog_filters(session.version)).await? {
+        for kind in [FilterKind::BinlogDoDb, FilterKind::BinlogIgnoreDb] {
+            filters.add(kind, &Named(&row).text(&[kind.name()]).unwrap_or_default());
+        }
+    }
+    Ok(filters)
+}
+
+/// Surveys the server. `filters` are its [`binlog_filters`].
+pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<Survey, SessionError> {
+    let at = Instant::now();
+    let variables = rows(session, "read variables", texts::VARIABLES).await?;
+    let variables: Vec<_> = variables.iter().filter_map(pair).collect();
+    let variable = |name: &str| variables.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str());
+    let global = global_filters(session).await?;
+    for kind in FilterKind::REPLICATE {
+        let listed = global.iter().flatten().find(|(name, _)| name == kind.name()).map(|(_, rules)| rules.as_str());
+        filters.add(kind, listed.or(variable(kind.name())).unwrap_or_default());
+    }
+    let skipped = variable(FilterKind::MarkedForSkip.name()).filter(|value| *value != "REPLICATE");
+    filters.add(FilterKind::MarkedForSkip, skipped.unwrap_or_default());
+
+    let privileges = rights::held(session, STATEMENT_MS).await?;
+    let events = read_events(session, variable("event_scheduler").is_some_and(is_on)).await?;
+    Ok(Survey {
+        at,
+        filters,
+        hides_filters: global.is_none() && session.version.flavor == Flavor::MySql,
+        skips_errors: variables.iter().any(|(name, value)| skips_errors(name, value)),
+        no_tls: !session.tls && !has_certificate(session, variable("have_ssl")).await?,
+        requires_tls: variable("require_secure_transport").is_some_and(is_on),
+        channels: channels(session).await?,
+        missing_for_events: missing_for_events(session, &events, &privileges).await?,
+        events,
+        privileges,
+        has_epoch_table: ask(session, reign::EPOCH_TABLE).await? == Some(1),
+    })
+}
+
+fn skips_errors(variable: &str, value: &str) -> bool {
+    variable.ends_with("_skip_errors") && !["", "OFF"].contains(&value)
+        || variable.ends_with("_exec_mode") && value == "IDEMPOTENT"
+}
+
+/// MySQL's server-wide filters by name; `None` if the server does not show them.
+async fn global_filters(session: &mut Session) -> Result<Option<Vec<(String, String)>>, SessionError> {
+    if !session.version.has_channel_filters() || !session.performance_schema {
+        return Ok(None);
+    }
+    let rows = session.optional_rows("read the replication filters", texts::GLOBAL_FILTERS, STATEMENT_MS).await?;
+    Ok(rows.map(|rows| rows.iter().filter_map(pair).collect()))
+}
+
+async fn has_certificate(session: &mut Session, have_ssl: Option<&str>) -> Result<bool, SessionError> {
+    if let Some(value) = have_ssl {
+        return Ok(is_on(value));
+    }
+    let expiry = rows(session, "read the certificate's expiry", texts::CERTIFICATE).await?;
+    Ok(expiry.iter().filter_map(pair).all(|(_, expiry)| !expiry.is_empty()))
+}
+
+async fn channels(session: &mut Session) -> Result<Vec<Definition>, SessionError> {
+    let version = session.version;
+    let status = rows(session, "list channels", &dialect::look::channels(version)).await?;
+    let (mut configuration, mut accounts) = (Vec::new(), Vec::new());
+    if !status.is_empty() && version.has_replication_tables() {
+        configuration = rows(session, "read channel options", texts::CHANNEL_OPTIONS).await?;
+    }
+    if !status.is_empty() && ask(session, change::SHOWS_ACCOUNT).await? == Some(1) {
+        accounts = rows(session, "read channel accounts", &texts::stored_accounts(version, session.tls)).await?;
+    }
+    Ok(status.iter().map(|row| Definition::read(row, &configuration, &accounts)).collect())
+}
+
+async fn read_events(session: &mut Session, scheduler: bool) -> Result<Events, SessionError> {
+    let mut found = Events { scheduler, ..Events::default() };
+    for event in events::list(session).await? {
+        let names = match event.status {
+            Status::Enabled => &mut found.enabled,
+            Status::Disabled => &mut found.disabled,
+            Status::ReplicaSideDisabled => &mut found.replica_side_disabled,
+        };
+        names.insert(event.name);
+    }
+    Ok(found)
+}
+
+async fn missing_for_events(
+    session: &mut Session,
+    events: &Events,
+    privileges: &BTreeSet<String>,
+) -> Result<Vec<&'static str>, SessionError> {
+    let visible = !events.enabled.is_empty();
+    let may_be_hidden = !visible && events.scheduler && !rights::holds(privileges, "EVENT");
+    let hidden = may_be_hidden && ask(session, event_texts::QUEUED).await? == Some(1);
+    Ok(if visible || hidden { rights::missing_for_events(session.version, privileges, visible) } else { Vec::new() })
+}

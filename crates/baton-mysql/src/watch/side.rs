@@ -1,0 +1,263 @@
+//! What goes on beside a standing watch, on connections of its own, because it may be slow: a new
+//! connection now and then, which notices a server that serves only old ones, and the user's queries.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    super::{
+        canary::ask,
+        checkup,
+        dialect::{change, reign},
+        error::SessionError,
+        execute::MysqlServers,
+        look::{self, Beside, Glance, Kept},
+        options::{Options, Queries},
+        session::{Known, Session},
+    },
+    Pace,
+};
+use baton_core::{
+    id::ServerAddr,
+    observation::{Facts, FailureKind},
+    query::{trim, unusable},
+    time::Mono,
+};
+
+/// Time between two rounds of this task.
+const ROUND: Duration = Duration::from_secs(1);
+/// Time between two runs of the user's queries. The lag query runs in every round.
+const QUERIES_EVERY: Duration = Duration::from_secs(5);
+/// Budget of one of the user's queries, in milliseconds.
+const QUERY_MS: u64 = 500;
+/// A query that timed out or returned an oversized row is not repeated for this long.
+const QUERY_BACKOFF: Duration = Duration::from_secs(60);
+/// A new connection is tried this often.
+const FRESH_EVERY: Duration = Duration::from_secs(10);
+/// The same after one was not taken.
+const FRESH_RETRY: Duration = Duration::from_secs(1);
+/// New connections that must have failed in a row before it counts: one may be bad luck.
+const REFUSALS_MIN: u32 = 2;
+
+/// The task beside one watch.
+#[derive(Clone)]
+pub(super) struct Side {
+    pub(super) addr: ServerAddr,
+    pub(super) options: watch::Receiver<Arc<Options>>,
+    pub(super) pace: watch::Receiver<Pace>,
+    /// The standing connection works.
+    pub(super) connected: watch::Receiver<bool>,
+    pub(super) known: Arc<Known>,
+    pub(super) beside: watch::Sender<Beside>,
+    pub(super) servers: Option<Arc<MysqlServers>>,
+    pub(super) now: Arc<dyn Fn() -> Mono + Send + Sync>,
+}
+
+/// The session for queries, and the queries in backoff with its end and its cause.
+#[derive(Default)]
+struct Asking {
+    session: Option<Session>,
+    rests: BTreeMap<&'static str, (Instant, String)>,
+}
+
+impl Side {
+    /// Runs until it is aborted with its watch. Rests while the watch fails or is in a hurry; but what queries tell decides
+    /// who may be promoted, so that the first time they are asked at once.
+    pub(super) async fn run(mut self) {
+        let (mut fresh_at, mut refusals) = (None::<Instant>, 0_u32);
+        let (mut begun, mut asked_at) = (false, None::<Instant>);
+        let mut asking = Asking::default();
+        let due = |at: Option<Instant>, every: Duration| at.is_none_or(|at| at.elapsed() >= every);
+        loop {
+            tokio::select! {
+                () = sleep(ROUND) => {}
+                Ok(_) = self.connected.wait_for(|connected| *connected), if !begun => {}
+            }
+            if !*self.connected.borrow() || (begun && self.pace.borrow().hurry_ms.is_some()) {
+                continue;
+            }
+            let options = self.options.borrow().clone();
+            if begun && due(fresh_at, if refusals == 0 { FRESH_EVERY } else { FRESH_RETRY }) {
+                fresh_at = Some(Instant::now());
+                refusals = Box::pin(self.try_fresh(&options, refusals)).await;
+            }
+            begun = true;
+            if options.queries == Queries::default() {
+                asking.session = None;
+                if self.beside.borrow().facts != Facts::default() {
+                    self.learn(|beside| beside.facts = Facts::default());
+                }
+            } else {
+                let all = due(asked_at, QUERIES_EVERY);
+                asked_at = if all { Some(Instant::now()) } else { asked_at };
+                Box::pin(self.ask(&options, &mut asking, all)).await;
+            }
+        }
+    }
+
+    /// Makes a new connection; `refusals` is how many were not taken in a row, and so is the answer.
+    async fn try_fresh(&self, options: &Options, refusals: u32) -> u32 {
+        let (mut session, kept) = match self.new_session(options).await {
+            Ok(made) => made,
+            Err(error) => {
+                let refusals = refusals.saturating_add(1);
+                if refusals >= REFUSALS_MIN {
+                    let failure = error.failure((self.now)());
+                    // Whether a disk is still full cannot be asked.
+                    self.learn(|beside| (beside.refuses_new, beside.checkup.full) = (Some(failure), false));
+                }
+                return refusals;
+            }
+        };
+        self.learn(|beside| beside.tls_fallback.clone_from(&session.tls_fallback));
+        let refused = session.refused.as_ref().map(|error| error.failure((self.now)()));
+        let refusals = if refused.is_some() { refusals.saturating_add(1) } else { 0 };
+        if refused.is_none() || refusals >= REFUSALS_MIN {
+            self.learn(|beside| beside.refuses_new = refused);
+        }
+        let found = checkup::make(&mut session, QUERY_MS).await;
+        if let Ok(found) = &found {
+            self.learn(|beside| beside.checkup.clone_from(found));
+        }
+        let silent = |error: SessionError| error.kind == FailureKind::Silent;
+        let left = match &self.servers {
+            // An answer may still come, and whoever uses the session next would take it for theirs.
+            _ if found.is_err_and(silent) || rehearse(&mut session).await.is_err_and(silent) => None,
+            Some(servers) => servers.adopt(&self.addr, session, kept),
+            None => Some(session),
+        };
+        if let Some(session) = left {
+            session.close().await;
+        }
+        refusals
+    }
+
+    /// A new connection counts when it answers a look.
+    async fn new_session(&self, options: &Options) -> Result<(Session, Kept), SessionError> {
+        let mut session = Session::connect(&self.addr, options, &self.known, "baton/act", options.connect_ms).await?;
+        let mut kept = Kept::default();
+        let glance = Glance { slow: true, budget_ms: options.connect_ms, ..Glance::default() };
+        let now = Arc::clone(&self.now);
+        look::take(&mut session, &mut kept, glance, move || now()).await?;
+        Ok((session, kept))
+    }
+
+    /// Runs the lag query, and the other queries too if `all` is set. A fact whose query fails keeps its last value, except for the
+    /// lag, which becomes unknown. The lag is not queried while the primary cannot write its heartbeat.
+    async fn ask(&self, options: &Options, asking: &mut Asking, all: bool) {
+        let queries = &options.queries;
+        let mut facts = self.beside.borrow().facts.clone();
+        let Facts { cluster_name, domain, promotion_rule, zone, region, environment, server_alias, errors, .. } =
+            &mut facts;
+        let mut priority = self.beside.borrow().facts.semi_sync_priority.map(|number| number.to_string());
+        let texts = [
+            (Facts::CLUSTER_NAME, &queries.cluster_name, cluster_name),
+            (Facts::DOMAIN, &queries.domain, domain),
+            (Facts::PROMOTION_RULE, &queries.promotion_rule, promotion_rule),
+            (Facts::ZONE, &queries.zone, zone),
+            (Facts::REGION, &queries.region, region),
+            ("queries.environment", &queries.environment, environment),
+            ("queries.serverAlias", &queries.server_alias, server_alias),
+            (Facts::SEMI_SYNC_PRIORITY, &queries.semi_sync_priority, &mut priority),
+        ];
+        for (name, query, fact) in texts.into_iter().filter(|_| all) {
+            errors.remove(name);
+            match self.value(options, asking, name, query.as_deref()).await {
+                Ok(value) => {
+                    // An unusable value is kept, so that a misspelt promotion rule does not exclude the server as a failed query would.
+                    *fact = value.map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty());
+                    errors
+                        .extend(fact.as_ref().and_then(|text| unusable(name, text)).map(|why| (name.to_owned(), why)));
+                }
+                Err(error) => drop(errors.insert(name.to_owned(), error)),
+            }
+        }
+        facts.semi_sync_priority = priority.and_then(|text| text.parse().ok());
+        if self.pace.borrow().lag {
+            let lag = self.value(options, asking, Facts::LAG, queries.lag.as_deref()).await.and_then(|text| {
+                let number = text.and_then(|text| trim(&text).parse::<f64>().ok()).filter(|number| number.is_finite());
+                // The primary need not have a lag.
+                let expected = queries.lag.is_some() && !self.pace.borrow().held;
+                if expected && number.is_none() { Err("it returned no number".to_owned()) } else { Ok(number) }
+            });
+            facts.errors.remove(Facts::LAG);
+            facts.errors.extend(lag.clone().err().map(|error| (Facts::LAG.to_owned(), error)));
+            facts.lag_s = lag.unwrap_or_default();
+        }
+        self.learn(|beside| beside.facts = facts);
+    }
+
+    /// What was found out is part of every look from now on, of those that actions end with too.
+    pub(super) fn learn(&self, change: impl FnOnce(&mut Beside)) {
+        self.beside.send_modify(change);
+        if let Some(servers) = &self.servers {
+            servers.note(&self.addr, self.beside.borrow().clone());
+        }
+    }
+
+    /// The value of one query, or its error. A query that is not configured has no value.
+    async fn value(
+        &self,
+        options: &Options,
+        asking: &mut Asking,
+        name: &'static str,
+        query: Option<&str>,
+    ) -> Result<Option<String>, String> {
+        let Some(query) = query else { return Ok(None) };
+        if let Some((_, cause)) = asking.rests.get(name).filter(|(until, _)| *until > Instant::now()) {
+            return Err(cause.clone());
+        }
+        let mut session = match asking.session.take() {
+            Some(session) => session,
+            None => Session::connect_for_user_queries(&self.addr, options, &self.known)
+                .await
+                .map_err(|error| error.message)?,
+        };
+        match session.user_query(query, QUERY_MS).await {
+            Err(error) if matches!(error.kind, FailureKind::Silent | FailureKind::NotMysql) => {
+                let timed_out = error.kind == FailureKind::Silent;
+                let cause = if timed_out { format!("it took longer than {QUERY_MS} ms") } else { error.message };
+                asking.rests.insert(name, (Instant::now() + QUERY_BACKOFF, cause.clone()));
+                self.end(options, session.id()).await;
+                Err(cause)
+            }
+            Err(error) if error.code.is_none() && error.kind != FailureKind::Statement => Err(error.message),
+            value => {
+                asking.session = Some(session);
+                value.map_err(|error| error.message)
+            }
+        }
+    }
+
+    /// Ends a query that goes on without us: the server would run it to its end.
+    async fn end(&self, options: &Options, id: u64) {
+        let ended: Result<(), SessionError> = async {
+            let mut session =
+                Session::connect(&self.addr, options, &self.known, "baton/queries", options.connect_ms).await?;
+            session.query("end a query", &reign::kill(id), 1, QUERY_MS).await?;
+            session.close().await;
+            Ok(())
+        }
+        .await;
+        if let Err(error) = ended {
+            tracing::debug!(server = %self.addr, "{}: a slow query could not be ended: {error}", self.addr);
+        }
+    }
+}
+
+/// Asks what a failover will ask: the first time, a server takes up to ten times as long, and then clients wait for it.
+async fn rehearse(session: &mut Session) -> Result<(), SessionError> {
+    if !session.version.has_replication_tables() {
+        return Ok(());
+    }
+    if ask(session, reign::EPOCH_TABLE).await? == Some(1) {
+        session.query("rehearse a claim", reign::EPOCH_NEWEST, 1, QUERY_MS).await?;
+    }
+    session.query("rehearse a claim", reign::claimants(session.version), 1, QUERY_MS).await?;
+    if session.version.tells_what_is_applied() {
+        session.query("rehearse a claim", change::APPLIERS, 1, QUERY_MS).await?;
+    }
+    Ok(())
+}

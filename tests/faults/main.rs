@@ -1,0 +1,91 @@
+//! Real faults: real MySQL servers and operators, each in a network namespace of its own, a real API server
+//! behind a proxy that misbehaves, writers that remember what they were told, and a judge in the end.
+//!
+//! `make test-faults` runs all of them, `make test-faults FAULTS=F01,F05` some; `make test` runs a few.
+//! Each prints a line: what was seen, for docs/reliability.md.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test")]
+#![allow(missing_docs, unreachable_pub, clippy::print_stdout, clippy::print_stderr, reason = "a test that reports")]
+
+mod ackers;
+mod api;
+mod chains;
+mod clocks;
+mod crashes;
+mod disks;
+mod explained;
+mod forced;
+mod judge;
+mod kept;
+mod long;
+mod network;
+mod operators;
+mod pod;
+mod points;
+mod preferred;
+mod primary;
+mod replicas;
+mod scenario;
+mod sessions;
+mod soak;
+mod stage;
+mod stalls;
+mod switchovers;
+mod tls;
+mod waits;
+mod writes;
+
+use scenario::Scenario;
+
+/// Scenarios of `make test`: each kind of fault once, and what docs/versions.md says of MariaDB.
+const FEW: [&str; 7] = ["F01", "F01-mariadb", "F03", "F05", "F07", "F31-after-Claim", "S01-mariadb"];
+
+fn all() -> Vec<Scenario> {
+    let all = [
+        primary::scenarios(),
+        network::scenarios(),
+        ackers::scenarios(),
+        kept::scenarios(),
+        stalls::scenarios(),
+        disks::scenarios(),
+        replicas::scenarios(),
+        preferred::scenarios(),
+        chains::scenarios(),
+        crashes::scenarios(),
+        operators::scenarios(),
+        clocks::scenarios(),
+        api::scenarios(),
+        sessions::scenarios(),
+        long::scenarios(),
+        tls::scenarios(),
+        forced::scenarios(),
+        switchovers::scenarios(),
+    ];
+    let mut all: Vec<_> = all.into_iter().flatten().collect();
+    let number = |scenario: &Scenario| scenario.name.split('-').next().unwrap_or_default().to_owned();
+    all.sort_by_key(number);
+    all
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_few_faults_are_survived() {
+    scenario::run(all(), |name| FEW.contains(&name), 1).await;
+}
+
+/// Takes minutes: `BATON_FAULTS` names some of them, by name or by the part before the dash, `BATON_TIMES` says how
+/// often each is played.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes minutes: make test-faults"]
+async fn every_fault_is_survived() {
+    let wanted = std::env::var("BATON_FAULTS").unwrap_or_default();
+    let times = std::env::var("BATON_TIMES").ok().map_or(1, |times| times.parse().expect("BATON_TIMES is a number"));
+    scenario::run(all(), |name| scenario::wants(&wanted, name), times).await;
+}
+
+/// Takes hours: `BATON_SOAK_HOURS`. `BATON_SEED` says which noise comes when.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes hours: make soak"]
+async fn noise_causes_no_failover() {
+    let number = |name: &str| std::env::var(name).unwrap_or_default();
+    let hours = number("BATON_SOAK_HOURS").parse().expect("BATON_SOAK_HOURS is a number");
+    soak::run(hours, number("BATON_SEED").parse().expect("BATON_SEED is a number")).await;
+}

@@ -1,0 +1,30 @@
+//! The MySQL shell on real servers of each series: looks, actions, and every way a look fails.
+#![allow(clippy::print_stdout, reason = "how long things took is printed")]
+#![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
+
+mod account;
+mod actions;
+mod admin;
+mod asked;
+mod checkup;
+mod clone;
+mod contract;
+mod discovery;
+mod export;
+mod export_s3;
+mod failures;
+mod fixtures;
+mod grants;
+mod hung;
+mod installations;
+mod late;
+mod limits;
+mod looks;
+mod reign;
+mod relocation;
+mod repair;
+mod repoint;
+mod semi_sync;
+mod setup;
+mod stall;
+mod whole;

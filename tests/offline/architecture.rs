@@ -1,0 +1,97 @@
+//! The rules of `docs/architecture.md` that Cargo cannot enforce.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use regex::Regex;
+
+/// The modules of the root package, each with the other modules that it may use. All may use `core`.
+const MODULES: &[(&str, &[&str])] = &[
+    ("telemetry", &["engine"]),
+    ("k8s", &["api", "engine", "telemetry"]),
+    ("hooks", &["engine"]),
+    ("routing", &["hooks"]),
+    ("words", &["api", "k8s"]),
+    ("plugin", &["words", "api", "k8s"]),
+    ("import", &["api"]),
+    ("http", &["words", "api", "engine"]),
+    ("app", &["api", "k8s", "mysql", "http", "hooks", "routing", "telemetry", "engine"]),
+    ("cli", &["app", "plugin", "api", "import", "k8s", "mysql", "http", "hooks", "routing", "telemetry", "engine"]),
+    ("testing", &["api", "engine"]),
+];
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// The path and text of every Rust file at or below `path`.
+fn sources(path: &Path) -> Vec<(String, String)> {
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().flat_map(|entry| sources(&entry.unwrap().path())).collect();
+    }
+    let name = path.strip_prefix(root()).unwrap().display().to_string();
+    if name.ends_with(".rs") { vec![(name, fs::read_to_string(path).unwrap())] } else { Vec::new() }
+}
+
+/// The top-level modules that a text names after `crate::`, alone or in a `use` group.
+fn used_modules(text: &str) -> BTreeSet<String> {
+    let (path, group) = (Regex::new(r"\bcrate::(\w+|\{[^;]*\};)").unwrap(), Regex::new(r"\{[^{}]*\}").unwrap());
+    let mut used = BTreeSet::new();
+    for found in path.captures_iter(text) {
+        let mut list = found[1].trim_start_matches('{').trim_end_matches("};").to_owned();
+        while group.is_match(&list) {
+            list = group.replace_all(&list, "").into_owned();
+        }
+        used.extend(list.split(',').filter_map(|item| item.trim().split("::").next()).map(str::to_owned));
+    }
+    used.remove("");
+    used
+}
+
+#[test]
+fn modules_are_found_in_paths_and_groups() {
+    let text = "use crate::{api::{a::{B, C}, d}, k8s::E,\n};\nfn f() { crate::http::g() }";
+    assert_eq!(Vec::from_iter(used_modules(text)), ["api", "http", "k8s"]);
+}
+
+#[test]
+fn modules_use_only_the_layers_below_them() {
+    let declared = fs::read_to_string(root().join("src/lib.rs")).unwrap().matches("pub mod ").count();
+    assert_eq!(declared, MODULES.len(), "add the new module to MODULES and to docs/architecture.md");
+    let tests = Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)").unwrap();
+    for (module, allowed) in MODULES {
+        let files = [module.to_string(), format!("{module}.rs")].map(|path| sources(&root().join("src").join(path)));
+        for (path, text) in files.concat().into_iter().filter(|(path, _)| !is_unit_test(path)) {
+            for used in used_modules(&tests.replace_all(&text, "")) {
+                assert!([*module, "core"].contains(&&*used) || allowed.contains(&&*used), "{path} uses {used}");
+            }
+        }
+    }
+}
+
+/// Whether the file is a module that its parent declares with `#[cfg(test)]`, or below such a module.
+fn is_unit_test(path: &str) -> bool {
+    let Some((parent, name)) = path.trim_end_matches(".rs").rsplit_once('/') else { return false };
+    let Ok(text) = fs::read_to_string(root().join(format!("{parent}.rs"))) else { return false };
+    Regex::new(&format!(r"#\[cfg\(test\)\]\s*(pub\S* )?mod {name};")).unwrap().is_match(&text) || is_unit_test(parent)
+}
+
+#[test]
+fn every_file_starts_with_a_module_comment() {
+    for (path, text) in ["src", "crates", "tests", "benches"].iter().flat_map(|folder| sources(&root().join(folder))) {
+        assert!(text.starts_with("//! "), "{path} does not start with a //! comment");
+    }
+}
+
+#[test]
+fn core_denies_the_lints_that_keep_it_pure() {
+    let text = fs::read_to_string(root().join("crates/baton-core/src/lib.rs")).unwrap();
+    let denied = text.split_once("#![deny(").and_then(|(_, rest)| rest.split_once(")]")).unwrap().0;
+    for lint in ["disallowed_methods", "disallowed_types", "unwrap_used", "panic", "indexing_slicing"] {
+        assert!(denied.contains(&format!("clippy::{lint}")), "the core does not deny clippy::{lint}");
+    }
+    let impure = Regex::new(r"allow\(clippy::|std::(fs|env|io|process|thread|time)\b").unwrap();
+    for (path, text) in sources(&root().join("crates/baton-core/src")) {
+        let code = text.split("#[cfg(test)]").next().unwrap();
+        assert!(path.contains("/testing/") || is_unit_test(&path) || !impure.is_match(code), "{path}");
+    }
+}

@@ -1,0 +1,137 @@
+//! The generated files in the repository are what this version generates: `crds/` and the pages about them, the chart's
+//! templates, alerts and dashboards, the bundle for OLM, the description of the API never drift from the code. `BATON_BLESS=1 cargo test --test
+//! golden` rewrites them. And the pages about analyses and alerts tell of each what the code says.
+
+mod olm;
+mod reference;
+
+use std::{fs, path::Path};
+
+use baton::{
+    api::crds,
+    core::{
+        analysis::{Act, Code},
+        rules::Rule,
+    },
+    http::description,
+    telemetry::monitoring::{
+        self,
+        alerts::{CLUSTERS, OPERATOR},
+    },
+};
+
+/// Every generated file: its path and its text.
+fn generated() -> Vec<(String, String)> {
+    let crds = crds::generate().unwrap().into_iter().map(|file| (file.path, file.text));
+    let api = ("docs/orchestrator-api.yaml".to_owned(), description::render().unwrap());
+    let made = monitoring::generate().unwrap().into_iter().chain(reference::pages()).chain(olm::files());
+    crds.chain(made).chain([api]).collect()
+}
+
+fn page(path: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
+}
+
+#[test]
+fn generated_resources_are_current() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let bless = std::env::var_os("BATON_BLESS").is_some();
+    for (name, text) in generated() {
+        let path = root.join(&name);
+        if bless {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(&path, &text).unwrap();
+        }
+        let found = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert!(
+            found == text,
+            "{name} is not what is generated: BATON_BLESS=1 cargo test --features testing --test offline golden::"
+        );
+    }
+    assert_eq!(strays(root), Vec::<String>::new(), "not generated");
+}
+
+/// What is in the folders of generated files and is not generated.
+fn strays(root: &Path) -> Vec<String> {
+    let generated: Vec<_> = generated().into_iter().map(|(path, _)| root.join(path)).collect();
+    let folders = [
+        "crds",
+        "charts/baton/templates/crds",
+        "charts/baton/files/dashboards",
+        "docs/api",
+        "manifests/olm/manifests",
+        "manifests/olm/metadata",
+    ];
+    let entries = folders.iter().flat_map(|folder| fs::read_dir(root.join(folder)).unwrap());
+    let paths = entries.map(|entry| entry.unwrap().path());
+    paths.filter(|path| !generated.contains(path)).map(|path| path.display().to_string()).collect()
+}
+
+/// The part of an analysis' entry that the code decides.
+fn entry(code: Code) -> String {
+    let row = code.row();
+    let act = match row.act {
+        Act::Failover => "Baton fails over",
+        Act::RestartReceivers => "Baton makes its replicas connect anew",
+        Act::Repair => "Baton repairs it where it may",
+        Act::Nothing => "shown",
+    };
+    let theirs = row.orchestrator.map_or("none".to_owned(), |name| format!("`{name}`"));
+    format!("## {}\n\n{}\n\n*{:?}; {act}; orchestrator: {theirs}.*\n\n", row.name, row.about, row.severity)
+}
+
+/// Whether a runbook has commands, or says which other one of `page` has them.
+fn commands(page: &str, entry: &str) -> bool {
+    let others = entry.split("](#").skip(1).filter_map(|rest| rest.split(')').next());
+    let has = |anchor: &str| {
+        let of = |entry: &&str| entry.split('\n').next().unwrap().to_lowercase() == anchor;
+        let other = page.split("\n## ").find(of).unwrap_or_else(|| panic!("no entry {anchor}"));
+        other.contains("\n```")
+    };
+    // All of them, so that no link leads nowhere.
+    others.filter(|anchor| has(anchor)).count() > 0 || entry.contains("\n```")
+}
+
+#[test]
+fn every_analysis_has_its_runbook_in_the_order_of_urgency() {
+    let page = page("docs/analyses.md");
+    let mut rest = page.as_str();
+    for code in Code::ALL {
+        let entry = entry(*code);
+        let (_, after) = rest.split_once(&entry).unwrap_or_else(|| panic!("docs/analyses.md lacks, here:\n{entry}"));
+        let runbook = after.split("\n## ").next().unwrap();
+        for part in ["**Users see**: ", "\n**Baton**: ", &format!("\n**You**: {}", code.row().advice)] {
+            assert!(runbook.contains(part), "{} lacks {part}", code.name());
+        }
+        assert!(commands(&page, runbook), "{}: what is a person to type?", code.name());
+        rest = after;
+    }
+    assert_eq!(page.matches("\n## ").count(), Code::ALL.len(), "entries of no code");
+}
+
+#[test]
+fn every_other_alert_has_its_runbook() {
+    let page = page("docs/alerts.md");
+    for alert in OPERATOR.iter().chain(CLUSTERS) {
+        let severity = monitoring::alerts::label(alert.severity);
+        let entry = format!("\n## {}\n\n{}\n\n*{severity}", alert.name, alert.about);
+        let (_, after) = page.split_once(&entry).unwrap_or_else(|| panic!("docs/alerts.md lacks:{entry}"));
+        let runbook = after.split("\n## ").next().unwrap();
+        assert!(runbook.contains(&format!("\n**You**: {}", alert.advice)), "{}: {}", alert.name, alert.advice);
+        assert!(commands(&page, runbook), "{}: what is a person to type?", alert.name);
+    }
+    assert_eq!(page.matches("\n## Baton").count(), OPERATOR.len() + CLUSTERS.len(), "entries of no alert");
+}
+
+#[test]
+fn every_safety_rule_is_on_its_page_with_what_misses_it() {
+    let page = page("docs/safety-rules.md");
+    let rows: Vec<_> = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| rule")).collect();
+    let rows: Vec<_> = rows.into_iter().filter(|line| !line.starts_with("| ---")).collect();
+    assert_eq!(rows.len(), Rule::ALL.len(), "run make mutations");
+    for (row, rule) in rows.iter().zip(Rule::ALL) {
+        let (name, number, place, about) = (rule.name(), rule.number(), rule.place(), rule.about());
+        let told = row.strip_prefix(&format!("| {name} | {number} | `{place}` | {about} | "));
+        assert!(told.is_some_and(|told| !told.starts_with("nothing |")), "{name}: run make mutations: {row}");
+    }
+}

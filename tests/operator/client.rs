@@ -1,0 +1,107 @@
+//! The unmodified `orchestrator-client` 3.2.6 and real servers: docs/orchestrator-client.md is what somebody typed and was told.
+//! This types it again, and compares; with `BATON_BLESS=1` it writes down what is told now.
+//!
+//! `ORCHESTRATOR_CLIENT=/usr/bin/orchestrator-client dev/kubernetes/enter.sh cargo test --features testing --test operator -- --ignored client`
+
+use std::{fs, process::Stdio, time::Duration};
+
+use baton::testing::{
+    series::Series,
+    topology::{Options, Place, Topology},
+};
+use regex::Regex;
+use serde_json::json;
+use tokio::{process::Command, time::timeout};
+
+use super::scene::{API_SERVER, Scene, curl, root};
+
+const PAGE: &str = "docs/orchestrator-client.md";
+/// Longest wait for one command; handing over and moving replicas takes seconds.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// What a line typed into a shell says, in words that are the same the next time: on the page all servers have port 3306.
+async fn told(scene: &Scene, port: u16, line: &str) -> String {
+    let line = Regex::new(r"127\.0\.0\.\d").unwrap().replace_all(line, format!("$0:{port}"));
+    let script = format!("orchestrator-client() {{ \"$ORCHESTRATOR_CLIENT\" \"$@\"; }}\n{line}");
+    let mut shell = Command::new("bash");
+    shell.args(["-c", &script]).env("ORCHESTRATOR_API", format!("http://{}/api", scene.api));
+    let ended = timeout(PATIENCE, shell.stdin(Stdio::null()).kill_on_drop(true).output()).await;
+    let ended = ended.unwrap_or_else(|_| panic!("{line} takes too long\n{}", scene.log_tail())).unwrap();
+    let mut text = String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap();
+    if ended.status.code() == Some(1) {
+        text.push_str("(exit code 1)");
+    }
+    let lag = Regex::new(r"\[\d+s,").unwrap();
+    let text = text.replace(&scene.api, "localhost:3000").replace(scene.namespace(), "prod");
+    let text = text.replace(&format!(":{port}"), ":3306");
+    let lines = lag.replace_all(&text, "[0s,").lines().map(str::trim_end).collect::<Vec<_>>().join("\n");
+    lines.trim_end().to_owned()
+}
+
+/// Ends a server, and waits until Baton is sure.
+async fn kill(scene: &Scene, topology: &mut Topology, host: &str) {
+    topology.servers.iter_mut().find(|server| server.addr().host() == host).unwrap().crash().unwrap();
+    let url = format!("http://{}/api/replication-analysis", scene.api);
+    scene.until("known to be dead", async || curl(&["-s", &url]).unwrap_or_default().contains("\"DeadMaster\"")).await;
+}
+
+/// The page as it would be if all of it was typed now.
+async fn typed(scene: &Scene, topology: &mut Topology, page: &str) -> String {
+    let port = topology.servers[0].addr().port();
+    let (mut text, mut shell) = (String::new(), false);
+    for line in page.lines() {
+        match line {
+            "```console" => shell = true,
+            "```" => shell = false,
+            _ if !shell => {}
+            _ if line.starts_with("$ ") || line.starts_with("# ") => {}
+            _ => continue,
+        }
+        text.push_str(line);
+        text.push('\n');
+        if let Some(host) = line.strip_prefix("# ").and_then(|line| line.strip_suffix(" dies")).filter(|_| shell) {
+            kill(scene, topology, host).await;
+        } else if let Some(line) = line.strip_prefix("$ ").filter(|_| shell) {
+            let told = told(scene, port, line).await;
+            println!("$ {line}\n{told}");
+            text.extend(Some(format!("{told}\n")).filter(|_| !told.is_empty()));
+        }
+    }
+    text
+}
+
+#[tokio::test]
+#[ignore = "ORCHESTRATOR_CLIENT has to name the client of orchestrator 3.2.6"]
+async fn every_command_of_the_client_is_answered_as_documented() {
+    let _calm = API_SERVER.read().await;
+    let options = Options {
+        durable: false,
+        place: Place::Loopbacks,
+        semi_sync_acks: Some(1),
+        heartbeat_ms: Some(500),
+        net_timeout_s: Some(4),
+        connect_retry_s: Some(1),
+        ..Options::new(Series::Mysql97, 2)
+    };
+    let mut topology = Topology::start(&options).await.unwrap();
+    let scene = Scene::new("client").await;
+    scene.healthy("shop", &topology, &json!({})).await;
+    let page = fs::read_to_string(root().join(PAGE)).unwrap();
+
+    let help = told(&scene, 0, "orchestrator-client -c help").await;
+    let commands = Regex::new(r#"(?m)^    ([a-z][a-z"|-]+)  "#).unwrap();
+    let names = commands.captures_iter(&help).map(|found| found.get(1).unwrap().as_str());
+    let commands: Vec<_> = names.flat_map(|names| names.split("\"|\"")).collect();
+    assert!(commands.len() > 100, "{help}");
+    let missing: Vec<_> = commands.iter().filter(|name| !page.contains(&format!("-c {name}"))).collect();
+    assert!(missing.is_empty(), "nobody typed {missing:?}");
+
+    let now = typed(&scene, &mut topology, &page).await;
+    if std::env::var_os("BATON_BLESS").is_some() {
+        return fs::write(root().join(PAGE), &now).unwrap();
+    }
+    for (before, now) in page.lines().zip(now.lines()) {
+        assert_eq!(before, now, "{PAGE} is not what is told now: BATON_BLESS=1 writes that down");
+    }
+    assert_eq!(page.lines().count(), now.lines().count());
+}

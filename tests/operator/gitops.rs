@@ -1,0 +1,187 @@
+//! Two clusters as Argo CD and Flux keep them: applied on the server's side, changed and removed, with failovers in between
+//! that leave such a tool nothing to put back.
+
+use std::{
+    fs,
+    path::PathBuf,
+    process::{Command, Output},
+};
+
+use baton::testing::{
+    argocd::ArgoCd,
+    folder::Folder,
+    process::run,
+    series::Series,
+    topology::{Options, Place, Topology},
+};
+use serde_json::json;
+
+use super::scene::{API_SERVER, Scene, request};
+
+/// A primary and a replica, with addresses that a Service can lead to.
+async fn servers() -> Topology {
+    let options = Options {
+        durable: false,
+        place: Place::Network,
+        heartbeat_ms: Some(500),
+        connect_retry_s: Some(1),
+        ..Options::new(Series::Mysql97, 1)
+    };
+    Topology::start(&options).await.unwrap()
+}
+
+/// A cluster as its owner wishes it, who leaves out what goes without saying.
+fn written(name: &str, topology: &Topology, keep_records: u32) -> String {
+    let servers = topology.addresses().into_iter().map(|addr| {
+        assert_eq!(addr.port(), 3306);
+        json!({ "host": addr.host() })
+    });
+    let object = json!({
+        "apiVersion": "mysql.baton.dev/v1alpha1",
+        "kind": "MysqlCluster",
+        "metadata": { "name": name, "labels": { "team": "databases" } },
+        "spec": {
+            "servers": servers.collect::<Vec<_>>(),
+            "credentials": { "secretName": "accounts" },
+            "discovery": { "follow": false },
+            "failover": { "keepRecords": keep_records },
+            "routing": { "primaryService": format!("{name}-primary") },
+        },
+    });
+    object.to_string()
+}
+
+/// A file in a repository, and the tool that applies it, as the API server knows it.
+struct Tracked {
+    name: &'static str,
+    tool: &'static str,
+    file: PathBuf,
+}
+
+impl Tracked {
+    /// Writes the cluster down as its owner wishes it.
+    fn write(&self, topology: &Topology, keep_records: u32) {
+        fs::write(&self.file, written(self.name, topology, keep_records)).unwrap();
+    }
+
+    /// kubectl with the file, as the tool does it: without force, so that a conflict is an error.
+    fn kubectl(&self, scene: &Scene, verb: &str) -> Output {
+        let tool = format!("--field-manager={}", self.tool);
+        let words = ["--namespace", scene.namespace(), verb, "--server-side", &tool, "--filename"];
+        Command::new("kubectl").args(words).arg(&self.file).output().unwrap()
+    }
+
+    fn apply(&self, scene: &Scene) {
+        let output = self.kubectl(scene, "apply");
+        assert!(output.status.success(), "{output:?}");
+    }
+
+    /// Waits until the tool would change nothing. At once, but for a status that is written between its two looks.
+    async fn is_as_written(&self, scene: &Scene) {
+        scene.until("as it is written down", async || self.drift(scene).is_empty()).await;
+    }
+
+    /// What the tool would change now.
+    fn drift(&self, scene: &Scene) -> String {
+        let output = self.kubectl(scene, "diff");
+        assert!(matches!(output.status.code(), Some(0 | 1)), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+}
+
+/// Another server becomes the primary of `cluster`.
+async fn fail_over(scene: &Scene, cluster: &str, record: &str) {
+    scene.kubernetes.apply("MysqlFailover", request(record, cluster, None)).await.unwrap();
+    let done = scene.record(record, "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let shown = async || scene.cluster(cluster).await.data["status"]["primary"] == done["newPrimary"];
+    scene.until("the new primary is shown", shown).await;
+    scene.condition(cluster, "Replicating", "True", "Replicating").await;
+}
+
+fn has_service(scene: &Scene, cluster: &str) -> bool {
+    let name = format!("{cluster}-primary");
+    let words = ["--namespace", scene.namespace(), "get", "service", &name, "--ignore-not-found", "--output=name"];
+    !run("kubectl", &words).unwrap().is_empty()
+}
+
+/// Removes a cluster as its tool does: its Service goes with it, and its primary goes on.
+async fn remove(scene: &Scene, cluster: &Tracked, topology: &Topology) {
+    let file = cluster.file.to_string_lossy();
+    run("kubectl", &["--namespace", scene.namespace(), "delete", "--filename", &file, "--timeout=20s"]).unwrap();
+    scene.until("without the Service of the removed cluster", async || !has_service(scene, cluster.name)).await;
+    let mut writable = 0;
+    for server in &topology.servers {
+        writable += u32::from(server.value("SELECT @@global.super_read_only").await.unwrap() == "0");
+    }
+    assert_eq!(writable, 1, "the primary of {} goes on", cluster.name);
+}
+
+#[tokio::test]
+async fn failovers_leave_gitops_nothing_to_put_back() {
+    let _calm = API_SERVER.read().await;
+    let topologies = [servers().await, servers().await];
+    let scene = Scene::new("gitops").await;
+    let folder = Folder::new().unwrap();
+    let tracked = [("shop", "argocd-controller"), ("garden", "kustomize-controller")].map(|(name, tool)| Tracked {
+        name,
+        tool,
+        file: folder.path().join(format!("{name}.json")),
+    });
+
+    for (cluster, topology) in tracked.iter().zip(&topologies) {
+        cluster.write(topology, 20);
+        cluster.apply(&scene);
+        scene.condition(cluster.name, "FailoverReady", "True", "Ready").await;
+    }
+    for cluster in &tracked {
+        fail_over(&scene, cluster.name, &format!("{}-first", cluster.name)).await;
+        cluster.is_as_written(&scene).await;
+    }
+
+    // The owner changes both; one is failed over before and one after the tool has seen it.
+    for (cluster, topology) in tracked.iter().zip(&topologies) {
+        cluster.write(topology, 7);
+        let drift = cluster.drift(&scene);
+        assert!(drift.contains("keepRecords: 7"), "a change of the owner's is seen: {drift}");
+    }
+    fail_over(&scene, "shop", "shop-second").await;
+    for cluster in &tracked {
+        cluster.apply(&scene);
+    }
+    fail_over(&scene, "garden", "garden-second").await;
+    for cluster in &tracked {
+        cluster.is_as_written(&scene).await;
+        assert_eq!(scene.cluster(cluster.name).await.data["spec"]["failover"]["keepRecords"], 7);
+    }
+
+    // One is removed, and the other cluster goes on until it is, too.
+    remove(&scene, &tracked[1], &topologies[1]).await;
+    assert!(has_service(&scene, "shop"));
+    fail_over(&scene, "shop", "shop-third").await;
+    tracked[0].is_as_written(&scene).await;
+    remove(&scene, &tracked[0], &topologies[0]).await;
+}
+
+#[tokio::test]
+async fn argo_cd_finds_nothing_to_put_back() {
+    let _calm = API_SERVER.read().await;
+    let scene = Scene::new("argocd").await;
+    let argo = ArgoCd::start(scene.namespace()).unwrap().expect("Argo CD needs micromamba");
+    let topology = servers().await;
+    let finds = async |wanted: &str| {
+        let is = async || {
+            argo.refresh().unwrap();
+            argo.state().unwrap() == wanted
+        };
+        scene.until(&format!("{wanted} by Argo CD"), is).await;
+    };
+    argo.commit("shop.yaml", &written("shop", &topology, 20)).unwrap();
+    finds("Synced Healthy 1").await;
+    fail_over(&scene, "shop", "shop-first").await;
+    finds("Synced Healthy 1").await;
+    argo.commit("shop.yaml", &written("shop", &topology, 7)).unwrap();
+    finds("Synced Healthy 2").await;
+    assert_eq!(scene.cluster("shop").await.data["spec"]["failover"]["keepRecords"], 7);
+    fail_over(&scene, "shop", "shop-second").await;
+    finds("Synced Healthy 2").await;
+}

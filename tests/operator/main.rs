@@ -1,0 +1,41 @@
+//! The operator as a process of its own, with a real API server and real MySQL servers: what people get
+//! wrong, what they force, and what they see of it. A healthy cluster beside each case stays healthy.
+//!
+//! `dev/kubernetes/up.sh --control-plane`, then
+//! `dev/kubernetes/enter.sh cargo test --features testing --test operator`.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test")]
+#![allow(missing_docs, unreachable_pub, clippy::print_stdout, reason = "a test; how long things took is printed")]
+
+mod anew;
+mod api;
+mod asked;
+mod bad;
+mod bind;
+mod client;
+mod durable;
+mod evicted;
+mod examples;
+mod finalizers;
+mod fleet;
+mod forced;
+mod foretold;
+mod gitops;
+mod hooks;
+mod installations;
+mod jobs;
+mod krew;
+mod limits;
+mod name;
+mod operated;
+mod ownership;
+mod page;
+mod planned;
+mod platform;
+mod quarantine;
+mod rebuild;
+mod replication;
+mod restarted;
+mod routed;
+mod scene;
+mod tenancy;
+mod unmade;

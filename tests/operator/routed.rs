@@ -1,0 +1,218 @@
+//! Clients that come by a name in DNS and through a proxy, on a real name server and a real `HAProxy`: they follow the
+//! primary, and no failover waits for either.
+
+use std::time::{Duration, Instant};
+
+use baton::core::id::ServerAddr;
+use baton::testing::{
+    consul::{self, Consul},
+    name_server::{KEY, NameServer},
+    proxy::{Proxy, SERVER},
+    router::Router,
+    series::Series,
+    topology::Topology,
+    writers::{Config, Writers, check},
+};
+use serde_json::{Value, json};
+
+use super::scene::{API_SERVER, Scene, curl, servers_apart, servers_of};
+
+const NAME: &str = "shop.db.example";
+
+async fn apply(scene: &Scene, topology: &Topology, names: &NameServer, proxy: Option<&Proxy>) {
+    let [name, algorithm, secret] = KEY;
+    let data = json!({ "name": name, "algorithm": algorithm, "secret": secret });
+    let key = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "dns" }, "stringData": data });
+    scene.kubernetes.apply("Secret", key).await.unwrap();
+    let dns = json!({ "server": names.addr(), "zone": "db.example", "ttl": "1s", "tsigSecretName": "dns" });
+    let edge = |proxy: &Proxy| json!({ "name": "edge", "haproxy": { "address": proxy.admin, "server": SERVER } });
+    let proxies: Vec<_> = proxy.map(edge).into_iter().collect();
+    let routing = json!({ "dns": dns, "proxies": proxies });
+    let wish = json!({ "domain": NAME, "discovery": { "follow": false }, "routing": routing });
+    scene.healthy("shop", topology, &wish).await;
+}
+
+/// Waits until the name leads to a server, and tells how long that took.
+async fn leads(scene: &Scene, names: &NameServer, host: &str, since: Instant) {
+    let wanted = format!("{NAME}. 1 A {host}");
+    scene.until(&format!("{NAME} leads to {host}"), async || names.records(NAME) == [wanted.clone()]).await;
+    println!("{NAME} leads to {host} after {} ms", since.elapsed().as_millis());
+}
+
+#[tokio::test]
+async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
+    let _calm = API_SERVER.read().await;
+    let (mut topology, names) = (servers_apart().await, NameServer::start().await.unwrap());
+    let scene = Scene::new("routed").await;
+    let path = format!("/clusters/{}/shop/primary", scene.namespace());
+    let mut proxy = Proxy::start(&topology.addresses(), &scene.metrics, &path).await.unwrap();
+    apply(&scene, &topology, &names, Some(&proxy)).await;
+    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+
+    // One half of the clients goes where the proxy was told, the other where it found the primary by asking.
+    let config = |addr| Config { writers: 4, rate: 25, ..Config::new(vec![addr]) };
+    let told = config(proxy.told.clone());
+    let asks = Config { database: "asks".to_owned(), ..config(proxy.asks.clone()) };
+    topology.servers[0].query("CREATE DATABASE asks").await.unwrap();
+    topology.servers[0].query("GRANT ALL ON asks.* TO app").await.unwrap();
+    let (first, second) = (Writers::start(told.clone()).await.unwrap(), Writers::start(asks.clone()).await.unwrap());
+    assert!(
+        first.acknowledged(100, Duration::from_secs(20)).await
+            && second.acknowledged(100, Duration::from_secs(20)).await
+    );
+
+    let (old, since) = (topology.servers[0].addr().to_string(), Instant::now());
+    let (at_us, at_other_us) = (first.mark("switchover"), second.mark("switchover"));
+    let status = scene.switch_over("tonight").await;
+    assert_eq!(status["phase"], "Succeeded", "{status:#}");
+    let new = status["to"].as_str().unwrap().to_owned();
+    for (writers, at_us, how) in [(&first, at_us, "was told"), (&second, at_other_us, "asks")] {
+        let again = writers.written_elsewhere(&old, at_us, Duration::from_secs(20)).await.expect(how);
+        println!("a proxy that {how}: written elsewhere after {} ms", (again - at_us) / 1000);
+    }
+    leads(&scene, &names, new.rsplit_once(':').unwrap().0, since).await;
+    for writers in [&first, &second] {
+        let verdict = writers.check_now(&new.parse().unwrap()).await.unwrap();
+        assert!(verdict.lost.is_empty(), "a switchover loses nothing: {verdict:?}");
+    }
+
+    // The primary dies while the proxy that was told is away: that one learns it when it is back.
+    let index = topology.servers.iter().position(|server| server.addr().to_string() == new).unwrap();
+    proxy.stop();
+    let since = Instant::now();
+    topology.servers[index].crash().unwrap();
+    let record = scene.record("shop-2", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    let last = record["newPrimary"].as_str().unwrap().to_owned();
+    leads(&scene, &names, last.rsplit_once(':').unwrap().0, since).await;
+    scene.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
+    let at_us = first.mark("the proxy is back");
+    proxy.restart().await.unwrap();
+    assert!(first.written_elsewhere(&new, at_us, Duration::from_secs(20)).await.is_some(), "{}", scene.log_tail());
+    scene.condition("shop", "Stalled", "False", "Served").await;
+
+    let at = topology.servers.iter().find(|server| server.addr().to_string() == last).unwrap().addr().clone();
+    for (writers, config) in [(first, told), (second, asks)] {
+        assert!(writers.acknowledged(50, Duration::from_secs(20)).await);
+        let history = writers.stop().await;
+        let lost = check(&config, &at, &history).await.unwrap().lost.len();
+        println!("acknowledged {}, lost {lost} with a primary that waited for no replica", history.counts().0);
+    }
+}
+
+/// MySQL Router knows members of its own clusters, or names: it asks for one with every connection.
+#[tokio::test]
+async fn clients_follow_the_primary_through_mysql_router() {
+    let _calm = API_SERVER.read().await;
+    let (mut topology, names) = (servers_apart().await, NameServer::start_for_everybody().await.unwrap());
+    let scene = Scene::new("router").await;
+    apply(&scene, &topology, &names, None).await;
+    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+    let old = topology.servers[0].addr().clone();
+    let asked = names.addr().rsplit_once(':').unwrap().0;
+    let router = Router::start(&format!("{NAME}:{}", old.port()), asked).await.unwrap();
+    let config = Config { writers: 2, rate: 25, ..Config::new(vec![router.addr.clone()]) };
+    let writers = Writers::start(config).await.unwrap();
+    assert!(writers.acknowledged(50, Duration::from_secs(20)).await);
+    let at_us = writers.mark("the primary dies");
+    topology.servers[0].crash().unwrap();
+    let again = writers.written_elsewhere(&old.to_string(), at_us, Duration::from_secs(30)).await.expect("elsewhere");
+    println!("through a router: written elsewhere after {} ms", (again - at_us) / 1000);
+}
+
+/// Whoever read them from orchestrator goes on reading them.
+#[tokio::test]
+async fn the_keys_in_consul_tell_the_primary() {
+    let _calm = API_SERVER.read().await;
+    let consul = Consul::start().await.unwrap().expect("Consul needs micromamba");
+    let (mut topology, scene) = (servers_apart().await, Scene::new("keys").await);
+    let key = format!("{}shop", consul::PREFIX);
+    consul.write(&key, "10.0.0.1:3306").unwrap();
+    let secret = |token: &str| json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "consul" }, "stringData": { "token": token } });
+    scene.kubernetes.apply("Secret", secret("4f1a2b3c-0000-4000-8000-000000000009")).await.unwrap();
+    let wish = json!({ "url": consul.url, "secretName": "consul" });
+    scene.healthy("shop", &topology, &json!({ "routing": { "consul": wish } })).await;
+    let told = scene.condition("shop", "Stalled", "True", "KeysNotUpdated").await;
+    assert!(told["message"].as_str().unwrap().contains(&consul.url), "{told}");
+    scene.kubernetes.apply("Secret", secret(consul::TOKEN)).await.unwrap();
+
+    let leads = async |to: &str| {
+        let (host, port) = to.rsplit_once(':').unwrap();
+        let parts = [("", to), ("/hostname", host), ("/port", port), ("/ipv4", host), ("/ipv6", "")];
+        let tells = |(part, value): &(&str, &str)| consul.read(&format!("{key}{part}")).as_deref() == Some(*value);
+        let since = Instant::now();
+        scene.until(&format!("{key} tells {to}"), async || parts.iter().all(tells)).await;
+        println!("{key} tells {to} after {} ms", since.elapsed().as_millis());
+    };
+    leads(&topology.servers[0].addr().to_string()).await;
+    topology.servers[0].crash().unwrap();
+    let record = scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
+    leads(record["newPrimary"].as_str().unwrap()).await;
+    consul.write(&key, "somebody:3306").unwrap();
+    leads(record["newPrimary"].as_str().unwrap()).await;
+}
+
+#[tokio::test]
+async fn what_leads_clients_elsewhere_is_told_and_mended() {
+    let _calm = API_SERVER.read().await;
+    let (topology, names) = (servers_apart().await, NameServer::start().await.unwrap());
+    let scene = Scene::new("misrouted").await;
+    let path = format!("/clusters/{}/shop/primary", scene.namespace());
+    let mut proxy = Proxy::start(&topology.addresses(), &scene.metrics, &path).await.unwrap();
+    apply(&scene, &topology, &names, Some(&proxy)).await;
+    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+    let told = proxy.told.clone();
+    let client = async || {
+        let config = Config::new(vec![told.clone()]);
+        let writers = Writers::start(Config { writers: 1, ..config }).await.unwrap();
+        writers.acknowledged(1, Duration::from_secs(20)).await
+    };
+    assert!(client().await);
+
+    // Who may read from which server, and who is the primary.
+    let asked = |part: &str, server: usize| {
+        let addr = topology.servers[server].addr();
+        let url = format!("http://{}/clusters/{}/shop/{part}/{addr}", scene.metrics, scene.namespace());
+        curl(&["-s", "-o", "/dev/null", "-w", "%{http_code}", &url]).unwrap()
+    };
+    let answers = [0, 1, 2].map(|server| (asked("primary", server), asked("replica", server)));
+    assert_eq!(answers, [("200", "503"), ("503", "200"), ("503", "200")].map(|(a, b)| (a.to_owned(), b.to_owned())));
+
+    // Somebody starts the proxy anew, which forgets what it was told, and changes the name by hand.
+    proxy.restart().await.unwrap();
+    assert!(client().await);
+    names.change(NAME, "192.0.2.9").unwrap();
+    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+
+    // A key that the name server does not know, and a server that the proxy has not.
+    let wrong = json!({ "name": "baton", "algorithm": "hmac-sha256", "secret": "d3Jvbmc=" });
+    let key = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "dns" }, "stringData": wrong });
+    scene.kubernetes.apply("Secret", key).await.unwrap();
+    let told = scene.condition("shop", "Stalled", "True", "DnsNotUpdated").await;
+    assert!(told["message"].as_str().unwrap().contains(names.addr()), "{told}");
+    assert_eq!(scene.condition("shop", "FailoverReady", "True", "Ready").await["status"], "True", "none waits for it");
+    let proxies = json!([{ "name": "edge", "haproxy": { "address": proxy.admin, "server": "told/other" } }]);
+    let wish = json!({ "discovery": { "follow": false }, "routing": { "proxies": proxies } });
+    scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
+    let told: Value = scene.condition("shop", "Stalled", "True", "ProxyNotUpdated").await;
+    assert!(told["message"].as_str().unwrap().ends_with("has no server told/other"), "{told}");
+}
+
+#[tokio::test]
+async fn second_cluster_does_not_take_a_dns_name_that_points_to_the_first() {
+    let _calm = API_SERVER.read().await;
+    let (first, second) = tokio::join!(servers_of(Series::Mysql57, 1, &[]), servers_of(Series::Mysql57, 0, &[]));
+    let (scene, names) = (Scene::new("contested-name").await, NameServer::start().await.unwrap());
+    apply(&scene, &first, &names, None).await;
+    leads(&scene, &names, "127.0.0.1", Instant::now()).await;
+
+    // A DNS record has no port, so the second cluster needs another host name.
+    let server = ServerAddr::new("localhost", second.servers[0].addr().port()).unwrap();
+    let dns = json!({ "server": names.addr(), "zone": "db.example", "name": NAME, "tsigSecretName": "dns" });
+    scene
+        .kubernetes
+        .apply_cluster("other", &[server], "accounts", &json!({ "routing": { "dns": dns } }))
+        .await
+        .unwrap();
+    scene.condition("other", "Stalled", "True", "DuplicateRoute").await;
+    assert_eq!(names.records(NAME), [format!("{NAME}. 1 A 127.0.0.1")]);
+}

@@ -1,0 +1,281 @@
+//! One operator in a namespace of its own, and what the cases ask of it.
+
+use std::{
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use baton::testing::{
+    folder::Folder,
+    job_runner::JobRunner,
+    kubernetes::{Kubernetes, Operator},
+    process::run,
+    series::Series,
+    topology::{Options, Place, Topology, free_port},
+};
+use kube::core::DynamicObject;
+use serde_json::{Value, json};
+use tokio::sync::RwLock;
+
+/// Whoever freezes the API server does it alone.
+pub static API_SERVER: RwLock<()> = RwLock::const_new(());
+
+/// Generous: the bound of the requirement is printed, not asserted, because machines differ.
+pub const PATIENCE: Duration = Duration::from_secs(40);
+
+/// Name of the file by which the operator strikes itself.
+const STRIKES: &str = "strikes";
+
+pub struct Scene {
+    pub kubernetes: Kubernetes,
+    pub operator: Operator,
+    pub metrics: String,
+    pub health: String,
+    pub admin: String,
+    pub api: String,
+    namespace: String,
+    args: Vec<String>,
+    folder: Folder,
+    starts: u32,
+}
+
+pub fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+pub fn free_address() -> String {
+    free_port().unwrap().to_string()
+}
+
+impl Scene {
+    pub async fn new(name: &str) -> Self {
+        Self::with(name, &[]).await
+    }
+
+    /// With more arguments for the operator.
+    pub async fn with(name: &str, given: &[&str]) -> Self {
+        let namespace = format!("input-{name}-{}", std::process::id());
+        let kubernetes = Kubernetes::prepare(&root().join("crds"), &namespace).await.expect(
+            "hint: dev/kubernetes/up.sh --control-plane, then dev/kubernetes/enter.sh cargo test --features testing --test operator",
+        );
+        kubernetes.apply_credentials("accounts").await.unwrap();
+        let [health, metrics, admin, api] = [(); 4].map(|()| free_address());
+        // The API server leads to it as to a pod's, and never to the loopback.
+        let health = health.replace("127.0.0.1", "0.0.0.0");
+        // A busy machine must not cost the leadership.
+        let args = ["operator", "--namespace", &namespace, "--admin-address", &admin];
+        let tier = ["--lease-tier", "Standard"].into_iter().filter(|_| !given.contains(&"--lease-tier"));
+        let args = args.into_iter().chain(tier);
+        let more = ["--health-address", &health, "--metrics-address", &metrics, "--api-address", &api];
+        let args: Vec<String> = args.chain(more).chain(given.iter().copied()).map(str::to_owned).collect();
+        let folder = Folder::new().unwrap();
+        let operator = start(&args, &namespace, &folder, 0);
+        Self { kubernetes, operator, metrics, health, admin, api, namespace, args, folder, starts: 0 }
+    }
+
+    /// A runner of this namespace's Jobs.
+    pub fn jobs(&self) -> JobRunner {
+        JobRunner::new(&self.kubernetes, Path::new(env!("CARGO_BIN_EXE_baton")), self.folder.path())
+    }
+
+    /// The environment of a process that strikes itself once: a signal and a point, as `KILL before:Claim`.
+    pub fn strike(&self, what: &str) -> String {
+        let file = self.folder.path().join(what.replace([' ', ':'], "-"));
+        std::fs::write(&file, what).unwrap();
+        format!("BATON_STRIKE={}", file.display())
+    }
+
+    /// The same for the operator that runs.
+    pub fn will_strike(&self, what: &str) {
+        std::fs::write(self.folder.path().join(STRIKES), what).unwrap();
+    }
+
+    pub fn has_struck(&self) -> bool {
+        std::fs::read_to_string(self.folder.path().join(STRIKES)).unwrap().is_empty()
+    }
+
+    /// A file with the rights that the chart gives to Jobs, and no others, as a kubeconfig.
+    pub fn rights_of_jobs(&self) -> String {
+        let path = |name: &str| self.folder.path().join(name).to_string_lossy().into_owned();
+        let (objects, config) = (path("jobs.yaml"), path("job-kubeconfig"));
+        let helm = run(&root().join("dev/kubernetes/build.sh").to_string_lossy(), &["helm"]).unwrap();
+        let (helm, chart) = (format!("{}/helm", helm.trim()), root().join("charts/baton"));
+        let more = ["--set", "jobs.enabled=true", "--show-only", "templates/jobs.yaml"];
+        let args = ["template", "baton", &chart.to_string_lossy(), "--namespace", &self.namespace];
+        let rendered = run(&helm, &[&args[..], &more[..]].concat()).unwrap();
+        std::fs::write(&objects, rendered).unwrap();
+        run("kubectl", &["apply", "-f", &objects]).unwrap();
+        let token = run("kubectl", &["-n", &self.namespace, "create", "token", "baton-job"]).unwrap();
+        std::fs::write(&config, run("kubectl", &["config", "view", "--raw", "--minify"]).unwrap()).unwrap();
+        let token = format!("--token={}", token.trim());
+        run("kubectl", &["--kubeconfig", &config, "config", "set-credentials", "job", &token]).unwrap();
+        run("kubectl", &["--kubeconfig", &config, "config", "set-context", "--current", "--user=job"]).unwrap();
+        config
+    }
+
+    pub fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
+    /// Starts the operator again, as a kubelet does with a container that ended.
+    pub fn restart(&mut self) {
+        self.starts += 1;
+        self.operator = start(&self.args, &self.namespace, &self.folder, self.starts);
+    }
+
+    /// Waits until condition `kind` of cluster `name` has `status` and `reason`, and tells how long it took.
+    pub async fn condition(&self, name: &str, kind: &str, status: &str, reason: &str) -> Value {
+        let what = format!("{kind} {status} for {reason}");
+        let started = Instant::now();
+        let is = |object: &DynamicObject| {
+            condition(object, kind).is_some_and(|found| found["status"] == status && found["reason"] == reason)
+        };
+        let waited = self.kubernetes.wait("MysqlCluster", name, &what, PATIENCE, is).await;
+        let object = waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail()));
+        println!("{name}: {what} after {} ms", started.elapsed().as_millis());
+        condition(&object, kind).unwrap()
+    }
+
+    pub async fn record(&self, name: &str, what: &str, is: impl Fn(&Value) -> bool) -> Value {
+        let status = |object: &DynamicObject| object.data.get("status").cloned().unwrap_or_default();
+        let waited = self.kubernetes.wait("MysqlFailover", name, what, PATIENCE, |object| is(&status(object))).await;
+        status(&waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail())))
+    }
+
+    /// Asks for a switchover of the cluster `shop` and waits for its end; its status.
+    pub async fn switch_over(&self, name: &str) -> Value {
+        self.ask("MysqlSwitchover", name, json!({ "clusterName": "shop" })).await
+    }
+
+    /// Asks for something that is done once, and waits for its end; its status.
+    pub async fn ask(&self, kind: &str, name: &str, mut spec: Value) -> Value {
+        // A busy machine must not cost a switchover.
+        if kind == "MysqlSwitchover" && spec.get("maxWriteBlock").is_none() {
+            spec["maxWriteBlock"] = json!("10s");
+        }
+        let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec });
+        self.kubernetes.apply(kind, object).await.unwrap();
+        let ended = |object: &DynamicObject| {
+            ["Succeeded", "Refused", "RolledBack", "Failed"]
+                .iter()
+                .any(|phase| object.data["status"]["phase"] == *phase)
+        };
+        let waited = self.kubernetes.wait(kind, name, "over", PATIENCE, ended).await;
+        waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail())).data["status"].clone()
+    }
+
+    pub async fn cluster(&self, name: &str) -> DynamicObject {
+        let all = self.kubernetes.list("MysqlCluster").await.unwrap();
+        all.into_iter().find(|object| object.metadata.name.as_deref() == Some(name)).unwrap()
+    }
+
+    pub async fn healthy(&self, name: &str, topology: &Topology, more: &Value) {
+        self.kubernetes.apply_cluster(name, &topology.addresses(), "accounts", more).await.unwrap();
+        self.condition(name, "FailoverReady", "True", "Ready").await;
+        // The table of epochs is made beside the looks: a primary that dies within it has a transaction of its own.
+        let there =
+            "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'epoch'";
+        for server in topology.servers.iter().filter(|server| server.series().version().has_super_read_only()) {
+            self.until("ready for epochs", async || server.value(there).await.unwrap() == "1").await;
+        }
+    }
+
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.operator.log()).unwrap_or_default()
+    }
+
+    pub fn log_tail(&self) -> String {
+        let log = self.log();
+        let lines: Vec<_> = log.lines().collect();
+        lines[lines.len().saturating_sub(40)..].join("\n")
+    }
+
+    /// The values of all metrics whose line begins so, added up.
+    pub fn metric(&self, line: &str) -> f64 {
+        let text = curl(&["-s", &format!("http://{}/metrics", self.metrics)]).unwrap_or_default();
+        let found = text.lines().filter(|found| found.starts_with(line));
+        found.filter_map(|found| found.rsplit(' ').next()?.parse::<f64>().ok()).sum()
+    }
+
+    /// That nothing is written to the API server for so long. When looks fail meanwhile, as on a busy machine, that is written, and the
+    /// next time counts.
+    pub async fn idle(&self, during: Duration) {
+        let counts = || (self.metric("baton_probe_failures_total"), self.metric("baton_api_write_seconds_count"));
+        for _ in 0..5 {
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            let (failed, written) = counts();
+            tokio::time::sleep(during).await;
+            let (failed, written) = (counts().0 - failed, counts().1 - written);
+            if failed < 0.5 {
+                return assert!(written.abs() < 0.5, "{written} writes\n{}", self.log_tail());
+            }
+        }
+        panic!("looks fail all the time\n{}", self.log_tail());
+    }
+
+    /// Waits until something holds.
+    pub async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
+        let started = Instant::now();
+        while !holds().await {
+            assert!(started.elapsed() < PATIENCE, "not {what}\n{}", self.log_tail());
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+}
+
+fn start(args: &[String], namespace: &str, folder: &Folder, starts: u32) -> Operator {
+    let log: PathBuf = folder.path().join(format!("operator-{starts}.log"));
+    let strikes = format!("BATON_STRIKE={}", folder.path().join(STRIKES).display());
+    let environment = [format!("POD_NAMESPACE={namespace}"), "POD_NAME=operator-0".to_owned(), strikes];
+    Operator::start_on(None, Path::new(env!("CARGO_BIN_EXE_baton")), args, &environment, &log).unwrap()
+}
+
+/// What curl says; `None`: it failed.
+pub fn curl(args: &[&str]) -> Option<String> {
+    run("curl", args).ok()
+}
+
+/// A condition of an object.
+pub fn condition(object: &DynamicObject, kind: &str) -> Option<Value> {
+    let conditions = object.data.pointer("/status/conditions")?.as_array()?;
+    conditions.iter().find(|condition| condition["type"] == kind).cloned()
+}
+
+/// A primary with replicas on 127.0.0.1.
+pub async fn servers(replicas: u32, more: &[&str]) -> Topology {
+    servers_of(Series::Mysql97, replicas, more).await
+}
+
+/// The same of another series.
+pub async fn servers_of(series: Series, replicas: u32, more: &[&str]) -> Topology {
+    let more = more.iter().map(|option| (*option).to_owned()).collect();
+    let options = Options {
+        durable: false,
+        more,
+        heartbeat_ms: Some(500),
+        connect_retry_s: Some(1),
+        ..Options::new(series, replicas)
+    };
+    Topology::start(&options).await.unwrap()
+}
+
+/// A primary with two replicas, each with an address of its own and all with one port.
+pub async fn servers_apart() -> Topology {
+    let options = Options {
+        durable: false,
+        place: Place::Loopbacks,
+        heartbeat_ms: Some(500),
+        connect_retry_s: Some(1),
+        ..Options::new(Series::Mysql97, 2)
+    };
+    Topology::start(&options).await.unwrap()
+}
+
+/// A failover that a person asks for.
+pub fn request(name: &str, cluster: &str, candidate: Option<&str>) -> Value {
+    let mut spec = json!({ "clusterName": cluster, "cause": { "analysis": "Forced", "reason": "a drill" } });
+    if let Some(candidate) = candidate {
+        spec["candidate"] = json!(candidate);
+    }
+    json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFailover", "metadata": { "name": name }, "spec": spec })
+}
