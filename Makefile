@@ -1,7 +1,7 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down build test-fast test simulate model mutations fuzz test-faults soak lint doc fmt bench-failover bench-switchover bench-http clean-cluster
+.PHONY: help demo demo-down build test-fast test test-all simulate model mutations fuzz test-faults soak lint doc fmt bench-failover bench-switchover bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -15,11 +15,14 @@ demo-down: ## Remove everything that the demo made
 build: ## Build the operator
 	cargo build
 
-test-fast: ## Run the tests that need no server (seconds once compiled)
-	cargo test --features testing --lib --features testing --test offline architecture:: --features testing --test offline documented:: --features testing --test offline examples:: -p baton-core --test failover --features testing --test offline golden:: --features testing --test offline import:: -p baton-engine --test scenarios
+test-fast: ## Run the tests that need no server and no root
+	cargo test --workspace --features testing --lib $(addprefix --test ,offline failover model cluster prediction scenarios simulation)
 
-test: ## Set up what the tests need and run all of them (root, Debian 12)
+test: ## Run the gate: linters, and the tests on real servers and Kubernetes (root, Debian 12)
 	dev/test.sh
+
+test-all: ## Run the gate, the version matrix, GitOps tools, installs, the upgrade and a release rehearsal
+	dev/test.sh --all
 
 simulate: ## Simulate SEEDS failovers, 1000 by default, each with its own faults (minutes)
 	dev/simulate.sh $(or $(SEEDS),1000) $(FIRST)

@@ -5,4 +5,4 @@
 # without it all of them would be built once more.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-RUSTDOCFLAGS="-D warnings" exec cargo doc --no-deps --lib --examples --features testing --document-private-items
+RUSTDOCFLAGS="-D warnings" exec cargo doc --workspace --no-deps --lib --examples --features testing --document-private-items

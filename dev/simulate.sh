@@ -1,7 +1,7 @@
 #!/bin/bash
 # Runs seeds of the simulation on all cores (or BATON_JOBS), optimised, and says how many a second, what they came to
 # and which failed: dev/simulate.sh [SEEDS [FIRST_SEED]]. Without FIRST_SEED some of each kind (crates/baton-engine/tests/simulation/scenario.rs).
-# The first failure is shown with all that happened in it. The build (dev/simulation) takes three minutes.
+# The first failure is shown with all that happened in it. The build takes three minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,7 +15,7 @@ done
 # sweep SEEDS FIRST_SEED
 sweep() {
   BATON_SEEDS="$1" BATON_FIRST_SEED="$2" \
-    cargo test --profile simulation --package baton-simulation -p baton-engine --test simulation many -- --ignored --exact --nocapture
+    cargo test --profile simulation --package baton-engine --test simulation many -- --ignored --exact --nocapture
 }
 
 if [ -n "$first" ]; then

@@ -237,6 +237,19 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn directives_name_the_crates_by_their_library_paths() {
+        for (level, expected) in
+            [("warn,baton::mysql::session=debug", 1), ("warn,baton::engine=debug", 1), ("debug", 2)]
+        {
+            let lines = Lines::of(level, |_| {
+                tracing::debug!(target: "baton_mysql::session", "a statement");
+                tracing::debug!(target: "baton_engine::cluster", "a pass");
+            });
+            assert_eq!(lines.len(), expected, "{level}");
+        }
+    }
+
+    #[test]
     fn directives_reach_libraries_and_nonsense_is_refused() {
         assert_eq!("kube=trace,info".parse::<Level>().unwrap().to_string(), "kube=trace,info");
         assert_eq!("error".parse::<Level>().unwrap().to_string(), "error");

@@ -8,7 +8,7 @@ use bcrypt::Version;
 use data_encoding::BASE64;
 use serde_json::json;
 
-use super::place::{CHART, NAMESPACE, Node, attempt, cluster, endpoints, get, install, kubectl, run, until};
+use super::place::{NAMESPACE, Node, attempt, chart, cluster, endpoints, get, install, kubectl, run, until};
 
 /// Service of the API.
 const SERVICE: &str = "baton-api";
@@ -194,7 +194,7 @@ async fn users_share_the_api_and_the_page_behind_the_service() {
     prepare(folder.path()).await;
 
     let users = ["api.authentication=Basic", "api.usersSecretName=baton-users", "api.powerUsers={ann}", TLS];
-    install(CHART, &users).await;
+    install(&chart(), &users).await;
     let address = get(&["service", SERVICE]).await["spec"]["clusterIP"].as_str().unwrap().to_owned();
     let api = Api { folder, address, primary, replica };
     let reader = ["--user", "ci:ci-password"];
@@ -205,7 +205,7 @@ async fn users_share_the_api_and_the_page_behind_the_service() {
     let told = kubectl(&["exec", "db-0", "--", "sh", "-c", FROM_A_POD, "sh", &authority, HOST, &password]).await;
     assert!(told.contains(" 200 OK") && told.contains(&api.primary), "a pod that checks the certificate: {told}");
 
-    install(CHART, &["api.authentication=Token", TLS]).await;
+    install(&chart(), &["api.authentication=Token", TLS]).await;
     let (view, edit) = (bearer("view").await, kubectl(&["create", "token", "edit"]).await);
     // Who can send no bearer gives the token as the password of any user.
     let edit = format!("any:{}", edit.trim());
@@ -215,7 +215,7 @@ async fn users_share_the_api_and_the_page_behind_the_service() {
         assert_eq!(answer.0, wanted, "{answer:?}");
     }
 
-    install(CHART, &[]).await;
+    install(&chart(), &[]).await;
     remove().await;
     node.healthy().await;
 }

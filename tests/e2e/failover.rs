@@ -39,7 +39,7 @@ pub async fn whole(history: &History, config: &Config, new: &ServerAddr) {
 }
 
 /// Name of the pod at `address`.
-async fn pod_of(address: &str) -> String {
+pub async fn pod_of(address: &str) -> String {
     let pods = get(&["pods", "--selector", "app=shop"]).await;
     let here = |pod: &&Value| pod["status"]["podIP"].as_str().is_some_and(|ip| format!("{ip}:3306") == address);
     let pod = pods["items"].as_array().unwrap().iter().find(here).expect("a pod has the primary's address");
@@ -83,7 +83,11 @@ pub async fn read_only(pod: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_is_killed_is_replaced_and_no_row_is_lost() {
-    let node = Node::take().await;
+    kill_primary(&Node::take().await).await;
+}
+
+/// Kills the primary under writes. Checks that no confirmed row is lost, and that the cluster becomes healthy again.
+pub async fn kill_primary(node: &Node) {
     let before = cluster().await["status"].clone();
     let old = before["primary"].as_str().unwrap().to_owned();
     let pod = pod_of(&old).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{
-    place::{CHART, NAMESPACE, Node, attempt, get, install, kubectl, run, until},
+    place::{NAMESPACE, Node, attempt, chart, get, install, kubectl, run, until},
     replicas::{LEADER_DEADLINE, two_operators},
 };
 
@@ -71,7 +71,7 @@ fn names_the_image(told: &Value) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hook_without_an_image_holds_nothing_up_and_is_explained() {
     let node = Node::take().await;
-    install(CHART, &["jobs.enabled=true"]).await;
+    install(&chart(), &["jobs.enabled=true"]).await;
     // A leader from before the upgrade could make no Jobs.
     until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;
 
@@ -97,7 +97,7 @@ async fn a_hook_without_an_image_holds_nothing_up_and_is_explained() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_hook_printed_is_in_the_record() {
     let node = Node::take().await;
-    install(CHART, &["jobs.enabled=true"]).await;
+    install(&chart(), &["jobs.enabled=true"]).await;
     until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;
 
     let job = json!({ "image": "localhost/baton:dev", "args": ["--version"] });

@@ -7,20 +7,20 @@ use baton::testing::folder::Folder;
 use serde_json::{Value, json};
 
 use super::place::{
-    CHART, NAMESPACE, Node, RELEASE, cluster, get, install, keep_records, kubectl, operators, run, until,
+    NAMESPACE, Node, RELEASE, chart, cluster, get, install, keep_records, kubectl, operators, run, until,
 };
 
 const CRD: &str = "mysqlclusters.mysql.baton.dev";
 
 /// The chart as an earlier version might have been: without the short name `myc`.
 fn earlier_chart(folder: &Path) -> String {
-    let chart = folder.join("baton");
-    baton::testing::process::run("cp", &["-r", CHART, &chart.to_string_lossy()]).unwrap();
-    let file = chart.join(format!("templates/crds/{CRD}.yaml"));
+    let earlier = folder.join("baton");
+    baton::testing::process::run("cp", &["-r", &chart(), &earlier.to_string_lossy()]).unwrap();
+    let file = earlier.join(format!("templates/crds/{CRD}.yaml"));
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("- myc\n"), "the definition has the short name");
     std::fs::write(&file, text.replacen("- myc\n", "- oldmyc\n", 1)).unwrap();
-    chart.to_string_lossy().into_owned()
+    earlier.to_string_lossy().into_owned()
 }
 
 async fn short_names() -> Value {
@@ -43,7 +43,7 @@ async fn an_upgrade_brings_new_definitions_and_settings_and_no_failover() {
 
     // Roles in one namespace take the place of the ClusterRole.
     let values = [format!("namespaces={{{NAMESPACE}}}"), "lease.tier=Standard".into(), "log.format=text".into()];
-    install(CHART, &values.each_ref().map(String::as_str)).await;
+    install(&chart(), &values.each_ref().map(String::as_str)).await;
     assert_eq!(short_names().await, json!(["myc"]));
     let taken = || async {
         let lease = get(&["lease", RELEASE]).await;
@@ -58,7 +58,7 @@ async fn an_upgrade_brings_new_definitions_and_settings_and_no_failover() {
         assert!(!log.contains("forbidden"), "Roles are enough for {pod}: {log}");
         assert!(!log.trim_start().starts_with('{'), "text as wished: {log}");
     }
-    install(CHART, &["namespaces=null", "lease.tier=Fast", "log.format=json"]).await;
+    install(&chart(), &["namespaces=null", "lease.tier=Fast", "log.format=json"]).await;
     node.healthy().await;
 }
 
@@ -93,7 +93,7 @@ async fn removing_keeps_what_users_made_and_plain_manifests_take_over() {
         run("kubectl", &["delete", kinds, "--selector", made], "").await;
     }
 
-    install(CHART, &[]).await;
+    install(&chart(), &[]).await;
     for kind in ["mysqlclusters", "mysqlfailovers", "mysqlfleets", "mysqlswitchovers"] {
         give_back(&format!("{kind}.mysql.baton.dev")).await;
     }

@@ -1,8 +1,7 @@
 //! Baton as its users run it: installed by its chart into a Kubernetes with a real node, two replicas in
-//! pods, serving MySQL servers that are pods too. Needs that node and the images: `dev/test-node.sh`.
+//! pods, serving MySQL servers that are pods too. `dev/test.sh e2e` starts that node and runs the tests.
 //!
-//! The tests share one node and one installation and take turns; each leaves a healthy cluster behind,
-//! so any of them runs alone: `dev/test-node.sh NAME`.
+//! The tests share one node and one installation, and run one at a time. Each leaves a healthy cluster behind.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, unreachable_pub)]
 
 mod api;
@@ -11,4 +10,5 @@ mod failover;
 mod hooks;
 mod installation;
 mod place;
+mod released;
 mod replicas;

@@ -20,8 +20,7 @@ pub const NAMESPACE: &str = "baton-demo";
 pub const RELEASE: &str = "baton";
 /// Service of the cluster's primary.
 pub const SERVICE: &str = "shop-primary";
-/// The chart.
-pub const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/charts/baton");
+
 /// Longest time for one command.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(240);
 /// Longest time until the servers are started and followed.
@@ -29,6 +28,11 @@ const HEALTHY_DEADLINE: Duration = Duration::from_secs(180);
 
 /// Only one test at a time works on the node.
 static TURN: Mutex<()> = Mutex::const_new(());
+
+/// The chart under test: that of the checkout, or the package that `BATON_CHART` names.
+pub fn chart() -> String {
+    std::env::var("BATON_CHART").unwrap_or_else(|_| concat!(env!("CARGO_MANIFEST_DIR"), "/charts/baton").to_owned())
+}
 
 /// The node with the chart installed and a healthy cluster of four servers.
 pub struct Node {
@@ -38,9 +42,14 @@ pub struct Node {
 impl Node {
     /// Waits for its turn and puts everything in place that is not.
     pub async fn take() -> Self {
+        Self::with(&chart(), &[]).await
+    }
+
+    /// The same with another chart or more values.
+    pub async fn with(chart: &str, values: &[&str]) -> Self {
         let turn = TURN.lock().await;
         let node = Self { _turn: turn };
-        install(CHART, &[]).await;
+        install(chart, values).await;
         let file = |name| format!("{}/dev/demo/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
         kubectl(&["apply", "--server-side", "-f", &file("servers")]).await;
         kubectl(&["rollout", "status", "statefulset/db", "--timeout=180s"]).await;
@@ -139,7 +148,7 @@ pub async fn attempt(program: &str, words: &[&str], input: &str) -> Output {
     let mut command = Command::new(program);
     command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let work = async {
-        let mut child = command.spawn().unwrap_or_else(|error| panic!("{program}: {error}; see dev/test-node.sh"));
+        let mut child = command.spawn().unwrap_or_else(|error| panic!("{program}: {error}; run dev/test.sh e2e"));
         let mut stdin = child.stdin.take().unwrap();
         stdin.write_all(input.as_bytes()).await.unwrap();
         drop(stdin);

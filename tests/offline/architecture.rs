@@ -55,7 +55,8 @@ fn modules_are_found_in_paths_and_groups() {
 
 #[test]
 fn modules_use_only_the_layers_below_them() {
-    let declared = fs::read_to_string(root().join("src/lib.rs")).unwrap().matches("pub mod ").count();
+    let library = fs::read_to_string(root().join("src/lib.rs")).unwrap();
+    let declared = library.lines().filter(|line| line.starts_with("pub mod ") && line.ends_with(';')).count();
     assert_eq!(declared, MODULES.len(), "add the new module to MODULES and to docs/architecture.md");
     let tests = Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)").unwrap();
     for (module, allowed) in MODULES {

@@ -11,20 +11,15 @@ fn found(file: &str, pattern: &str) -> String {
     found.unwrap_or_else(|| panic!("{file} has no {pattern}"))[1].to_owned()
 }
 
-/// The database servers that `make test` fetches, by name.
+/// The database servers that the tests fetch, by name.
 fn servers() -> Vec<String> {
-    let script = read("dev/test.sh");
-    let fetched = Regex::new(r"for series in ([^;]+); do dev/mysql/fetch\.sh").unwrap();
-    let lists: Vec<_> = fetched.captures_iter(&script).map(|found| found[1].to_owned()).collect();
-    let mut all: Vec<_> = lists.join(" ").split(' ').map(str::to_owned).collect();
-    all.sort();
-    all
+    found("dev/test/stages.sh", r"for name in ([^;]+); do dev/mysql/fetch\.sh").split(' ').map(str::to_owned).collect()
 }
 
 /// The rows that the page should have.
 fn tested() -> Vec<String> {
     assert!(read(".ci/run").contains("exec make test\n"), "every change runs make test");
-    let programs = found("dev/test.sh", r"for program in ([^;]+); do dev/debian/fetch\.sh");
+    let programs = found("dev/test/stages.sh", r"for name in ([^;]+); do dev/debian/fetch\.sh");
     assert_eq!(programs, "knotd named haproxy haproxy-3 mysqlrouter", "name what else is tested on the page, and here");
     let module = |file: &str, name: &str| found(file, &format!(r"(?m)^\s*{name} v(\d+\.\d+)\."));
     let package = |name: &str| found("dev/debian/fetch.sh", &format!(r"'{name}=(\d+\.\d+)\.\*'"));
@@ -35,8 +30,9 @@ fn tested() -> Vec<String> {
     });
     let others = [
         ("Kubernetes", module("dev/kubernetes/localkube/go.mod", r"k8s\.io/kubernetes")),
-        ("Kubernetes", conda("kubernetes-server")),
-        ("Helm", module("dev/kubernetes/tools/go.mod", r"helm\.sh/helm/v\d")),
+        ("Kubernetes", found("dev/test/stages.sh", r"kubernetes servers (\S+)")),
+("Kubernetes", found("dev/test/stages.sh", r"kubernetes oldest (\S+)")),
+        ("Helm", conda("kubernetes-helm")),
         ("HAProxy", package("haproxy")),
         ("HAProxy", found("dev/debian/fetch.sh", r"'haproxy=(\d+)\.\*'")),
         ("Knot DNS", package("knot")),

@@ -1,0 +1,126 @@
+#!/bin/bash
+# The stages of dev/test.sh, one function each. Each runs in its own subshell.
+
+# The tests of the root package that need servers, apart from the whole node.
+servers='package(=baton) & (binary(=mysql) | binary(=operator) | binary(=ui) | binary(=faults))'
+# Tests that only make test-all runs: the same test on further MySQL series, Argo CD and krew.
+matrix='binary(=mysql) & test(/::Mysql(56|57|80)$/) | binary(=operator) & test(/^krew::|argo_cd/)'
+
+# nextest FILTER [ARGUMENT...]: runs the matching tests, inside the stage's Kubernetes if it has one.
+nextest() {
+  local filter=$1 program
+  shift
+  program="$(dev/conda/fetch.sh cargo-nextest)/cargo-nextest"
+  ${BATON_INSTANCE:+dev/kubernetes/enter.sh} "$program" nextest run --workspace --features testing \
+    --filterset "($filter) & (${NEXTEST_FILTER:-all()})" "$@"
+}
+
+# kubernetes INSTANCE VERSION [--control-plane]: starts a Kubernetes that is removed when the stage ends.
+kubernetes() {
+  export BATON_INSTANCE=test-$1 BATON_KUBERNETES=$2 CLUSTER=local
+  trap 'dev/kubernetes/down.sh || say "the local Kubernetes was not removed"' EXIT
+  dev/kubernetes/up.sh "${@:3}"
+}
+
+# node_with INSTANCE VERSION [PROGRAM]: starts a whole node with the images of MySQL and of the operator.
+node_with() {
+  compile
+  kubernetes "$1" "$2"
+  BATON_BINARY="${3:-$PWD/target/debug/baton}" dev/images/load.sh mysql baton
+}
+
+compile() { cargo test --quiet --workspace --features testing --tests --no-run; }
+
+fetch_programs() {
+  local name
+  dev/lint.sh --fetch
+  dev/conda/fetch.sh cargo-nextest
+  for name in 5.6 5.7 8.0 8.4 9.7 mariadb10.11; do dev/mysql/fetch.sh "$name"; done
+  for name in knotd named haproxy haproxy-3 mysqlrouter; do dev/debian/fetch.sh "$name"; done
+  dev/conda/fetch.sh consul
+  dev/browser/fetch.sh
+  dev/s3/build.sh
+  BATON_KUBERNETES=1.30 dev/kubernetes/build.sh kubernetes
+  BATON_KUBERNETES=1.34 dev/kubernetes/build.sh kubernetes etcd coredns runc containerd
+  dev/images/build.sh pause mysql
+}
+
+# Downloads run while Rust compiles.
+stage_build() {
+  local fetching status=0
+  fetch_programs >/dev/null &
+  fetching=$!
+  compile || status=$?
+  wait "$fetching"
+  return "$status"
+}
+
+stage_sources() {
+  local status=0
+  dev/lint.sh || status=1
+  dev/gitops.sh || status=1
+  nextest "not ($servers | binary(=e2e))" --test-threads "$(nproc)" --status-level slow || status=1
+  return "$status"
+}
+
+stage_oldest() {
+  kubernetes oldest 1.30 --control-plane
+  dev/kubernetes/enter.sh dev/kubernetes/check-manifests.sh
+  nextest 'binary(=operator) & test(/^api::cel::/)'
+}
+
+stage_servers() {
+  kubernetes servers 1.34 --control-plane
+  dev/kubernetes/enter.sh dev/lifecycle.sh
+  nextest "$servers & not ($matrix)"
+}
+
+stage_e2e() {
+  node_with e2e 1.34
+  nextest 'binary(=e2e)'
+}
+
+stage_matrix() {
+  dev/packages/build.sh >/dev/null
+  for name in argocd redis-server flux; do dev/conda/fetch.sh "$name" >/dev/null; done
+  kubernetes matrix 1.34 --control-plane
+  dev/kubernetes/enter.sh dev/flux.sh
+  nextest "$matrix"
+}
+
+# The newest supported Kubernetes is not prebuilt.
+stage_newest() {
+  node_with newest source
+  nextest 'binary(=e2e)'
+}
+
+stage_packages() {
+  dev/packages.sh
+  dev/lint.sh go-vet
+}
+
+stage_release() {
+  compile
+  dev/release-check.sh
+}
+
+# Each way to install must fail over a real cluster.
+stage_install() {
+  local folder way
+  folder="$(dev/test/install.sh)"
+  node_with install 1.34
+  for way in git package; do
+    BATON_BINARY="$folder/$way/bin/baton" dev/images/load.sh baton
+    dev/helm uninstall baton --namespace baton-demo --ignore-not-found --wait
+    BATON_CHART="$folder/baton.tgz" nextest 'binary(=e2e) & test(/^failover::/)'
+  done
+  rm -r "$folder"
+}
+
+stage_upgrade() {
+  local released
+  released="$(dev/released/build.sh)"
+  node_with upgrade 1.34
+  BATON_BINARY="$released/baton" BATON_IMAGE_TAG=released dev/images/load.sh baton
+  BATON_RELEASED_CHART="$released/chart" nextest 'binary(=e2e) & test(/^released::/)' --run-ignored all
+}
