@@ -5,10 +5,6 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
 . dev/lib.sh
-if ! command -v micromamba >/dev/null; then
-  say "not run: there is no micromamba to get Flux with"
-  exit
-fi
 flux="$(dev/conda/fetch.sh flux)/flux"
 examples=manifests/gitops/flux
 work="$(mktemp -d)"

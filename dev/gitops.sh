@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 schemas="$(cd dev/gitops && node_modules gitops "fetching schemas of Argo CD and Flux")"
 node dev/gitops/check.mjs "$schemas" manifests/gitops/flux/*.yaml manifests/gitops/argocd/applications.yaml
 "$(dev/debian/fetch.sh lua5.3)/lua5.3" tests/gitops/health.lua manifests/gitops/argocd/health.lua
-kubectl="$(dev/kubernetes/build.sh localkube)/kubectl"
+kubectl="$(dev/kubernetes/build.sh kubectl)/kubectl"
 
 # kinds: how many objects there are in what is read.
 kinds() { grep -c '^kind: '; }

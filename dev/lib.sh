@@ -35,19 +35,18 @@ seconds_since() {
 }
 now_ms() { date +%s%3N; }
 
-# step WHAT LOG COMMAND...: announces, runs with its output in LOG, says every half
-# minute how it goes on and at the end how long it took. A failure shows the end of LOG
-# and ends the script. Say in WHAT how long it takes when that is more than some
-# seconds. Never call it in a condition: bash would then ignore errors inside a
-# COMMAND that is a function.
+# step WHAT LOG COMMAND...: runs COMMAND with its output in LOG, and reports its start, progress and duration. A failure
+# prints the end of LOG and ends the script. WHAT may end with an estimate in parentheses. Every line names the step,
+# because steps may run concurrently. Do not call it in a condition: bash would ignore errors inside a function COMMAND.
 step() {
   local what=$1 log=$2 start status ticker
   shift 2
   mkdir -p "$(dirname "$log")"
   say "- $what ..."
+  what=${what% (*}
   start=$(now_ms)
   : >"$log"
-  tick "$start" "$log" >/dev/null &
+  tick "$what" "$start" "$log" >/dev/null &
   ticker=$!
   set +e
   (set -e; "$@") >"$log" 2>&1
@@ -60,17 +59,35 @@ step() {
     tail -n 25 "$log" | sed 's/^/    /' >&2
     exit "$status"
   fi
-  say "  done in $(seconds_since "$start") s"
+  say "  $what: done in $(seconds_since "$start") s"
 }
 
-# tick START_MS LOG: says every half minute for how long something has been going on, and
-# the last line it said. Waits without a process of its own, which would outlive it.
+# tick WHAT START_MS LOG: prints the elapsed time and the last line of LOG every 30 s. Uses `read` instead of `sleep`,
+# because a child process would outlive it.
 tick() {
-  local start=$1 log=$2 never
+  local what=$1 start=$2 log=$3 never
   exec {never}<> <(:)
   while ! read -rt 30 -u "$never" && kill -0 "$$" 2>/dev/null; do
-    say "  ... $(seconds_since "$start") s  $(tail -n 1 "$log" | tr -d '\r' | cut -c1-100)"
+    say "  $what ($(seconds_since "$start") s): $(tail -n 1 "$log" | tr -d '\r' | sed 's/^ *//' | cut -c1-100)"
   done
+}
+
+# locked NAME COMMAND...: runs COMMAND in a subshell that holds the lock NAME, which all checkouts share.
+locked() (
+  mkdir -p "$BATON_CACHE/locks"
+  exec {lock_fd}>"$BATON_CACHE/locks/$1"
+  if ! flock -n "$lock_fd"; then
+    say "- waiting for another script that works on $1 ..."
+    # Long enough for a source build of Kubernetes on a busy machine.
+    flock -w 7200 "$lock_fd" || die "$BATON_CACHE/locks/$1 is still locked after two hours"
+  fi
+  "${@:2}"
+)
+
+# apt_download PACKAGE...: downloads Debian packages into the current folder; updates the package lists if that fails.
+apt_download() {
+  local download=(apt-get -o APT::Sandbox::User=root download "$@")
+  locked apt "${download[@]}" || { locked apt apt-get update && locked apt "${download[@]}"; }
 }
 
 # hash_of PATH...: 16 hex digits over names and contents; folders are walked.
@@ -79,22 +96,13 @@ hash_of() {
   find "$@" -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-16
 }
 
-# artifact NAME KEY WHAT COMMAND...: prints the folder $BATON_CACHE/NAME/KEY. When
-# it is not there, runs COMMAND with an empty folder as one more argument and
-# renames that folder into place, so that nobody ever sees a half-made one.
+# artifact NAME KEY WHAT COMMAND...: prints the folder $BATON_CACHE/NAME/KEY. If it is missing, runs COMMAND with an
+# empty folder as an additional argument, then renames that folder into place, so a partial result is never visible.
 artifact() {
-  local name=$1 key=$2 what=$3 folder lock
+  local name=$1 folder="$BATON_CACHE/$1/$2" what=$3
   shift 3
-  folder="$BATON_CACHE/$name/$key"
-  if [ ! -d "$folder" ]; then
-    mkdir -p "$BATON_CACHE/$name" "$BATON_CACHE/locks" "$BATON_CACHE/tmp"
-    lock="$BATON_CACHE/locks/$name"
-    exec {lock_fd}>"$lock"
-    flock -n "$lock_fd" || { say "- waiting for another checkout that makes $name ..."; flock "$lock_fd"; }
-    [ -d "$folder" ] || make_artifact "$folder" "$name" "$what" "$@"
-    exec {lock_fd}>&-
-  fi
-  touch "$folder" # when it was last used, for whoever cleans the cache
+  [ -d "$folder" ] || locked "$name" make_artifact "$folder" "$name" "$what" "$@"
+  touch "$folder" # prune.sh removes folders by their last use
   printf '%s\n' "$folder"
 }
 
@@ -102,9 +110,11 @@ artifact() {
 make_artifact() {
   local folder=$1 name=$2 what=$3 work status attempt
   shift 3
-  # A download may break off, and Go's tools do not try again.
+  [ ! -d "$folder" ] || return 0
+  mkdir -p "$BATON_CACHE/$name" "$BATON_CACHE/tmp"
+  # A download may be interrupted, and Go's tools do not retry.
   for attempt in 1 2 3; do
-    [ "$attempt" = 1 ] || { say "- again in 10 s"; sleep 10; }
+    [ "$attempt" = 1 ] || { say "- retrying in 10 s"; sleep 10; }
     work="$(mktemp -d "$BATON_CACHE/tmp/$name.XXXXXX")"
     chmod 755 "$work"
     set +e

@@ -1,6 +1,7 @@
 #!/bin/bash
-# Installs the Debian packages that the scripts in dev/ call and that are not
-# there yet. Says nothing and asks no archive when nothing is missing.
+# Installs the Debian packages that the scripts in dev/ need, if they are missing. Concurrent calls are safe.
+#
+# usage: dev/tools.sh [PACKAGE...]     PACKAGE: additional packages
 set -euo pipefail
 # shellcheck source=dev/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -15,32 +16,35 @@ packages=(
   curl
   iproute2
   jq
-  libseccomp-dev     # for runc
   mmdebstrap         # root file systems from Debian packages
   mount
   nftables           # called by kube-proxy
   openssl
-  pkg-config         # for runc
   procps
   shellcheck
   util-linux         # nsenter, unshare, flock
+  "$@"
 )
 
 # missing: those of the packages that are not installed.
 missing() {
   { dpkg-query -W -f '${Package} ${Status}\n' "${packages[@]}" 2>/dev/null || true; } |
     awk '/ installed$/ { print $1 }' | sort |
-    comm -13 - <(printf '%s\n' "${packages[@]}" | sort)
+    comm -13 - <(printf '%s\n' "${packages[@]}" | sort -u)
 }
 
 install() {
   apt-get update -qq
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"
+  DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=600 install -y -qq --no-install-recommends "$@"
 }
 
-mapfile -t wanted < <(missing)
-[ "${#wanted[@]}" -gt 0 ] || exit 0
-mkdir -p "$BATON_CACHE/locks"
-exec {lock_fd}>"$BATON_CACHE/locks/apt"
-flock "$lock_fd"
-step "installing ${wanted[*]} (less than a minute)" "$BATON_CACHE/logs/tools.log" install "${wanted[@]}"
+# install_missing: checks again, because another call may have installed the packages while this one waited for the lock.
+install_missing() {
+  local wanted
+  mapfile -t wanted < <(missing)
+  [ "${#wanted[@]}" -gt 0 ] || return 0
+  say "- missing Debian packages: ${wanted[*]}"
+  step "installing Debian packages (about a minute)" "$BATON_CACHE/logs/tools.log" install "${wanted[@]}"
+}
+
+[ -z "$(missing)" ] || locked apt install_missing

@@ -1,39 +1,52 @@
 #!/bin/bash
-# Makes a program that Debian does not have ready to be started as a plain process, once, and prints the folder with it: what
-# is written for Consul, Argo CD and Flux must have been read by those, and MySQL is used in many versions. They come from
-# conda-forge, by micromamba.
+# Installs a pinned program from conda-forge into the cache with micromamba, and prints a folder that contains it.
+# The other programs of its packages are in env/bin below that folder. Concurrent calls are safe.
 #
-# usage: dev/conda/fetch.sh consul|argocd|flux|redis-server|cosign|crane|etcd|kube-apiserver|kubectl|mysqld-5.7|mysqld-8.0|mysqld-8.4
+# usage: dev/conda/fetch.sh NAME     NAME is one of the cases below
 set -euo pipefail
 cd "$(dirname "$0")"
 # shellcheck source=dev/lib.sh
 . ../lib.sh
 
-case "${1:-}" in
-  consul) package='consul=1.7.3' ;;
-  argocd) package='argocd-cli=3.4.3' ;;
-  flux) package='flux=2.8.8' ;;
-  redis-server) package='redis-server=8.8.0' ;;
-  cosign) package='cosign=3.0.4' ;;
-  crane) package='crane=0.21.6' ;;
-  etcd) package='etcd=3.4.16' ;;
-  kube-apiserver) package='kubernetes-server=1.30.3' ;;
-  kubectl) package='kubernetes-client=1.30.3' ;;
-  mysqld-5.7) package='mysql=5.7.20' ;;
-  mysqld-8.0) package='mysql-server=8.0.33' ;;
-  mysqld-8.4) package='mysql-server=8.4.2' ;;
-  *) die "usage: dev/conda/fetch.sh consul|argocd|flux|redis-server|cosign|crane|etcd|kube-apiserver|kubectl|mysqld-5.7|mysqld-8.0|mysqld-8.4" ;;
-esac
-name=$1
-# Without the series.
+name=${1:-}
+# The name without its release series.
 program=${name%%-[0-9]*}
+case $name in
+  argocd) packages=('argocd-cli=3.4.3') ;;
+  cargo-nextest) packages=('cargo-nextest=0.9.132') ;;
+  consul) packages=('consul=1.7.3') ;;
+  coredns) packages=('coredns=1.8.4') ;;
+  cosign) packages=('cosign=3.0.4') ;;
+  crane) packages=('crane=0.21.6') ;;
+  etcd) packages=('etcd=3.4.16') ;;
+  flux) packages=('flux=2.8.8') ;;
+  helm) packages=('kubernetes-helm=4.2.0') ;;
+  kubernetes-1.30) packages=('kubernetes-server=1.30.3' 'kubernetes-client=1.30.3') program=kubectl ;;
+  kubernetes-1.34) packages=('kubernetes-server=1.34.3' 'kubernetes-node=1.34.3' 'kubernetes-client=1.34.3') program=kubectl ;;
+  mysqld-5.7) packages=('mysql=5.7.20') ;;
+  mysqld-8.0) packages=('mysql-server=8.0.33') ;;
+  mysqld-8.4) packages=('mysql-server=8.4.2') ;;
+  redis-server) packages=('redis-server=8.8.0') ;;
+  runc) packages=('runc=1.4.1') ;;
+  *) die "unknown program '$name'; see the list in dev/conda/fetch.sh" ;;
+esac
+version=${packages[0]#*=}
+destination="$BATON_CACHE/$name/$version"
+
+# create FOLDER: all calls share one root prefix, so that the channel's index is downloaded and parsed once.
+create() {
+  local root="$BATON_CACHE/micromamba"
+  micromamba create --yes --root-prefix "$root" --prefix "$1/env" --relocate-prefix "$destination/env" \
+    --override-channels -c conda-forge "${packages[@]}"
+  find "$root" -mindepth 2 -maxdepth 2 -path "$root/pkgs/*" -not -name cache -exec rm -rf {} +
+}
 
 build() {
-  command -v micromamba >/dev/null || { echo 'hint: this needs micromamba'; return 1; }
-  micromamba create --yes --quiet --root-prefix "$1/root" --prefix "$1/env" --override-channels -c conda-forge "$package"
-  rm -rf "$1/root"
+  locked micromamba create "$1"
   ln -s "env/bin/$program" "$1/$program"
   test -x "$1/$program"
 }
 
-artifact "$name" "${package#*=}" "making $name ready" build
+[ -d "$destination" ] || command -v micromamba >/dev/null ||
+  die "cannot fetch $name without micromamba; install it from https://mamba.readthedocs.io"
+artifact "$name" "$version" "fetching ${packages[0]/=/ } from conda-forge" build

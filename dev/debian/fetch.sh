@@ -37,8 +37,6 @@ program=${name%-[0-9]*}
 # With what controls it.
 declare -A launchers=([knotd]='knotd knotc')
 
-download() { apt-get -o APT::Sandbox::User=root download "${packages[@]}"; }
-
 build() {
   local folder=$1 debs="$1/debs"
   mkdir "$debs"
@@ -46,7 +44,7 @@ build() {
     APT_CONFIG="$(../sid.sh "$folder/apt")"
     export APT_CONFIG
   fi
-  (cd "$debs" && { download || { apt-get update && download; }; }) ||
+  (cd "$debs" && apt_download "${packages[@]}") ||
     { echo 'hint: this needs the archive of Debian 12'; return 1; }
   find "$debs" -name '*.deb' -exec dpkg -x {} "$folder" ';'
   rm -rf "$debs" "${folder:?}"/{apt,usr/share}

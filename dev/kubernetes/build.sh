@@ -1,10 +1,9 @@
 #!/bin/bash
-# Builds the programs of the local Kubernetes into the cache and prints one folder
-# a line, in the order of the arguments. Every version is pinned: Go modules by
-# go.sum, Debian packages by their series (Debian's sid moves; what was used is
-# recorded in the folder's VERSIONS).
+# Fetches or builds the programs of the local Kubernetes into the cache, and prints one folder per argument. version.sh
+# decides between conda-forge and a source build. Go modules are pinned by go.sum. containerd always comes from Debian sid,
+# pinned by its major version; the file VERSIONS in its folder records the exact one.
 #
-# usage: dev/kubernetes/build.sh PART...   parts: localkube coredns helm runc containerd
+# usage: dev/kubernetes/build.sh PART...   parts: kubernetes (or localkube) kubectl etcd helm coredns runc containerd
 set -euo pipefail
 cd "$(dirname "$0")"
 # shellcheck source=dev/lib.sh
@@ -60,23 +59,45 @@ unpack_containerd() {
   "$1/usr/bin/containerd" --version
 }
 
+# prebuilt NAME: prints the folder of a part from conda-forge.
+prebuilt() {
+  local folder
+  case $1 in
+    kubernetes) folder="$(../conda/fetch.sh "kubernetes-$version")/env/bin" ;;
+    *) folder="$(../conda/fetch.sh "$1")" ;;
+  esac
+  printf '%s\n' "$folder"
+}
+
+# from_source NAME: prints the folder of a part that is built with Go.
+from_source() {
+  command -v go >/dev/null || die "install micromamba for prebuilt programs, or Go 1.21 or newer to build them from source"
+  case $1 in
+    kubernetes | etcd) artifact localkube "$(hash_of localkube)" \
+      "building Kubernetes from source (6 to 25 min on 2 cores; micromamba avoids this)" build_localkube ;;
+    coredns) artifact coredns "$(hash_of coredns)" "building CoreDNS (about 1 min)" build_coredns ;;
+    helm) artifact helm "$(hash_of tools)" "building Helm (about 2 min)" build_helm ;;
+    runc)
+      ../tools.sh libseccomp-dev pkg-config
+      artifact runc "$(hash_of tools)" "building runc (about 10 s)" build_runc
+      ;;
+  esac
+}
+
 # part NAME: prints the folder of one part.
 part() {
   case $1 in
-    localkube) artifact localkube "$(hash_of localkube)" \
-      "building Kubernetes (first time about 6 min on 2 cores)" build_localkube ;;
-    coredns) artifact coredns "$(hash_of coredns)" \
-      "building CoreDNS (first time about 1 min)" build_coredns ;;
-    helm) artifact helm "$(hash_of tools)" \
-      "building Helm (first time about 2 min)" build_helm ;;
-    runc) artifact runc "$(hash_of tools)" "building runc (about 10 s)" build_runc ;;
-    containerd) artifact containerd "$(declare -f unpack_containerd | sha256sum | cut -c1-16)" \
-      "unpacking containerd and the CNI plugins (about 10 s)" unpack_containerd ;;
+    localkube | kubectl) part kubernetes ;;
+    kubernetes | etcd | helm | coredns | runc) if [ "$version" = source ]; then from_source "$1"; else prebuilt "$1"; fi ;;
+    containerd)
+      ../tools.sh
+      artifact containerd "$(declare -f unpack_containerd | sha256sum | cut -c1-16)" \
+        "fetching containerd and the CNI plugins from Debian" unpack_containerd
+      ;;
     *) die "unknown part $1" ;;
   esac
 }
 
 [ "$#" -gt 0 ] || die "usage: dev/kubernetes/build.sh PART..."
-command -v go >/dev/null || die "go is missing: 1.21 or newer will do, it fetches the version that go.mod names"
-../tools.sh
+version="$(./version.sh)"
 for name in "$@"; do part "$name"; done

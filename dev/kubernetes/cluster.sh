@@ -9,12 +9,16 @@
 # mounts, so nothing can be left over and nobody else's process can be hit.
 # shellcheck source=dev/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
+# shellcheck source=dev/wait.sh
+. "$BATON_ROOT/dev/wait.sh"
 
 kube="$BATON_ROOT/dev/kubernetes"
 # State of the cluster, thrown away with it.
 state="$BATON_RUN/kubernetes"
 pki="$state/pki"
 logs="$state/log"
+# Links to the kubectl and helm that belong to the running cluster.
+clients="$state/bin"
 # Pids are kept outside the checkout: `git clean` must not make us forget them.
 pids="$BATON_SOCKETS"
 netns="/run/netns/$BATON_NAME"
@@ -27,15 +31,18 @@ api_service_ip=198.19.0.1
 dns_ip=198.19.0.10
 pod_range=198.18.1.0/24
 api_url="https://$node_ip:6443"
-export kube state pki logs pids netns kubeconfig node_ip node_name service_range \
+export kube state pki logs clients pids netns kubeconfig node_ip node_name service_range \
   api_service_ip dns_ip pod_range api_url
 
 # take_turns: one script at a time may change the cluster of this checkout.
 # Everything started later must close descriptor 8, or the lock would outlive us.
 take_turns() {
   exec 8>"/run/$BATON_NAME.lock"
-  flock -n 8 || { say "- waiting for another script that works on this cluster ..."; flock 8; }
+  flock -n 8 || { say "- waiting for another script that works on this cluster ..."; flock -w 3600 8; }
 }
+
+# started_version: prints the BATON_KUBERNETES of the cluster, or nothing if its namespaces are not set up.
+started_version() { cat "$pids/version" 2>/dev/null || true; }
 
 # holder_parent: pid of the process above the holder; nothing when there is none.
 # It is ours only if it names our run folder: pids are reused.
@@ -78,7 +85,18 @@ ensure() {
   inside setsid --fork env -i PATH="${daemon_path:-$PATH}" HOME=/root bash -c \
     'echo "$$" >"$1"; exec 8>&- >>"$2" 2>&1 </dev/null; shift 2; exec "$@"' \
     start "$pids/$name.pid" "$logs/$name.log" "$@"
-  until [ -s "$pids/$name.pid" ]; do sleep 0.01; done
+  wait_until "the process of $name" true test -s "$pids/$name.pid"
+}
+
+# ensure_component NAME ARGUMENT...: like `ensure`, for a program of Kubernetes. The source build has all in one program.
+ensure_component() {
+  local folder
+  folder="$("$kube/build.sh" kubernetes)"
+  if [ "$BATON_KUBERNETES" = source ]; then
+    ensure "$1" "$folder/localkube" "$@"
+  else
+    ensure "$1" "$folder/$1" "${@:2}"
+  fi
 }
 
 # signal NAME SIGNAL: to a daemon of this cluster.
@@ -87,21 +105,26 @@ signal() {
   inside kill "-$2" "$(cat "$pids/$1.pid")"
 }
 
-# wait_for WHAT SECONDS NAME COMMAND...: until COMMAND succeeds; gives up when the
-# time is over or the daemon NAME died, and then shows the end of its log.
+# wait_for WHAT DAEMON COMMAND...: waits until COMMAND succeeds. Ends the script if DAEMON exits or stops logging new
+# kinds of messages.
 wait_for() {
-  local what=$1 deadline name=$3
-  deadline=$(($(now_ms) + $2 * 1000))
-  shift 3
-  until "$@" >/dev/null 2>&1; do
-    if ! alive "$name" || [ "$(now_ms)" -gt "$deadline" ]; then
-      say "error: $what: gave up; the end of $logs/$name.log:"
-      tail -n 25 "$logs/$name.log" | cut -c1-300 | sed 's/^/    /' >&2
-      exit 1
-    fi
-    sleep 0.1
-  done
+  local daemon=$2
+  wait_until "$1" daemon_progress daemon_ready "${@:3}" || daemon_failed "is not ready"
 }
+daemon_progress() { distinct_messages <"$logs/$daemon.log" | sed -E 's/^[IWEF][0-9]{4} [^]]*\] //'; }
+daemon_ready() {
+  ! "$@" >/dev/null 2>&1 || return 0
+  alive "$daemon" || daemon_failed "has exited"
+  return 1
+}
+daemon_failed() {
+  say "error: $daemon $1; the end of $logs/$daemon.log:"
+  tail -n 25 "$logs/$daemon.log" | cut -c1-300 | sed 's/^/    /' >&2
+  exit 1
+}
+
+# http_ok URL: succeeds if URL, in the cluster's network, returns a success status.
+http_ok() { nsenter --net="$netns" curl -sf --noproxy '*' --max-time 5 "$1"; }
 
 # api PATH: asks the API server as administrator; a paused one is not waited for.
 api() {

@@ -6,15 +6,22 @@ set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
 
-bin="$("$kube/build.sh" localkube)"
+etcd="$("$kube/build.sh" etcd)"
 mkdir -p "$state/etcd"
 # In memory: loading a large image keeps a small machine's disk busy, and the API must
 # not have to wait for it. Like every mount of this cluster it ends with the holder.
 alive etcd || inside findmnt -n "$state/etcd" >/dev/null ||
   inside mount -t tmpfs -o mode=700,size=1g etcd "$state/etcd"
-# No etcd metrics port, no profiling: this cluster shares a small machine.
-ensure etcd "$bin/localkube" etcd "$state/etcd" http://127.0.0.1:2379 http://127.0.0.1:2380
-ensure kube-apiserver "$bin/localkube" kube-apiserver \
+if [ "$BATON_KUBERNETES" = source ]; then
+  ensure etcd "$etcd/localkube" etcd "$state/etcd" http://127.0.0.1:2379 http://127.0.0.1:2380
+else
+  ensure etcd "$etcd/etcd" --data-dir="$state/etcd" --logger=zap --log-level=warn --snapshot-count=5000 \
+    --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379 \
+    --listen-peer-urls=http://127.0.0.1:2380
+fi
+# The API server exits if etcd does not respond within 20 s.
+wait_for etcd etcd http_ok http://127.0.0.1:2379/health
+ensure_component kube-apiserver \
   --etcd-servers=http://127.0.0.1:2379 \
   --advertise-address="$node_ip" --bind-address=0.0.0.0 --secure-port=6443 \
   --tls-cert-file="$pki/server.crt" --tls-private-key-file="$pki/server.key" \
@@ -28,14 +35,14 @@ ensure kube-apiserver "$bin/localkube" kube-apiserver \
   --service-cluster-ip-range="$service_range" \
   --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction \
   --allow-privileged --profiling=false
-signal kube-apiserver CONT # somebody may have paused it
-wait_for "API server" 120 kube-apiserver api_ready
+signal kube-apiserver CONT # in case apiserver.sh paused it
+wait_for "the API server" kube-apiserver api_ready
 # With its default limit of 20 requests a second it takes 5 s to create its accounts.
-ensure kube-controller-manager "$bin/localkube" kube-controller-manager \
+ensure_component kube-controller-manager \
   --kubeconfig="$pki/controller-manager.kubeconfig" \
   --tls-cert-file="$pki/server.crt" --tls-private-key-file="$pki/server.key" --bind-address=127.0.0.1 \
   --service-account-private-key-file="$pki/service-account.key" --root-ca-file="$pki/ca.crt" \
   --cluster-signing-cert-file="$pki/ca.crt" --cluster-signing-key-file="$pki/ca.key" \
   --use-service-account-credentials --leader-elect=false --profiling=false \
   --kube-api-qps=500 --kube-api-burst=1000 --flex-volume-plugin-dir="$state/volume-plugins"
-wait_for "controller manager" 120 kube-controller-manager account_ready
+wait_for "the controller manager" kube-controller-manager account_ready

@@ -20,12 +20,11 @@ end_processes() {
   [ -n "$parent" ] || return 0
   child="$(holder)"
   kill -KILL ${child:+"$child"} "$parent" 2>/dev/null || true
-  for _ in $(seq 300); do
-    [ -n "$(holder_parent)" ] || { [ -n "$child" ] && [ -d "/proc/$child" ]; } || return 0
-    sleep 0.05
-  done
-  die "the cluster's process $parent does not end"
+  wait_until "the cluster's process $parent to exit" true ended "$child"
 }
+
+# ended HOLDER_PID
+ended() { [ -z "$(holder_parent)" ] && { [ -z "$1" ] || [ ! -d "/proc/$1" ]; }; }
 
 # remove_cgroups: children first; the kernel may need a moment after a kill.
 remove_cgroups() {

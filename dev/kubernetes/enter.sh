@@ -1,7 +1,6 @@
 #!/bin/bash
-# Runs a command on this machine but in the network of this checkout's local
-# cluster, where the API server, Services and pods can be reached; KUBECONFIG is
-# set and kubectl and helm are found.
+# Runs a command in the network namespace of this checkout's local cluster, where the API server, Services and pods are
+# reachable. Sets KUBECONFIG and BATON_KUBERNETES, and puts the cluster's kubectl and helm first in PATH.
 #
 # usage: dev/kubernetes/enter.sh COMMAND...
 set -euo pipefail
@@ -9,9 +8,10 @@ set -euo pipefail
 . "$(dirname "$0")/cluster.sh"
 
 [ "$#" -gt 0 ] || die "usage: dev/kubernetes/enter.sh COMMAND..."
-{ [ -e "$netns" ] && [ -e "$kubeconfig" ]; } || die "no local cluster here; start it with dev/kubernetes/up.sh"
-mapfile -t folders < <("$kube/build.sh" localkube helm)
-export KUBECONFIG="$kubeconfig" PATH="${folders[0]}:${folders[1]}:$PATH"
-# Nothing in this network is behind a proxy.
+BATON_KUBERNETES="$(started_version)"
+{ [ -e "$netns" ] && [ -e "$kubeconfig" ] && [ -n "$BATON_KUBERNETES" ]; } ||
+  die "the local cluster is not running; start it with dev/kubernetes/up.sh"
+export BATON_KUBERNETES KUBECONFIG="$kubeconfig" PATH="$clients:$PATH"
+# No proxy is reachable from this network.
 unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY all_proxy ALL_PROXY
 exec nsenter --net="$netns" -- "$@"

@@ -1,7 +1,5 @@
 #!/bin/bash
-# Makes the namespaces of this checkout's cluster and the node's network in them,
-# and starts the holder, the process that everything else lives and dies with. The
-# file `network` among the pids says that all of it was done.
+# Creates the namespaces and the node network of this checkout's cluster, and starts the holder, which is process 1 in them.
 set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
@@ -13,12 +11,15 @@ ip netns add "$BATON_NAME"
 # our process from any other that may have got its pid.
 setsid nsenter --net="$netns" unshare --mount --propagation private --pid --fork --kill-child \
   --mount-proc --wd="$BATON_RUN" catatonit -P </dev/null >"$logs/holder.log" 2>&1 8>&- &
-echo "$!" >"$pids/holder.pid"
-for _ in $(seq 100); do
-  [ -z "$(holder)" ] || break
-  sleep 0.02
-done
-[ -n "$(holder)" ] || die "the cluster's namespaces could not be made: $(cat "$logs/holder.log")"
+parent=$!
+echo "$parent" >"$pids/holder.pid"
+
+# holder_started: the holder runs catatonit only after /proc is mounted in its namespace.
+holder_started() {
+  [ -d "/proc/$parent" ] || die "failed to create the cluster's namespaces: $(cat "$logs/holder.log")"
+  [ "$(cat "/proc/$(holder)/comm" 2>/dev/null)" = catatonit ]
+}
+wait_until "the cluster's namespaces" true holder_started
 
 # A bridge without ports stands for the network card: not every kernel has `dummy`
 # links. The default route makes the node consider itself connected.
@@ -31,4 +32,3 @@ inside bash -euc '
   ip route add default dev node0
   echo 1 >/proc/sys/net/ipv4/ip_forward
 ' network "$node_ip"
-touch "$pids/network"

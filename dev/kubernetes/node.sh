@@ -6,8 +6,9 @@ set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
 
-mapfile -t folders < <("$kube/build.sh" localkube coredns runc containerd)
-bin="${folders[0]}" coredns="${folders[1]}" runc="${folders[2]}/runc" containerd="${folders[3]}"
+coredns="$("$kube/build.sh" coredns)"
+runc="$("$kube/build.sh" runc)/runc"
+containerd="$("$kube/build.sh" containerd)"
 config="$state/config"
 
 # prepare_mounts: the paths that containerd and kubelet have built in become this
@@ -58,17 +59,17 @@ write_configs() {
 start_containerd() {
   daemon_path="$containerd/usr/bin:$PATH" \
     ensure containerd "$containerd/usr/bin/containerd" -c "$config/containerd.toml"
-  wait_for containerd 60 containerd test -S "$pids/containerd.sock"
+  wait_for containerd containerd test -S "$pids/containerd.sock"
 }
 
 start_node() {
-  ensure kube-scheduler "$bin/localkube" kube-scheduler --kubeconfig="$pki/scheduler.kubeconfig" \
+  ensure_component kube-scheduler --kubeconfig="$pki/scheduler.kubeconfig" \
     --tls-cert-file="$pki/server.crt" --tls-private-key-file="$pki/server.key" --bind-address=127.0.0.1 \
     --leader-elect=false --profiling=false
-  ensure kubelet "$bin/localkube" kubelet --config="$config/kubelet.yaml" \
+  ensure_component kubelet --config="$config/kubelet.yaml" \
     --kubeconfig="$pki/kubelet.kubeconfig" --cert-dir="$pki" \
     --hostname-override="$node_name" --node-ip="$node_ip"
-  ensure kube-proxy "$bin/localkube" kube-proxy --config="$config/proxy.yaml"
+  ensure_component kube-proxy --config="$config/proxy.yaml"
 }
 
 # start_dns: a process of the node, not a pod: it needs no image and no restart.
@@ -85,5 +86,5 @@ start_containerd
 start_node
 "$BATON_ROOT/dev/images/load.sh" pause
 start_dns
-wait_for "node" 180 kubelet node_ready
-wait_for "cluster DNS" 60 coredns nsenter --net="$netns" curl -sf --max-time 2 "http://$node_ip:8181/ready"
+wait_for "the node" kubelet node_ready
+wait_for "cluster DNS" coredns http_ok "http://$node_ip:8181/ready"

@@ -10,6 +10,9 @@ set -euo pipefail
 target="$("$BATON_ROOT/dev/kubernetes/which.sh")"
 [ "$target" != local ] || exec "$BATON_ROOT/dev/kubernetes/enter.sh" "$@"
 
+for program in kubectl helm; do
+  command -v "$program" >/dev/null || PATH="$PATH:$("$BATON_ROOT/dev/kubernetes/build.sh" "$program")"
+done
 mkdir -p "$BATON_RUN"
 config="$BATON_RUN/kubeconfig-$target"
 umask 077
@@ -18,5 +21,4 @@ if [ "$target" = kind ]; then
 else
   kubectl config view --context="$CONTEXT" --minify --flatten --raw >"$config"
 fi
-command -v helm >/dev/null || PATH="$("$BATON_ROOT/dev/kubernetes/build.sh" helm):$PATH"
 KUBECONFIG="$config" exec "$@"

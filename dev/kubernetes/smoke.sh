@@ -5,7 +5,10 @@ set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
 
-kubectl() { "$BATON_ROOT/dev/kubectl" "$@"; }
+kubectl() { "$kube/enter.sh" kubectl "$@"; }
+progress() { pod_progress smoke; }
+removed() { ! kubectl get namespace smoke >/dev/null 2>&1; }
+completed() { [ "$(kubectl -n smoke get job client --output 'jsonpath={.status.succeeded}')" = 1 ]; }
 
 # expect WHAT LINE: LINE must be in the log of the client.
 expect() {
@@ -21,15 +24,15 @@ explain() {
 
 clean_up() { kubectl delete namespace smoke --wait=false >/dev/null 2>&1 || true; }
 
-"$BATON_ROOT/dev/images/load.sh" mysql
+CONTEXT='' CLUSTER=local "$BATON_ROOT/dev/images/load.sh" mysql
 start=$(now_ms)
-kubectl wait node "$node_name" --for=condition=Ready --timeout=60s >/dev/null
+wait_for "the node" kubelet node_ready
 say "  ok: node Ready"
-kubectl delete namespace smoke --ignore-not-found --timeout=60s >/dev/null 2>&1
+clean_up
+wait_until "the removal of the previous run" progress removed
 trap clean_up EXIT
 kubectl apply -f "$kube/smoke.yaml" >/dev/null
-kubectl -n smoke wait job client --for=condition=Complete --timeout=90s >/dev/null ||
-  die "the Job did not complete: $(explain)"
+wait_until "the Job" progress completed || die "the Job did not complete: $(explain)"
 say "  ok: Job complete"
 client_log="$(kubectl -n smoke logs job/client)"
 expect "Service address and DNS" "service: served"

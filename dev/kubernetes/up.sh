@@ -1,44 +1,55 @@
 #!/bin/bash
-# Brings up this checkout's local Kubernetes and waits until it can be used: a
-# whole node, or with --control-plane only the API (enough for tests of resources,
-# watches and leases, and three times as fast). Running it again checks the health
-# of what is there, restarts what died and otherwise changes nothing.
+# Starts this checkout's local Kubernetes and waits until it is ready: a whole node, or with --control-plane only the API,
+# which is enough for tests of resources, watches and leases. A second run restarts the daemons that have died. A running
+# cluster of another version is replaced.
 #
-# usage: dev/kubernetes/up.sh [--control-plane]      writes .run/kubeconfig
+# usage: [BATON_KUBERNETES=1.30|1.34|source] dev/kubernetes/up.sh [--control-plane]      writes .run/kubeconfig
 set -euo pipefail
 # shellcheck source=dev/kubernetes/cluster.sh
 . "$(dirname "$0")/cluster.sh"
 
 case "${1:-}" in
-  '') parts=node ;;
-  --control-plane) parts=control-plane ;;
+  '') scope=node parts=(kubernetes etcd helm coredns runc containerd) ;;
+  --control-plane) scope=control-plane parts=(kubernetes etcd helm) ;;
   *) die "usage: dev/kubernetes/up.sh [--control-plane]" ;;
 esac
+BATON_KUBERNETES="$("$kube/version.sh")"
+export BATON_KUBERNETES
+[ "$BATON_KUBERNETES $scope" != '1.30 node' ] || die "Kubernetes 1.30 runs only with --control-plane"
 [ "$(id -u)" = 0 ] || die "network namespaces and containers need root"
 
-# build_all: before anything starts, as it may take minutes.
-build_all() {
-  "$kube/build.sh" localkube helm >/dev/null
-  [ "$parts" = control-plane ] || "$kube/build.sh" coredns runc containerd >/dev/null
+# reusable: false if the cluster has another version, its start was interrupted, or its files were deleted (`git clean`).
+reusable() {
+  [ "$(started_version)" = "$BATON_KUBERNETES" ] && [ -n "$(holder)" ] && [ -e "$pki/admin.crt" ] && [ -d "$logs" ]
 }
 
-# complete: a cluster whose making was interrupted, or whose files somebody deleted
-# (`git clean`), is made again.
-complete() { [ -n "$(holder)" ] && [ -e "$pids/network" ] && [ -e "$pki/admin.crt" ] && [ -d "$logs" ]; }
+# link_clients: lets enter.sh find kubectl and helm without calling build.sh.
+link_clients() {
+  local program folder
+  mkdir -p "$clients"
+  for program in kubectl helm; do
+    folder="$("$kube/build.sh" "$program")"
+    [ "$clients/$program" -ef "$folder/$program" ] || ln -sf "$folder/$program" "$clients/"
+  done
+}
 
-build_all
+"$BATON_ROOT/dev/tools.sh"
+"$kube/build.sh" "${parts[@]}" >/dev/null
 take_turns
 start=$(now_ms)
-if ! complete; then
+say "- starting the local Kubernetes ($BATON_KUBERNETES) ..."
+if ! reusable; then
   flock -u 8
   "$kube/down.sh"
   take_turns
   "$kube/pki.sh"
   "$kube/holder.sh"
+  echo "$BATON_KUBERNETES" >"$pids/version"
 fi
+link_clients
 "$kube/control-plane.sh"
 say "- control plane ready after $(seconds_since "$start") s"
-if [ "$parts" = node ]; then
+if [ "$scope" = node ]; then
   "$kube/node.sh"
   say "- node ready after $(seconds_since "$start") s"
 fi

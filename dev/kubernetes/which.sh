@@ -11,7 +11,7 @@ set -euo pipefail
 
 kind_works() {
   command -v kind >/dev/null && command -v docker >/dev/null &&
-    timeout 5 docker info >/dev/null 2>&1
+    timeout 60 docker info >/dev/null 2>&1
 }
 
 case "${CLUSTER:-}" in
