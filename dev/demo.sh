@@ -1,20 +1,18 @@
 #!/bin/bash
-# Shows Baton at work on a real Kubernetes and real MySQL servers: `make demo`. Kills the primary,
-# freezes the next one, has the third hand over, prints what clients noticed, and leaves everything running. Run again, it
-# uses what is there.
+# Runs Baton on a real Kubernetes with real MySQL servers: `make demo`. Kills the primary, freezes the next one, switches
+# over from the third, prints what the clients saw, and leaves everything running. A second run reuses what exists.
 #
-# usage: [CONTEXT=NAME IMAGES=REGISTRY/PATH] dev/demo.sh       see dev/README.md, "Which cluster"
+# usage: [CONTEXT=NAME IMAGES=REGISTRY/PATH] dev/demo.sh       see dev/README.md, "Cluster selection"
+#   BATON_BINARY, BATON_WRITERS_BINARY   use these programs instead of building them
 set -euo pipefail
-cd "$(dirname "$0")"
 # shellcheck source=dev/lib.sh
-. ./lib.sh
+. "$(dirname "$0")/lib.sh"
 
-run() { kubernetes/run.sh "demo/$1.sh" "${@:2}"; }
+dev="$BATON_ROOT/dev"
+run() { "$dev/kubernetes/run.sh" "$dev/demo/$1.sh" "${@:2}"; }
 
 start=$(now_ms)
-command -v cargo >/dev/null || die "cargo is missing: install Rust (rustup.rs)"
-kubernetes/start.sh
-demo/build.sh
+"$dev/demo/prepare.sh"
 run install
 run servers
 run cluster

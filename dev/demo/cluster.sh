@@ -5,11 +5,11 @@ set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-look="dev/kubectl -n $demo describe mysqlcluster $cluster"
-say "- handing the servers to Baton ..."
+hint="dev/kubectl -n $demo describe mysqlcluster $cluster"
+say "- creating the MysqlCluster ..."
 kube apply --server-side --filename "$here/cluster.yaml" >/dev/null
-# What an earlier run left: a record that nobody took note of holds back the next failover.
+# An unacknowledged failover from an earlier run would block the next one.
 kube annotate mysqlfailovers --all --overwrite mysql.baton.dev/acknowledged-by=demo >/dev/null
-until_true 90 "READY" "$look" is_true Ready
-until_true 90 "FAILOVER-READY with $servers servers" "$look" healthy
+await "the MysqlCluster to be Ready" "$hint" is_true Ready
+await "FailoverReady with $servers servers" "$hint" healthy
 kube get mysqlclusters >&2

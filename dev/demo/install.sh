@@ -22,8 +22,9 @@ install() {
   helm upgrade --install "$release" "$BATON_ROOT/charts/baton" --namespace "$demo" --create-namespace \
     --set "namespaces={$demo}" --set image.repository="${IMAGES:-localhost}/baton" --set image.tag=dev \
     --set-string "podAnnotations.mysql\\.baton\\.dev/image=$content" \
-    --wait --timeout 180s "${options[@]}"
+    "${options[@]}"
 }
 
-step "installing Baton with Helm (less than a minute)" "$results/install.log" install
+step "installing Baton with Helm" "$results/install.log" install
+await "the operator's pods" "dev/kubectl -n $demo describe pods" rolled_out deployment "$release"
 kube get deployment "$release" >&2

@@ -1,8 +1,9 @@
 #!/bin/bash
-# What the steps of the demo share: where it lives, how to wait, and how to ask the
-# writers. The steps run under dev/kubernetes/run.sh. Meant to be sourced.
+# Names, waits and queries that the steps of the demo share. The steps run under dev/kubernetes/run.sh and source this file.
 # shellcheck source=dev/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
+# shellcheck source=dev/wait.sh
+. "$BATON_ROOT/dev/wait.sh"
 
 # Everything of the demo is in this namespace, the operator too.
 demo=baton-demo
@@ -13,21 +14,37 @@ results="$BATON_RUN/demo"
 here="$BATON_ROOT/dev/demo"
 export demo release cluster servers results here
 
+# kubectl: a single call that hangs must not block a wait forever.
+kubectl() { timeout --foreground "$(stall_limit)" kubectl "$@"; }
 kube() { kubectl --namespace "$demo" "$@"; }
 
-# until_true SECONDS WHAT LOOK COMMAND...: waits until COMMAND succeeds. Gives up after SECONDS
-# and says what to LOOK at.
-until_true() {
-  local seconds=$1 what=$2 look=$3 start=$SECONDS told=$SECONDS
-  shift 3
-  until "$@"; do
-    [ $((SECONDS - start)) -lt "$seconds" ] || die "$what: not within $seconds s; look at: $look"
-    if [ $((SECONDS - told)) -ge 5 ]; then
-      say "  $what: waiting for $((SECONDS - start)) s, at most $seconds s"
-      told=$SECONDS
-    fi
-    sleep 0.2
-  done
+# progress: prints the state of the pods, the servers and the MysqlCluster, for wait_until.
+progress() {
+  pod_progress "$demo"
+  shop | jq -r '.status | (.conditions[]? | "\(.type) is \(.status) (\(.reason))"),
+    (.servers[]? | "\(.address) is \(.state), role \(.role // "unknown")"),
+    (.lastFailover // empty | "\(.record) is \(.phase)")'
+}
+
+# await WHAT HINT COMMAND...: waits until COMMAND succeeds. If progress stalls, ends the script and suggests the command HINT.
+await() { wait_until "$1" progress "${@:3}" || die "for details, run: $2"; }
+
+# gone KIND NAME: the object does not exist.
+gone() {
+  local found
+  found="$(kube get "$@" --ignore-not-found --output name)" && [ -z "$found" ]
+}
+
+# delete KIND NAME [OPTION...]: deletes the object if it exists, and waits until it is gone.
+delete() {
+  kube delete "$@" --ignore-not-found --wait=false >/dev/null
+  await "the removal of $1 $2" "dev/kubectl -n $demo describe $1 $2" gone "$1" "$2"
+}
+
+# rolled_out KIND NAME: all pods of the Deployment or StatefulSet are up to date and ready.
+rolled_out() {
+  kube get "$@" --output json | jq -e '.spec.replicas as $wanted | .status.observedGeneration == .metadata.generation and
+    (.status | [.replicas, .updatedReplicas, .readyReplicas] | all(. == $wanted))' >/dev/null
 }
 
 # manifest FILE: with the images' names for the cluster in use.
@@ -48,12 +65,6 @@ healthy() {
     length == $count and all(.state == "Answering") and
     all(.address == $primary or (.role == "Replica" and .source == $primary))' >/dev/null &&
     is_true Ready && is_true FailoverReady
-}
-
-# caught_up POD: it has applied what it had received two seconds ago.
-caught_up() {
-  kube exec "$1" -- mysql -NBe 'SELECT WAIT_FOR_EXECUTED_GTID_SET(RECEIVED_TRANSACTION_SET, 2)
-    FROM performance_schema.replication_connection_status' 2>/dev/null | grep -qx 0
 }
 
 # quarantined ADDRESS: prints why Baton keeps this server apart; fails when it does not.
@@ -83,7 +94,7 @@ history() { kubectl get --raw "$writers_path/history"; }
 tell() { kubectl create --raw "$writers_path/$1" --filename - <<<"$2"; }
 
 # noticed POD: the writers have left this pod's server for another.
-noticed() { history | jq -e --arg pod "$1." '.gaps | last | .from | startswith($pod)' >/dev/null; }
+noticed() { history | jq -e --arg pod "$1." '.gaps | last | .from // "" | startswith($pod)' >/dev/null; }
 
 # keep NAME WHAT POD RECORD ADDRESS: everything about this change of the primary, from POD to ADDRESS, in NAME.json; and
 # says what it came to.
@@ -95,5 +106,5 @@ keep() {
     '{what: $what, pod: $pod, new: $new, record: $record.metadata.name, phase: $record.status.phase,
       timings: $record.status.timings, gap_ms: ($history.gaps | last | .gap_ms), changes: ($history.gaps | length),
       acknowledged: $verdict.acknowledged, lost: ($verdict.lost | length)}' >"$results/$1.json"
-  jq -r '"  \(.new) is the primary; nobody could write for \(.gap_ms | round) ms; \(.lost) rows lost"' "$results/$1.json" >&2
+  jq -r '"  \(.new) is the primary; writes were unavailable for \(.gap_ms | round) ms; \(.lost) rows lost"' "$results/$1.json" >&2
 }

@@ -10,7 +10,7 @@ set -euo pipefail
 
 pod="${1:?usage: dev/demo/rebuild.sh POD}"
 primary="$(shop | jq -r .status.primary)"
-look="dev/kubectl -n $demo logs $pod"
+hint="dev/kubectl -n $demo logs $pod"
 
 maintain() { kube patch mysqlcluster "$cluster" --type=merge --patch "$1" >/dev/null; }
 
@@ -30,8 +30,8 @@ SQL
 say "- rebuilding $pod from the primary ..."
 mkdir -p "$results"
 before="$(restarts)"
-maintain "$(jq -n --arg address "$(address_of "$pod")" --arg until "$(date -u -d '+10 minutes' +%Y-%m-%dT%H:%M:%SZ)" \
+maintain "$(jq -n --arg address "$(address_of "$pod")" --arg until "$(date -u -d '+1 hour' +%Y-%m-%dT%H:%M:%SZ)" \
   '{spec: {maintenance: [{servers: [$address], until: $until, reason: "rebuild", owner: "demo"}]}}')"
 clone >"$results/clone.log" 2>&1 || true # the connection ends with the server
-until_true 90 "$pod started with the copy" "$look; cat $results/clone.log" restarted
+await "$pod to restart with the cloned data" "$hint; cat $results/clone.log" restarted
 maintain '{"spec": {"maintenance": null}}'

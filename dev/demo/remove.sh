@@ -7,8 +7,8 @@ set -euo pipefail
 
 # The clusters first: while Baton is there nothing of theirs stays behind.
 kube delete mysqlclusters --all --ignore-not-found >&2 || true
-helm uninstall "$release" --namespace "$demo" --ignore-not-found --wait >&2
-kubectl delete namespace "$demo" --ignore-not-found --timeout=120s >&2
+helm uninstall "$release" --namespace "$demo" --ignore-not-found >&2
+delete namespace "$demo"
 ours="$(kubectl get crds --output json | jq -r --arg release "$release" '.items[] |
   select(.spec.group == "mysql.baton.dev" and .metadata.annotations["meta.helm.sh/release-name"] == $release) | .metadata.name')"
 [ -n "$ours" ] || exit 0

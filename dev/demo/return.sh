@@ -10,22 +10,33 @@ set -euo pipefail
 signal="${1:?usage: dev/demo/return.sh KILL|STOP}"
 pod="$(jq -r .pod "$results/$signal.json")"
 address="$(address_of "$pod")"
-look="dev/kubectl -n $demo describe mysqlcluster $cluster; dev/kubectl -n $demo logs $pod"
+hint="dev/kubectl -n $demo describe mysqlcluster $cluster; dev/kubectl -n $demo logs $pod"
 
 settled() { healthy || quarantined "$address" >/dev/null; }
 
 # fenced: it may be written to by nobody, whoever asks.
 fenced() { [ "$(kube exec "$pod" -- mysql -NBe 'SELECT @@super_read_only' 2>/dev/null)" = 1 ]; }
 
+sql() { kube exec "$pod" -- mysql -NBe "$1" 2>/dev/null; }
+received() { sql 'SELECT RECEIVED_TRANSACTION_SET FROM performance_schema.replication_connection_status'; }
+
+# applied GTIDS: the server has applied GTIDS, or does so within two seconds.
+applied() { [ "$(sql "SELECT WAIT_FOR_EXECUTED_GTID_SET('$1', 2)")" = 0 ]; }
+backlog_progress() { sql "SELECT CONCAT('still to apply: ', GTID_SUBTRACT('$backlog', @@gtid_executed))"; }
+caught_up() {
+  [ "$(sql 'SELECT WAIT_FOR_EXECUTED_GTID_SET(RECEIVED_TRANSACTION_SET, 2)
+    FROM performance_schema.replication_connection_status')" = 0 ]
+}
+
 case $signal in
   KILL) say "- waiting for the container of $pod to start again ..." ;;
   STOP)
-    say "- SIGCONT to $pod, which still takes itself for the primary ..."
+    say "- SIGCONT to $pod, which is still configured as the primary ..."
     signal CONT "$pod"
     ;;
 esac
-until_true 120 "$pod back" "$look" settled
-until_true 10 "$pod fenced" "$look" fenced
+await "$pod to return" "$hint" settled
+await "$pod to be fenced" "$hint" fenced
 if why="$(quarantined "$address")"; then
   say "  $pod is fenced and $why"
   "$here/rebuild.sh" "$pod"
@@ -33,9 +44,11 @@ if why="$(quarantined "$address")"; then
 else
   became="fenced and made a replica"
 fi
-until_true 120 "$pod as a replica" "$look" healthy
-# A copy has much to apply at first, and a failover may have to wait for that.
-until_true 120 "$pod caught up" "$look" caught_up "$pod"
+await "$pod to become a replica" "$hint" healthy
+# A cloned server starts with a backlog, which would delay the next failover.
+backlog="$(received)"
+wait_until "$pod to apply its backlog" backlog_progress applied "$backlog" || die "for details, run: $hint"
+await "$pod to catch up" "$hint" caught_up
 say "  $pod is a replica of $(pod_of "$(shop | jq -r .status.primary)")"
 jq --arg became "$became" '.became = $became' "$results/$signal.json" >"$results/$signal.new"
 mv "$results/$signal.new" "$results/$signal.json"

@@ -13,21 +13,19 @@ thaw() {
   done
 }
 
-gone() { [ -z "$(kube get service "$cluster-primary" --ignore-not-found --output name)" ]; }
-well() { thaw && healthy; }
+recovered() { thaw && healthy; }
 
-# remove: the cluster first, or Baton would see all servers die; then the servers with their data.
+# remove: deletes the MysqlCluster first, or Baton would see all servers fail. Then deletes the servers with their data.
 remove() {
-  kube delete mysqlcluster "$cluster" --ignore-not-found
-  until_true 90 "Service of the old cluster removed" "dev/kubectl -n $demo get services" gone
-  kube delete statefulset db --ignore-not-found --cascade=foreground --timeout=90s
+  say "- replacing the servers of an earlier run ..."
+  delete mysqlcluster "$cluster"
+  await "the removal of the Service" "dev/kubectl -n $demo get services" gone service "$cluster-primary"
+  delete statefulset db --cascade=foreground
 }
 
 if [ -n "$(kube get mysqlclusters,statefulsets --output name)" ]; then
-  (until_true 20 "servers of an earlier run well" "nothing: they are replaced" well) ||
-    step "removing the servers of an earlier run" "$results/remove.log" remove
+  BATON_STALL_SECONDS=20 wait_until "the servers of an earlier run" progress recovered || remove
 fi
-say "- starting a primary and three replicas of MySQL 9.7 (about half a minute the first time) ..."
+say "- starting a primary and three replicas of MySQL 9.7 ..."
 manifest "$here/servers.yaml" | kube apply --server-side --filename - >/dev/null
-kube rollout status statefulset db --timeout=300s >&2 ||
-  die "the servers did not start; look at: dev/kubectl -n $demo describe pods, dev/kubectl -n $demo logs db-0"
+await "the servers" "dev/kubectl -n $demo describe pods; dev/kubectl -n $demo logs db-0" rolled_out statefulset db

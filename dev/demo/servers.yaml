@@ -53,11 +53,12 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           capabilities: {drop: [ALL]}
-        # Asked until it answers once. Whether the primary works is Baton's business afterwards.
+        # Only checks the start, with limits that suit a busy machine. After that, Baton monitors the server.
         startupProbe:
           exec: {command: [mysqladmin, ping]}
           periodSeconds: 1
-          failureThreshold: 120
+          timeoutSeconds: 10
+          failureThreshold: 900
         resources:
           requests: {cpu: 100m, memory: 300Mi}
         volumeMounts:

@@ -8,7 +8,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 signal="${1:?usage: dev/demo/strike.sh KILL|STOP}"
-look="dev/kubectl -n $demo describe mysqlcluster $cluster; dev/kubectl -n $demo get mysqlfailovers -o yaml"
+hint="dev/kubectl -n $demo describe mysqlcluster $cluster; dev/kubectl -n $demo get mysqlfailovers -o yaml"
 
 # finished EPOCH: the failover that begins this reign has ended, well or not.
 finished() {
@@ -23,11 +23,11 @@ pod="$(pod_of "$primary")"
 say "- SIG$signal to the primary, $pod ($primary) ..."
 tell mark "SIG$signal $pod" >/dev/null
 signal "$signal" "$pod"
-until_true 60 "another primary" "$look" finished "$epoch"
+await "the failover" "$hint" finished "$epoch"
 state="$(shop)"
 record="$(jq -r .status.lastFailover.record <<<"$state")"
 phase="$(jq -r .status.lastFailover.phase <<<"$state")"
-[ "$phase" = Succeeded ] || die "the failover $record ended as $phase; look at: $look"
-until_true 30 "writers on the new primary" "dev/kubectl -n $demo get endpointslices" noticed "$pod"
+[ "$phase" = Succeeded ] || die "the failover $record ended as $phase; for details, run: $hint"
+await "the writers to reach the new primary" "dev/kubectl -n $demo get endpointslices" noticed "$pod"
 kube annotate mysqlfailover "$record" --overwrite mysql.baton.dev/acknowledged-by=demo >/dev/null
 keep "$signal" "SIG$signal to $pod" "$pod" "$record" "$(jq -r .status.primary <<<"$state")"

@@ -4,11 +4,11 @@ set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-look="dev/kubectl -n $demo logs writers"
+hint="dev/kubectl -n $demo logs writers"
+write_progress() { progress; history | jq -r '"\(.acknowledged) rows committed"'; }
 acknowledged() { history 2>/dev/null | jq -e '.acknowledged > 500' >/dev/null; }
 
 say "- starting 8 writers that write through the Service $cluster-primary ..."
-kube delete pod writers --ignore-not-found >/dev/null
+delete pod writers
 manifest "$here/writers.yaml" | kube apply --server-side --filename - >/dev/null
-kube wait pod writers --for=condition=Ready --timeout=60s >/dev/null || die "the writers did not start; look at: $look"
-until_true 30 "first 500 rows acknowledged" "$look" acknowledged
+wait_until "the first 500 rows" write_progress acknowledged || die "for details, run: $hint"

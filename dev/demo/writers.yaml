@@ -22,10 +22,13 @@ spec:
       valueFrom: {secretKeyRef: {name: shop-accounts, key: APP_USER}}
     - name: BATON_WRITERS_PASSWORD
       valueFrom: {secretKeyRef: {name: shop-accounts, key: APP_PASSWORD}}
+    resources:
+      requests: {cpu: 50m}
     ports: [{containerPort: 8080}]
     readinessProbe:
       httpGet: {path: /healthz, port: 8080}
       periodSeconds: 1
+      timeoutSeconds: 10
     securityContext:
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true

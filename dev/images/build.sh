@@ -3,9 +3,10 @@
 # each; nothing is built again that has not changed.
 #
 # usage: dev/images/build.sh NAME...   names: pause mysql baton writers
-#   BATON_BINARY, BATON_WRITERS_BINARY   programs to put in, default: target/release
+#   BATON_BINARY, BATON_WRITERS_BINARY   the programs, linked statically or dynamically; default: target/release
 #   IMAGES                               registry and path of the images' names, default: localhost
 set -euo pipefail
+caller=$PWD
 cd "$(dirname "$0")"
 # shellcheck source=dev/lib.sh
 . ../lib.sh
@@ -22,15 +23,17 @@ tag() {
   esac
 }
 
-# program NAME: the prebuilt program of an image of ours.
+# program NAME: prints the absolute path of the program for the image NAME.
 program() {
-  local path
+  local path release
+  release="$(cd "$BATON_ROOT" && realpath -m "${CARGO_TARGET_DIR:-target}/release")"
   case $1 in
-    baton) path="${BATON_BINARY:-$BATON_ROOT/target/release/baton}" ;;
-    writers) path="${BATON_WRITERS_BINARY:-$BATON_ROOT/target/release/baton-writers}" ;;
+    baton) path="${BATON_BINARY:-$release/baton}" ;;
+    writers) path="${BATON_WRITERS_BINARY:-$release/baton-writers}" ;;
   esac
-  [ -x "$path" ] || die "$path is not there: build it first, or name another in the environment"
-  realpath "$path"
+  path="$(cd "$caller" && realpath -m "$path")"
+  [ -x "$path" ] || die "$path is missing; build it, or set BATON_BINARY and BATON_WRITERS_BINARY"
+  printf '%s\n' "$path"
 }
 
 # inputs NAME: a line for everything that decides what is in the image.
@@ -55,9 +58,12 @@ fill_root() {
   mkdir -p "$root/usr/bin"
   # Debug information is of no use in there, and in a build for tests a quarter of the file.
   strip --strip-debug -o "$root/usr/bin/$name" "$program"
-  ldd "$program" | grep -o '/[^ ]*' | while read -r library; do
-    install -D -m 755 "$(realpath "$library")" "$root$library"
-  done
+  # A statically linked program has no interpreter and needs no libraries.
+  if [[ "$(readelf --program-headers "$program")" == *INTERP* ]]; then
+    ldd "$program" | grep -o '/[^ ]*' | while read -r library; do
+      install -D -m 755 "$(realpath "$library")" "$root$library"
+    done
+  fi
   install -D -m 644 /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/ca-certificates.crt"
   echo 'baton:x:65532:65532::/:/bin/false' >"$root/etc/passwd"
   echo 'baton:x:65532:' >"$root/etc/group"

@@ -43,6 +43,14 @@ prepare_cgroups() {
   cat $top/cpuset.mems >"$top/$BATON_NAME/cpuset.mems"
 }
 
+# set_cpu_weight: by default, all pods together would get the CPU share of one process, and starve on a busy machine.
+# Gives them the share of eight, about the number of programs in the demo.
+set_cpu_weight() {
+  local v1="/sys/fs/cgroup/cpu/$BATON_NAME/cpu.shares" v2="/sys/fs/cgroup/$BATON_NAME/cpu.weight"
+  [ ! -e "$v1" ] || echo 8192 >"$v1"
+  [ ! -e "$v2" ] || echo 800 >"$v2"
+}
+
 # write_configs: the templates with this cluster's paths and addresses filled in.
 write_configs() {
   local template
@@ -80,6 +88,7 @@ start_dns() {
 }
 
 prepare_cgroups
+set_cpu_weight
 prepare_mounts
 write_configs
 start_containerd

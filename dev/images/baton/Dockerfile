@@ -1,5 +1,4 @@
-# The operator: one program, the libraries it was linked with, and the certificate
-# authorities of the machine it was built on. No shell. Also the base of `writers`.
+# The operator, its shared libraries if it has any, and the CA certificates of the build machine. No shell.
 FROM scratch
 COPY root/ /
 USER 65532:65532

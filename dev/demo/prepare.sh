@@ -1,0 +1,30 @@
+#!/bin/bash
+# Starts the cluster and loads the images of the demo. Everything that does not need Baton's programs is done while they
+# compile.
+set -euo pipefail
+# shellcheck source=dev/lib.sh
+. "$(dirname "$0")/../lib.sh"
+
+dev="$BATON_ROOT/dev"
+
+for program in "${BATON_BINARY:-}" "${BATON_WRITERS_BINARY:-}"; do
+  if [ -z "$program" ]; then
+    command -v cargo >/dev/null || die "cargo is missing; install Rust from https://rustup.rs"
+  else
+    [ -x "$program" ] || die "$program is not an executable file; check BATON_BINARY and BATON_WRITERS_BINARY"
+  fi
+done
+[ -z "${CONTEXT:-}" ] || [ -n "${IMAGES:-}" ] ||
+  die "CONTEXT needs a registry that the cluster can pull from; set IMAGES=registry.example/path"
+
+# The build gets its own process group, so that a failure or Ctrl-C here can stop all of it.
+setsid "$dev/demo/build.sh" </dev/null &
+build=$!
+trap 'kill -- "-$build" 2>/dev/null || true' EXIT
+
+"$dev/tools.sh"
+"$dev/kubernetes/start.sh"
+"$dev/images/load.sh" mysql
+wait "$build" || die "the build of Baton failed; see $BATON_RUN/demo/build.log"
+trap - EXIT
+"$dev/images/load.sh" baton writers
