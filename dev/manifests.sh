@@ -29,14 +29,17 @@ HEADER
   render --set crds.keep=false
 }
 
-# keep FILE COMMAND...: FILE holds what COMMAND says.
+# trim: removes the empty lines at the end of each YAML document. Helm versions differ in those.
+trim() { awk '/^$/ { empty = empty "\n"; next } { printf "%s%s\n", ($0 == "---" ? "" : empty), $0; empty = "" }'; }
+
+# keep FILE COMMAND...: writes the output of COMMAND to FILE, or with --check compares them.
 keep() {
   local file=$1
   shift
   if [ -n "$check" ]; then
-    diff -u "$file" <("$@") || die "$file is not current: run dev/manifests.sh"
+    diff -u <(trim <"$file") <("$@" | trim) || die "$file is not current: run dev/manifests.sh"
   else
-    "$@" >"$file"
+    "$@" | trim >"$file"
   fi
 }
 
