@@ -3,10 +3,10 @@
 #
 #   BATON_STALL_SECONDS   how long a wait may go without progress on an idle machine, default: 120
 
-# stall_limit: prints the allowed seconds without progress, multiplied by the load per core if that is above 1.
+# stall_limit: prints the allowed seconds without progress, multiplied by the load per core, between 1 and 5.
 stall_limit() {
   awk -v limit="${BATON_STALL_SECONDS:-120}" -v cores="$(nproc)" \
-    '{ printf "%d\n", ($1 > cores ? limit * $1 / cores : limit) }' /proc/loadavg
+    '{ load = $1 / cores; printf "%d\n", limit * (load < 1 ? 1 : load > 5 ? 5 : load) }' /proc/loadavg
 }
 
 # wait_until WHAT PROGRESS COMMAND...: runs COMMAND until it succeeds. Returns 1 if progress stalls.

@@ -6,9 +6,9 @@ set -euo pipefail
 
 hint="dev/kubectl -n $demo logs writers"
 write_progress() { progress; history | jq -r '"\(.acknowledged) rows committed"'; }
-acknowledged() { history 2>/dev/null | jq -e '.acknowledged > 500' >/dev/null; }
+acknowledged() { history 2>/dev/null | jq -e '.acknowledged > 200' >/dev/null; }
 
 say "- starting 8 writers that write through the Service $cluster-primary ..."
 delete pod writers
 manifest "$here/writers.yaml" | kube apply --server-side --filename - >/dev/null
-wait_until "the first 500 rows" write_progress acknowledged || die "for details, run: $hint"
+wait_until "the first 200 rows" write_progress acknowledged || die "for details, run: $hint"

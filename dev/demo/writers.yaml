@@ -16,7 +16,8 @@ spec:
   containers:
   - name: writers
     image: localhost/baton-writers:dev
-    args: [serve, "--addresses=shop-primary:3306", --writers=8, --rate=50]
+    # The rate is low enough that a rebuilt replica catches up on a busy machine.
+    args: [serve, "--addresses=shop-primary:3306", --writers=8, --rate=10]
     env:
     - name: BATON_WRITERS_USER
       valueFrom: {secretKeyRef: {name: shop-accounts, key: APP_USER}}
