@@ -16,14 +16,15 @@ use super::{
 };
 use baton_core::id::{Epoch, ServerAddr};
 
-/// Pause before another attempt.
-const RETRY: Duration = Duration::from_secs(60);
+/// Pause after the first failed attempt. It doubles up to [`RETRY_MAX`].
+const RETRY_FIRST: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(60);
 /// Budget of each statement.
 const STATEMENT: Duration = Duration::from_secs(2);
 
 /// Makes the table on a primary that lacks it; ends when there is one.
 pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
-    let known = Known::default();
+    let (known, mut pause) = (Known::default(), RETRY_FIRST);
     loop {
         let now = options.borrow().clone();
         match Box::pin(make(&addr, &now, &known)).await {
@@ -31,14 +32,15 @@ pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
             Ok(false) => {}
             Err(error) => tracing::debug!(server = %addr, "{addr}: no table of epochs yet: {error}"),
         }
-        sleep(RETRY).await;
+        sleep(pause).await;
+        pause = RETRY_MAX.min(pause * 2);
     }
 }
 
 /// Tells the newest epoch that is written down on a primary, once. Whose object was deleted and made anew begins with the first
 /// one, which no server would take.
 pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newest: watch::Sender<Epoch>) {
-    let known = Known::default();
+    let (known, mut pause) = (Known::default(), RETRY_FIRST);
     loop {
         let now = options.borrow().clone();
         match Box::pin(written(&addr, &now, &known)).await {
@@ -52,7 +54,8 @@ pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newe
             }
             Err(error) => tracing::debug!(server = %addr, "{addr}: the newest epoch cannot be read yet: {error}"),
         }
-        sleep(RETRY).await;
+        sleep(pause).await;
+        pause = RETRY_MAX.min(pause * 2);
     }
 }
 
