@@ -247,8 +247,8 @@ spec:
                 type: integer
               problems:
                 description: >-
-                  What is wrong with the inventory, and which objects are not as it says; at most
-                  20 entries.
+                  Errors in the inventory, and MysqlClusters that could not be made to match it;
+                  at most 20 entries.
                 items:
                   type: string
                 type: array

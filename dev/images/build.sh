@@ -4,6 +4,7 @@
 #
 # usage: dev/images/build.sh NAME...   names: pause mysql baton writers
 #   BATON_BINARY, BATON_WRITERS_BINARY   the programs, linked statically or dynamically; default: target/release
+#   BATON_IMAGE_TAG                      tag of the operator's image, default: dev
 #   IMAGES                               registry and path of the images' names, default: localhost
 set -euo pipefail
 caller=$PWD
@@ -17,7 +18,7 @@ tag() {
   case $1 in
     pause) echo localhost/pause:1 ;;
     mysql) echo "$prefix/mysql:9.7" ;;
-    baton) echo "$prefix/baton:dev" ;;
+    baton) echo "$prefix/baton:${BATON_IMAGE_TAG:-dev}" ;;
     writers) echo "$prefix/baton-writers:dev" ;;
     *) die "unknown image $1" ;;
   esac

@@ -167,6 +167,14 @@ impl Series {
                 "--gtid-mode=ON",
                 "--enforce-gtid-consistency=ON",
                 "--mysqlx=OFF",
+                // Baton does not read these tables, and filling them with zeros is a large part of each start.
+                "--performance-schema-accounts-size=0",
+                "--performance-schema-hosts-size=0",
+                "--performance-schema-users-size=0",
+                "--performance-schema-digests-size=0",
+                "--performance-schema-events-stages-history-long-size=0",
+                "--performance-schema-events-transactions-history-long-size=0",
+                "--performance-schema-events-waits-history-long-size=0",
                 "--innodb-redo-log-capacity=32M",
                 // Else every server that is left writes out its buffer pool in the second after its primary
                 // died, all to the one disk that they share here.

@@ -8,5 +8,6 @@ mod examples;
 mod golden;
 mod import;
 mod program;
+mod released;
 #[path = "../support/rules.rs"]
 mod schema;

@@ -6,7 +6,6 @@ mod import;
 mod passwords;
 mod plugin;
 mod proxy;
-mod released;
 
 use std::{
     fs,

@@ -18,16 +18,20 @@ use tokio::{
 
 use super::{
     quarantine::again,
-    scene::{API_SERVER, Scene, condition, curl, servers},
+    scene::{API_SERVER, Scene, condition, curl, program, servers},
 };
 
 /// `resources.limits.memory` of the chart.
 const LIMIT_MIB: u64 = 256;
-/// An unoptimized operator needs about a whole core for 500 clusters, so that number is tested with `--release`.
-const CLUSTERS_DOWN: usize = if cfg!(debug_assertions) { 100 } else { 500 };
+
 const OBJECTS_WITH_LABEL: usize = 30;
 /// Longest wait for the status of all clusters.
 const SETTLED: Duration = Duration::from_secs(90);
+
+/// An unoptimized operator needs about a whole core for 500 clusters, so that number is tested with a release build.
+fn clusters_down() -> usize {
+    std::env::var("BATON_CLUSTERS_DOWN").map_or(100, |count| count.parse().unwrap())
+}
 
 /// Peak resident memory of a running process.
 fn peak_mib(pid: u32) -> Option<u64> {
@@ -65,7 +69,7 @@ async fn apply_clusters(scene: &Scene, port: u16) {
             json!({ "host": format!("127.4.0.{}", index + 1), "port": port, "labels": { "a": "x".repeat(1_000_000) } });
         (format!("label-{index}"), json!({ "servers": [server] }))
     });
-    let down = (0..CLUSTERS_DOWN).map(|index| (format!("down-{index}"), json!({})));
+    let down = (0..clusters_down()).map(|index| (format!("down-{index}"), json!({})));
     let apply = async |(index, (name, more)): (usize, (String, Value))| {
         let host = |server| format!("127.{server}.{}.{}", index / 250, index % 250 + 1);
         let servers = [1, 2, 3].map(|server| ServerAddr::new(&host(server), port).unwrap());
@@ -77,7 +81,7 @@ async fn apply_clusters(scene: &Scene, port: u16) {
 /// Waits until each of those clusters shows a reason in its `Ready` condition.
 async fn await_statuses(scene: &Scene) {
     let labelled = (0..OBJECTS_WITH_LABEL).map(|index| format!("label-{index}"));
-    for name in (0..CLUSTERS_DOWN).map(|index| format!("down-{index}")).chain(labelled) {
+    for name in (0..clusters_down()).map(|index| format!("down-{index}")).chain(labelled) {
         let shown = |object: &DynamicObject| condition(object, "Ready").is_some_and(|ready| ready["status"] == "False");
         let waited = scene.kubernetes.wait("MysqlCluster", &name, "not ready", SETTLED, shown).await;
         waited.unwrap_or_else(|error| panic!("{error}\n{}", scene.log_tail()));
@@ -86,7 +90,7 @@ async fn await_statuses(scene: &Scene) {
 
 /// Runs the program of an `http` hook's Job. Returns its error and the highest memory peak that was sampled.
 async fn run_hook(url: &str) -> (String, u64) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_baton"));
+    let mut command = Command::new(program());
     let mut job = command.args(["hook", "http", "--url", url]).stderr(Stdio::piped()).spawn().unwrap();
     let mut peak = 0;
     while job.try_wait().unwrap().is_none() {

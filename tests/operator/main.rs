@@ -33,6 +33,7 @@ mod planned;
 mod platform;
 mod quarantine;
 mod rebuild;
+mod released;
 mod replication;
 mod restarted;
 mod routed;

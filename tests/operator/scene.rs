@@ -43,6 +43,11 @@ pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
+/// The program under test: `BATON_BINARY`, or the debug build.
+pub fn program() -> PathBuf {
+    std::env::var_os("BATON_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_baton").into(), PathBuf::from)
+}
+
 pub fn free_address() -> String {
     free_port().unwrap().to_string()
 }
@@ -75,7 +80,7 @@ impl Scene {
 
     /// A runner of this namespace's Jobs.
     pub fn jobs(&self) -> JobRunner {
-        JobRunner::new(&self.kubernetes, Path::new(env!("CARGO_BIN_EXE_baton")), self.folder.path())
+        JobRunner::new(&self.kubernetes, &program(), self.folder.path())
     }
 
     /// The environment of a process that strikes itself once: a signal and a point, as `KILL before:Claim`.
@@ -227,7 +232,7 @@ fn start(args: &[String], namespace: &str, folder: &Folder, starts: u32) -> Oper
     let log: PathBuf = folder.path().join(format!("operator-{starts}.log"));
     let strikes = format!("BATON_STRIKE={}", folder.path().join(STRIKES).display());
     let environment = [format!("POD_NAMESPACE={namespace}"), "POD_NAME=operator-0".to_owned(), strikes];
-    Operator::start_on(None, Path::new(env!("CARGO_BIN_EXE_baton")), args, &environment, &log).unwrap()
+    Operator::start_on(None, &program(), args, &environment, &log).unwrap()
 }
 
 /// What curl says; `None`: it failed.

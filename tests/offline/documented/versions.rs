@@ -31,7 +31,7 @@ fn tested() -> Vec<String> {
     let others = [
         ("Kubernetes", module("dev/kubernetes/localkube/go.mod", r"k8s\.io/kubernetes")),
         ("Kubernetes", found("dev/test/stages.sh", r"kubernetes servers (\S+)")),
-("Kubernetes", found("dev/test/stages.sh", r"kubernetes oldest (\S+)")),
+        ("Kubernetes", found("dev/test/stages.sh", r"kubernetes oldest (\S+)")),
         ("Helm", conda("kubernetes-helm")),
         ("HAProxy", package("haproxy")),
         ("HAProxy", found("dev/debian/fetch.sh", r"'haproxy=(\d+)\.\*'")),

@@ -1,10 +1,19 @@
 //! Files that a release has written must open in every later one.
 
-use std::process::Command;
+use std::{process::Command, time::Duration};
 
-use baton::api::{MysqlCluster, MysqlFailover, MysqlSwitchover};
+use baton::{
+    api::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover},
+    app::export::{Manifest, Order, save},
+    mysql::{
+        binlog,
+        options::{Account, Tls, TlsMode},
+    },
+};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
+
+use super::{path, read};
 
 #[test]
 fn a_released_recording_replays_with_the_same_decision() {
@@ -36,16 +45,49 @@ fn assert_kept(path: &str, stored: &Value, read: &Value) {
 
 #[test]
 fn released_resources_are_read_whole() {
-    let list: Value = serde_saphyr::from_str(include_str!("../../released/6b150e1/objects.yaml")).unwrap();
-    let objects: Vec<_> = list["items"].as_array().unwrap().iter().filter(|it| it["kind"] != "Lease").collect();
-    assert_eq!(objects.len(), 5);
-    for object in objects {
+    let list: Value = serde_saphyr::from_str(&read("objects.yaml")).unwrap();
+    let mut objects = list["items"].as_array().unwrap().clone();
+    objects.retain(|object| object["kind"] != "Lease");
+    objects.extend(read("more-objects.jsonl").lines().map(|line| serde_json::from_str::<Value>(line).unwrap()));
+    assert_eq!(objects.len(), 10);
+    for object in &objects {
+        assert_eq!(crate::schema::broken(object, None), [""; 0], "{object}");
         let kind = object["kind"].as_str().unwrap();
         let read = match kind {
             "MysqlCluster" => rewritten::<MysqlCluster>(object),
             "MysqlFailover" => rewritten::<MysqlFailover>(object),
+            "MysqlFleet" => rewritten::<MysqlFleet>(object),
+            "MysqlOperation" => rewritten::<MysqlOperation>(object),
+            "MysqlRegistration" => rewritten::<MysqlRegistration>(object),
             _ => rewritten::<MysqlSwitchover>(object),
         };
         assert_kept(kind, object, &read);
     }
+}
+
+#[tokio::test]
+async fn a_released_export_is_verified_and_read_whole() {
+    let folder = baton::testing::folder::Folder::new().unwrap();
+    for name in ["errant.json", "errant.binlog"] {
+        std::fs::copy(path("export").join(name), folder.path().join(name)).unwrap();
+    }
+    let stored: Value = serde_json::from_str(&read("export/errant.json")).unwrap();
+    let manifest: Manifest = serde_json::from_value(stored.clone()).unwrap();
+    assert_eq!(serde_json::to_value(&manifest).unwrap(), stored);
+    let order = Order {
+        server: manifest.server.parse().unwrap(),
+        account: Account { user: String::new(), password: "".into() },
+        tls: Tls::new(TlsMode::Disabled, None, None, std::collections::BTreeMap::new()),
+        extra: manifest.asked.parse().unwrap(),
+        cluster: manifest.cluster.clone(),
+        record: manifest.record.clone(),
+        folder: folder.path().to_owned(),
+        name: "errant".to_owned(),
+        bucket: None,
+        // A finished export is recognized by its checksum, without a connection.
+        deadline: Duration::ZERO,
+    };
+    assert_eq!(save(&order).await.unwrap(), manifest);
+    let file = std::fs::read(path("export/errant.binlog")).unwrap();
+    assert_eq!(binlog::file::select(&file, &order.extra).unwrap().1, order.extra);
 }
