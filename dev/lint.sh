@@ -13,7 +13,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
 . dev/lib.sh
 
-default_checks=(fmt shellcheck go javascript python workflows clippy doc deny alerts manifests)
+default_checks=(fmt shellcheck go javascript python workflows clippy clippy-demo doc deny alerts manifests)
 all_checks=("${default_checks[@]}" go-vet)
 
 # run_check NAME
@@ -27,6 +27,8 @@ run_check() {
     python) dev/lint/python.sh ;;
     workflows) dev/lint/workflows.sh ;;
     clippy) cargo clippy --workspace --all-targets --all-features -- -D warnings ;;
+    # The features of the demo. The benchmark makes Cargo reuse the dependencies of the check above.
+    clippy-demo) cargo clippy --workspace --bins --bench input --features writers -- -D warnings ;;
     doc) dev/doc.sh ;;
     deny) dev/deny.sh ;;
     alerts) dev/alerts.sh ;;
