@@ -19,7 +19,7 @@ impl Folder {
     /// # Errors
     /// When it cannot be made.
     pub fn new() -> io::Result<Self> {
-        let parent = std::env::temp_dir().join("baton-tests");
+        let parent = std::env::temp_dir().join(format!("baton-tests-{}", rustix::process::geteuid().as_raw()));
         fs::create_dir_all(&parent)?;
         for entry in fs::read_dir(&parent)?.flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
