@@ -12,7 +12,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=dev/test/stages.sh
 . dev/test/stages.sh
 
-gate=(build sources oldest servers e2e)
+gate=(build sources offline oldest servers e2e)
 all=("${gate[@]}" matrix newest packages release install upgrade)
 
 case "$*" in
@@ -29,19 +29,56 @@ command -v micromamba >/dev/null || die "the tests need micromamba for MySQL and
 # Property tests draw the same cases in every run. make test-fast draws new ones.
 export PROPTEST_RNG_SEED=1
 
-results=() failed=0
-for stage in "${stages[@]}"; do
-  say "== $stage"
-  start=$SECONDS result=passed
+BATON_TEST_RUN="$(mktemp -d)"
+export BATON_TEST_RUN
+results=() failed=0 background=
+trap '[ -z "$background" ] || kill -- "-$background"; rm -r "$BATON_TEST_RUN"' EXIT
+
+# record STAGE STATUS SECONDS [REMARK]
+record() {
+  local result=passed
+  [ "$2" = 0 ] || result=FAILED failed=1
+  results+=("$(printf '%-9s %-6s %5d s%s' "$1" "$result" "$3" "${4:+, $4}")")
+}
+
+run_stage() {
+  local start=$SECONDS status
+  say "== $1"
   # Not in a condition, where bash would ignore errors inside the stage.
   set +e
-  (set -e; "stage_$stage")
+  (set -e; "stage_$1")
   status=$?
   set -e
-  [ "$status" = 0 ] || { result=FAILED failed=1; }
-  results+=("$(printf '%-9s %-6s %5d s' "$stage" "$result" $((SECONDS - start)))")
-  [ "$stage $result" != 'build FAILED' ] || break
+  record "$1" "$status" $((SECONDS - start))
+}
+
+# The stage sources only computes, so it runs while the other stages wait for their servers.
+start_sources() {
+  say "== sources starts in the background; its output follows the last stage"
+  setsid dev/test/idle.sh sources "$BATON_TEST_RUN/seconds" >"$BATON_TEST_RUN/sources.log" 2>&1 &
+  background=$!
+}
+
+finish_sources() {
+  local status=0
+  say "== sources"
+  tail --lines=+1 --follow --pid="$background" "$BATON_TEST_RUN/sources.log" >&2
+  wait "$background" || status=$?
+  background=
+  record sources "$status" "$(cat "$BATON_TEST_RUN/seconds")" "beside the other stages"
+}
+
+for stage in "${stages[@]}"; do
+  if [ "$stage" = sources ] && [ "${stages[0]}" = build ]; then
+    start_sources
+    continue
+  fi
+  # The stages after the gate build with Cargo too.
+  [ -z "$background" ] || [[ " ${gate[*]} " == *" $stage "* ]] || finish_sources
+  run_stage "$stage"
+  [ "$stage $failed" != 'build 1' ] || break
 done
+[ -z "$background" ] || finish_sources
 
 say "== summary"
 printf '%s\n' "${results[@]}" >&2

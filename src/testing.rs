@@ -16,6 +16,7 @@ pub mod kubelet;
 pub mod kubernetes;
 pub mod name_server;
 pub mod network;
+mod priority;
 pub mod process;
 pub mod proxy;
 mod reservation;

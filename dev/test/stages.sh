@@ -3,15 +3,19 @@
 
 # The tests of the root package that need servers, apart from the whole node.
 servers='package(=baton) & (binary(=mysql) | binary(=operator) | binary(=ui) | binary(=faults))'
+# The tests of the pure crates use virtual time, so a busy machine cannot affect them.
+pure='package(=baton-core) | package(=baton-engine)'
 # Tests that only make test-all runs: the same test on further MySQL series, Argo CD and krew.
-matrix='binary(=mysql) & test(/::Mysql(56|57|80)$/) | binary(=operator) & test(/^krew::|argo_cd/)'
+matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^contract::.*_of_mysql_(56|57|80)_/) | binary(=operator) & test(/^krew::|argo_cd/)'
 
 # nextest FILTER [ARGUMENT...]: runs the matching tests, inside the stage's Kubernetes if it has one.
 nextest() {
   local filter=$1 program
   shift
   program="$(dev/conda/fetch.sh cargo-nextest)/cargo-nextest"
-  ${BATON_INSTANCE:+dev/kubernetes/enter.sh} "$program" nextest run --workspace --features testing \
+  compile
+  ${BATON_INSTANCE:+dev/kubernetes/enter.sh} "$program" nextest run \
+    --binaries-metadata "$BATON_TEST_RUN/binaries.json" --cargo-metadata "$BATON_TEST_RUN/cargo.json" \
     --filterset "($filter) & (${NEXTEST_FILTER:-all()})" "$@"
 }
 
@@ -29,7 +33,21 @@ node_with() {
   BATON_BINARY="${3:-$PWD/target/debug/baton}" dev/images/load.sh mysql baton
 }
 
-compile() { cargo test --quiet --workspace --features testing --tests --no-run; }
+# Builds the tests once per run and lists them. With that list nextest does not call Cargo, which the linters keep locked.
+compile() {
+  [ ! -s "$BATON_TEST_RUN/binaries.json" ] || return 0
+  cargo test --quiet --workspace --features testing --tests --no-run || return
+  cargo metadata --quiet --format-version 1 --features testing >"$BATON_TEST_RUN/cargo.json" || return
+  "$(dev/conda/fetch.sh cargo-nextest)/cargo-nextest" nextest list --workspace --features testing --cargo-quiet \
+    --list-type binaries-only --message-format json >"$BATON_TEST_RUN/binaries.json"
+}
+
+# Keeps the data of the test servers in memory, where there is room: their writes would stall every process that uses the disk.
+use_memory() {
+  local free_gib
+  free_gib="$(df --output=avail --block-size=1G /dev/shm 2>/dev/null | tail -n 1)" || return 0
+  [ "$free_gib" -lt 4 ] || findmnt --noheadings --options noexec /dev/shm >/dev/null || export TMPDIR=/dev/shm
+}
 
 fetch_programs() {
   local name
@@ -59,8 +77,12 @@ stage_sources() {
   local status=0
   dev/lint.sh || status=1
   dev/gitops.sh || status=1
-  nextest "not ($servers | binary(=e2e))" --test-threads "$(nproc)" --status-level slow || status=1
+  nextest "$pure" --test-threads "$(nproc)" --status-level fail || status=1
   return "$status"
+}
+
+stage_offline() {
+  nextest "not ($pure | $servers | binary(=e2e))" --test-threads 4 --status-level slow
 }
 
 stage_oldest() {
@@ -72,6 +94,7 @@ stage_oldest() {
 stage_servers() {
   kubernetes servers 1.34 --control-plane
   dev/kubernetes/enter.sh dev/lifecycle.sh
+  use_memory
   nextest "$servers & not ($matrix)"
 }
 
@@ -85,6 +108,7 @@ stage_matrix() {
   for name in argocd redis-server flux; do dev/conda/fetch.sh "$name" >/dev/null; done
   kubernetes matrix 1.34 --control-plane
   dev/kubernetes/enter.sh dev/flux.sh
+  use_memory
   nextest "$matrix"
 }
 

@@ -7,12 +7,14 @@ use std::{
     time::Duration,
 };
 
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
     Api, Client, ResourceExt,
     api::{DeleteParams, ListParams, Patch, PatchParams},
     core::{ApiResource, DynamicObject, GroupVersionKind},
 };
 use serde_json::{Value, json};
+use sha2::{Digest, Sha224};
 use tokio::time::{Instant, sleep};
 
 use super::{network::Host, process::Process};
@@ -22,7 +24,9 @@ use crate::core::id::ServerAddr;
 const GROUP: &str = "mysql.baton.dev";
 /// How long the API server may take to serve a new resource.
 const SERVED_DEADLINE: Duration = Duration::from_secs(20);
-/// Who applies.
+/// Label with the checksum of the file from which a CRD was installed.
+const CHECKSUM_LABEL: &str = "tests.baton.dev/checksum";
+/// Field manager of the objects that tests apply.
 const FIELD_MANAGER: &str = "baton-tests";
 
 /// Why something about the API server or the operator failed.
@@ -85,9 +89,13 @@ impl Kubernetes {
         let found = std::fs::read_dir(crds).map_err(|source| read_error(crds, source))?;
         for path in found.flatten().map(|entry| entry.path()) {
             let text = std::fs::read_to_string(&path).map_err(|source| read_error(&path, source))?;
-            let definition =
-                serde_saphyr::from_str(&text).map_err(|error| KubernetesError::Object(error.to_string()))?;
-            kubernetes.apply_global("apiextensions.k8s.io", "CustomResourceDefinition", definition).await?;
+            let checksum = data_encoding::HEXLOWER.encode(&Sha224::digest(&text));
+            if !kubernetes.has_definition(&checksum).await? {
+                let mut definition: Value =
+                    serde_saphyr::from_str(&text).map_err(|error| KubernetesError::Object(error.to_string()))?;
+                definition["metadata"]["labels"][CHECKSUM_LABEL] = checksum.into();
+                kubernetes.apply_global("apiextensions.k8s.io", "CustomResourceDefinition", definition).await?;
+            }
         }
         let object = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}});
         kubernetes.apply_global("", "Namespace", object).await?;
@@ -97,6 +105,15 @@ impl Kubernetes {
         kubernetes.served("MysqlOperation").await?;
         kubernetes.served("MysqlRegistration").await?;
         Ok(kubernetes)
+    }
+
+    /// Checks whether an earlier test installed this definition. Applying one is expensive: the API server compiles its
+    /// CEL rules each time.
+    async fn has_definition(&self, checksum: &str) -> Result<bool, KubernetesError> {
+        let definitions = Api::<CustomResourceDefinition>::all(self.client.clone());
+        let selector = ListParams::default().labels(&format!("{CHECKSUM_LABEL}={checksum}"));
+        let found = definitions.list_metadata(&selector).await.map_err(|source| api("list the CRDs", source))?;
+        Ok(!found.items.is_empty())
     }
 
     async fn served(&self, kind: &str) -> Result<(), KubernetesError> {

@@ -175,7 +175,12 @@ impl Series {
                 "--performance-schema-events-stages-history-long-size=0",
                 "--performance-schema-events-transactions-history-long-size=0",
                 "--performance-schema-events-waits-history-long-size=0",
-                "--innodb-redo-log-capacity=32M",
+                // The size in the template, so that the log is not resized at each start.
+                "--innodb-redo-log-capacity=16M",
+                "--innodb-read-io-threads=1",
+                "--innodb-write-io-threads=1",
+                "--innodb-purge-threads=1",
+                "--innodb-log-writer-threads=OFF",
                 // Else every server that is left writes out its buffer pool in the second after its primary
                 // died, all to the one disk that they share here.
                 "--innodb-idle-flush-pct=0",

@@ -18,6 +18,7 @@ use super::{
     clock::Clock,
     folder::Folder,
     network::{Host, Network},
+    priority::LowPriority,
     reservation::reserve,
     series::Series,
     servers::{FixtureError, Server},
@@ -145,13 +146,17 @@ impl Topology {
         Ok(topology)
     }
 
+    /// Starts the servers at a low priority, so that they do not starve other tests that are in the middle of a failover.
     async fn boot(&mut self) -> Result<(), FixtureError> {
+        let mut priorities = Vec::new();
         for server in &mut self.servers {
             server.start()?;
+            priorities.push(server.pid().map(LowPriority::new));
         }
         for server in &mut self.servers {
             server.ready().await?;
         }
+        drop(priorities);
         Ok(())
     }
 

@@ -36,9 +36,6 @@ mod writes;
 
 use scenario::Scenario;
 
-/// Scenarios of `make test`: each kind of fault once, and what docs/versions.md says of MariaDB.
-const FEW: [&str; 7] = ["F01", "F01-mariadb", "F03", "F05", "F07", "F31-after-Claim", "S01-mariadb"];
-
 fn all() -> Vec<Scenario> {
     let all = [
         primary::scenarios(),
@@ -66,9 +63,26 @@ fn all() -> Vec<Scenario> {
     all
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_few_faults_are_survived() {
-    scenario::run(all(), |name| FEW.contains(&name), 1).await;
+/// Scenarios of `make test`: each kind of fault once, and the MariaDB cases that docs/versions.md names.
+mod gate {
+    macro_rules! scenarios {
+        ($($test:ident: $name:literal,)*) => {$(
+            #[tokio::test(flavor = "multi_thread")]
+            async fn $test() {
+                super::scenario::run(super::all(), |name| name == $name, 1).await;
+            }
+        )*};
+    }
+
+    scenarios! {
+        f01: "F01",
+        f01_mariadb: "F01-mariadb",
+        f03: "F03",
+        f05: "F05",
+        f07: "F07",
+        f31_after_claim: "F31-after-Claim",
+        s01_mariadb: "S01-mariadb",
+    }
 }
 
 /// Takes minutes: `BATON_FAULTS` names some of them, by name or by the part before the dash, `BATON_TIMES` says how

@@ -68,7 +68,7 @@ pub async fn run(all: Vec<Scenario>, wanted: impl Fn(&str) -> bool, times: usize
             }
             Err(error) => {
                 println!("| {} | FAILED: {error:#} | | | | | | {took} | {} |", scenario.name, scenario.expects);
-                failed.push(scenario.name.as_str());
+                failed.push(format!("{}: {error:#}", scenario.name));
             }
         }
     }
@@ -79,7 +79,7 @@ pub async fn run(all: Vec<Scenario>, wanted: impl Fn(&str) -> bool, times: usize
         );
     }
     println!("\n{} of {} held", chosen.len() * times - failed.len(), chosen.len() * times);
-    assert!(failed.is_empty(), "failed: {}", failed.join(", "));
+    assert!(failed.is_empty(), "failed: {}", failed.join("\n"));
 }
 
 async fn tried(scenario: &Scenario, round: usize) -> anyhow::Result<Report> {
