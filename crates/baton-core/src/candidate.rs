@@ -1,8 +1,8 @@
-//! Who may become primary, who does, and why each of the others does not.
+//! Candidate selection: picks the replica to promote, and records a verdict for every replica.
 //!
-//! Compared is what each server has *received or executed*, never only what it executed: the
-//! transaction that was acknowledged may still wait in a relay log (safety.md, "Failing over", 3).
-//! The same function answers "what would happen if the primary died now".
+//! Replicas are compared by the transactions that they have *received or executed*, because a confirmed commit may
+//! still be in a relay log (safety.md, "Failing over", 3). The same code predicts the outcome of a failover while the
+//! primary is healthy.
 
 mod acked;
 mod catch_up;
@@ -39,62 +39,64 @@ use super::{
     version::Flavor,
 };
 
-/// What is said of a server without any transaction, where somebody has written some.
+/// Exclusion reason for a server that has no transactions while other servers have some.
 pub const EMPTY: &str = "it has no transactions: new, reset or emptied";
 
-/// Everything the choice depends on.
+/// Inputs of candidate selection.
 #[derive(Debug, Clone, Copy)]
 pub struct Ballot<'a> {
-    /// The primary to be replaced.
+    /// Address of the primary to replace.
     pub old_primary: &'a ServerAddr,
-    /// Its UUID, where known: what it wrote is nobody's stray, wherever replicas point by now.
+    /// The old primary's `server_uuid`, if known. Transactions with this UUID are never errant, even on a replica that
+    /// already has another source.
     pub old_uuid: Option<&'a str>,
-    /// What was last seen of it.
+    /// Last probe of the old primary.
     pub old: Option<&'a Observation>,
-    /// What it is known to have had.
+    /// GTID set that the old primary is known to have had.
     pub old_set: Option<&'a GtidSet>,
-    /// Its replicas with what they have now (after their receivers were stopped, in a failover).
+    /// Current state of the old primary's replicas. In a failover, it is read after their receivers were stopped.
     pub replicas: &'a BTreeMap<ServerAddr, Observation>,
-    /// Replicas that cannot be asked, with the reason.
+    /// Replicas that cannot be probed, with the reason.
     pub absent: &'a BTreeMap<ServerAddr, String>,
-    /// Servers that failed as the new primary in this recovery, with the reason.
+    /// Servers whose promotion failed in this recovery, with the reason.
     pub rejected: &'a BTreeMap<ServerAddr, String>,
-    /// The only server that may be chosen, when a person named one.
+    /// Server that the user requested. If set, no other server may be chosen.
     pub wanted: Option<&'a ServerAddr>,
-    /// UUIDs of servers that this recovery had chosen before: their own transactions are those of its
-    /// epochs and of clients that it let in.
+    /// UUIDs of the servers that this recovery chose earlier. Their own transactions are not errant: they are epoch
+    /// rows, or client writes made after this recovery made the server writable.
     pub chosen_before: &'a BTreeSet<String>,
-    /// The owner's wishes.
+    /// Policy from the cluster's spec.
     pub policy: &'a Policy,
-    /// Commits waited for acknowledgements.
+    /// Whether commits wait for semi-sync ACKs.
     pub semi_sync: bool,
-    /// Nothing was acknowledged without a copy, and enough copies are among `replicas`.
+    /// Whether every confirmed commit reached a replica, and `replicas` has enough semi-sync replicas to contain them
+    /// all.
     pub lossless: bool,
 }
 
-/// The server that becomes primary.
+/// The server selected for promotion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chosen {
-    /// The server.
+    /// Server address.
     pub server: ServerAddr,
-    /// All it has received or executed, or will have once it has caught up.
+    /// All transactions that the server has received or executed, including those that it gets by catching up.
     pub set: GtidSet,
-    /// Where it gets what it lacks first.
+    /// Set if the server must first replicate missing transactions from another replica.
     pub catch_up: Option<CatchUp>,
-    /// What is known about acknowledged transactions that it lacks.
+    /// Confirmed commits that the server lacks, as far as that is known.
     pub loss: Loss,
 }
 
-/// Whom the chosen server catches up from before it is promoted (safety.md, "Failing over", 5).
+/// A catch-up of the chosen server from a more advanced replica, before its promotion (safety.md, "Failing over", 5).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CatchUp {
-    /// The most advanced server.
+    /// The most advanced replica, used as a temporary source.
     pub from: ServerAddr,
-    /// How long that may take, in milliseconds; `None`: nobody else can be promoted.
+    /// Time limit in milliseconds. `None` (no limit) if no other server can be promoted instead.
     pub patience_ms: Option<u64>,
 }
 
-/// Why nobody can become primary.
+/// Reason why no server can be promoted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoCandidate {
     /// No replica answers.
@@ -106,33 +108,34 @@ pub enum NoCandidate {
     /// Two replicas each have transactions that the other lacks.
     #[error("split-brain suspicion: {0} and {1} each have transactions that the other lacks")]
     SplitBrain(ServerAddr, ServerAddr),
-    /// Transactions seen on the old primary are on no replica that could be promoted.
+    /// The old primary was seen to have transactions that no eligible replica has.
     #[error("{0} transactions that the old primary committed are on no replica that can be promoted")]
     KnownLoss(u64),
-    /// Nothing is known to be lost, nothing proves that nothing is, and the owner refuses that.
+    /// Data loss is neither known nor ruled out, and `failover.dataLoss` is `Refuse`.
     #[error("nothing proves that no acknowledged transaction would be lost, and failover.dataLoss is Refuse")]
     MayLose,
-    /// Only excluded servers have everything that may have been acknowledged.
+    /// Only excluded servers have every transaction that may have been confirmed.
     #[error("only {0} has every transaction that may have been acknowledged, and it is excluded")]
     WouldLose(ServerAddr),
-    /// The co-primary of the lost one accepts writes, and is excluded, lacks something or was not asked for.
+    /// The old primary's co-primary is writable, but it is excluded, lacks transactions, or is not the requested
+    /// server.
     #[error("{0} accepts writes too and cannot become the only primary")]
     CoPrimary(ServerAddr),
-    /// The server that was asked for cannot become primary.
+    /// The server that the user requested cannot be promoted.
     #[error("{0} was asked for and cannot become primary: {1}")]
     Unfit(ServerAddr, String),
 }
 
-/// The decision with its reasons.
+/// Result of candidate selection, with the reasons.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
-    /// Every replica with the decision about it, best first.
+    /// Verdict for every replica, best first.
     pub candidates: Vec<CandidateRecord>,
-    /// Who becomes primary.
+    /// The chosen server, or the reason why there is none.
     pub outcome: Result<Chosen, NoCandidate>,
 }
 
-/// Outside knowledge about a server, completed by what its own queries say.
+/// Returns the policy's facts about a server. A missing zone or region is filled in from the server's query results.
 #[must_use]
 pub fn facts_of(addr: &ServerAddr, seen: Option<&Observation>, policy: &Policy) -> ServerFacts {
     let mut facts = policy.servers.get(addr).cloned().unwrap_or_default();
@@ -143,8 +146,11 @@ pub fn facts_of(addr: &ServerAddr, seen: Option<&Observation>, policy: &Policy) 
     facts
 }
 
-/// The promotion rule of a server: the owner's, which is its own or else the first that matches, else its query's, else none.
-/// One that is registered comes before, unless the owner says `MustNot`: servers register themselves, backup servers too.
+/// Returns the promotion rule of a server.
+///
+/// The first of these applies: a temporarily registered rule, the server's own rule in the spec, the first matching
+/// rule in the spec, the result of the promotion rule query, `Neutral`. A registered rule never overrides `MustNot` in
+/// the spec, because servers register themselves, including backup servers.
 #[must_use]
 pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> PromotionRule {
     let facts = facts_of(addr, Some(seen), policy);
@@ -158,7 +164,7 @@ pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Promot
     registered.or(owners).or_else(asked).unwrap_or(PromotionRule::Neutral)
 }
 
-/// Decides.
+/// Selects the server to promote and gives every replica a verdict.
 #[must_use]
 pub fn decide(ballot: &Ballot<'_>) -> Decision {
     let mut exclusions: BTreeMap<_, _> = ballot
@@ -172,8 +178,9 @@ pub fn decide(ballot: &Ballot<'_>) -> Decision {
     Decision { candidates, outcome }
 }
 
-/// Servers that most replicas could not follow, where a server without that fault has all their transactions. Having the data
-/// outranks the direction of an upgrade.
+/// Returns the servers to exclude because most replicas could not replicate from them (newer version or incompatible
+/// binary log format). Such a server is excluded only if one without that problem has all its transactions: keeping the
+/// data matters more than the upgrade order.
 fn replaceable(ballot: &Ballot<'_>, excluded: &BTreeMap<ServerAddr, String>) -> Vec<(ServerAddr, String)> {
     let eligible = ballot.replicas.iter().filter(|(addr, _)| !excluded.contains_key(*addr));
     let (new, others): (Vec<_>, Vec<_>) =
@@ -230,15 +237,15 @@ fn choose(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Res
     allowed(ballot, Chosen { server: server.clone(), set, catch_up: None, loss }, accept)
 }
 
-/// Why a server that was asked for cannot become primary, whatever the others have.
+/// Returns why the requested server cannot be promoted, regardless of what the other replicas have.
 fn unfit(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>, wanted: &ServerAddr) -> Option<String> {
     let absent =
         || ballot.absent.get(wanted).cloned().unwrap_or_else(|| "it is no replica of the old primary".to_owned());
     exclusions.get(wanted).cloned().or_else(|| (!ballot.replicas.contains_key(wanted)).then(absent))
 }
 
-/// The server with the largest set. Two that are incomparable are a split brain. Among equals an
-/// eligible one stands for the set.
+/// Returns the server with the largest GTID set, preferring an eligible server among equal sets. Fails with a suspected
+/// split brain if two servers each have transactions that the other lacks.
 fn most_advanced<'a>(
     all: &'a BTreeMap<&'a ServerAddr, GtidSet>,
     eligible: &BTreeSet<&'a ServerAddr>,
@@ -260,7 +267,7 @@ fn most_advanced<'a>(
     front.ok_or(NoCandidate::NobodyAnswers)
 }
 
-/// The eligible servers that no other eligible server is ahead of.
+/// Returns the eligible servers that no other eligible server is ahead of.
 fn furthest<'a>(all: &BTreeMap<&'a ServerAddr, GtidSet>, eligible: &BTreeSet<&'a ServerAddr>) -> Vec<&'a ServerAddr> {
     let set_of = |addr: &ServerAddr| all.get(addr).cloned().unwrap_or_default();
     let behind =
@@ -268,9 +275,18 @@ fn furthest<'a>(all: &BTreeMap<&'a ServerAddr, GtidSet>, eligible: &BTreeSet<&'a
     eligible.iter().copied().filter(|addr| !behind(addr)).collect()
 }
 
-/// Sort key of a candidate, best first: chosen before, handicap, rule, replicas that cannot follow it, zone, region, what is left to apply, replicas that would be lost,
-/// version. Whoever was chosen before may hold an epoch that waits for its acknowledgement: left for another, it could not
-/// follow that; of several such, the one where a commit waits. Clients wait for what is left to apply, one transaction perhaps for long; a lost replica is copied anew.
+/// Sort key of a candidate. Lower is better. The criteria, in order:
+///
+/// 1. Chosen earlier in this recovery. Such a server may hold an epoch row that waits for a semi-sync ACK, and could
+///    then not replicate from another new primary. Among several, the one with a waiting commit comes first.
+/// 2. No handicap (a lock, broken replication, skipped errors or missing privileges).
+/// 3. Promotion rule.
+/// 4. Number of replicas whose configuration keeps them from replicating from the candidate.
+/// 5. Same zone as the old primary, then same region.
+/// 6. Number of unapplied transactions.
+/// 7. Number of replicas that need binary logs which the candidate has purged. This ranks below 6 because clients wait
+///    for the applier, and one transaction can take long, whereas a lost replica can be cloned again.
+/// 8. Server version, oldest first.
 type Rank = ((bool, bool), bool, PromotionRule, usize, bool, bool, u64, usize, (u16, u16, u16));
 
 fn rank(ballot: &Ballot<'_>, addr: &ServerAddr) -> Option<Rank> {
@@ -292,9 +308,9 @@ fn rank(ballot: &Ballot<'_>, addr: &ServerAddr) -> Option<Rank> {
     Some(((idle, fresh), handicap(seen), rule, stranded, zone, region, unapplied, lost, seen.identity.version.number))
 }
 
-/// Whether a replica replicated until now: one that did not is lost already, whoever is chosen.
+/// Checks whether a replica was replicating until now. One that was not is already lost, whichever server is chosen.
 pub(super) fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> bool {
-    // Its receiver may have been stopped for the choice, which leaves the error.
+    // The failover may have stopped the receiver, so its state is no evidence. Its last error survives the stop.
     let broken = |channel: &Channel| {
         let refused = channel.receiver_error.as_ref().is_some_and(|error| !no_connection(error));
         refused || !channel.applier_running
@@ -303,16 +319,19 @@ pub(super) fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> b
     !rests && !seen.channels.is_empty() && !seen.channels.iter().any(broken) && !seen.total().is_empty()
 }
 
-/// Whether `replica` lacks transactions whose binary logs `source` no longer has. MariaDB does not tell.
+/// Checks whether `replica` lacks transactions that `source` has purged from its binary logs. Always false on MariaDB,
+/// which does not report purged transactions.
 fn lacks_logs(replica: &Observation, source: &Observation) -> bool {
     replica.identity.version.flavor == Flavor::MySql && !replica.total().contains(&source.purged)
 }
 
-/// Why `replica` could not replicate from `source`; `None`: it can. `have` is all that `source` has.
+/// Returns why `replica` could not replicate from `source`, or `None` if it could. `have` is the full GTID set of
+/// `source`.
 #[must_use]
 pub fn cannot_follow(replica: &Observation, source: &Observation, have: &GtidSet) -> Option<String> {
     let own = replica.total();
-    // An acker has what the source still waits to commit.
+    // Ignore transactions that originate on the source: a semi-sync replica receives them before the source commits
+    // them.
     let extra = source.not_originated(&own.subtract(have));
     if !extra.is_empty() && replica.identity.version.flavor == Flavor::MySql {
         Some(format!("it has {} transactions that the new primary lacks", extra.count()))

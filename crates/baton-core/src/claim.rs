@@ -1,7 +1,7 @@
-//! For how long a Job may act that has claimed a record (safety.md, "Leadership").
+//! The executor lease: how long a Job may act after it has claimed a failover record (safety.md, "Who executes").
 //!
-//! The same promise as the Lease's: a renewal counts from before it was sent, and for less than what others wait
-//! after the last change that they saw. A claim that has ended is never renewed: whoever doubts, stops.
+//! The rules are those of the leader's Lease. Validity is counted from before the renewal request was sent. It is
+//! shorter than the time that others wait after the last change they saw. An expired executor lease is never renewed.
 
 use super::{
     election::Timing,
@@ -10,7 +10,7 @@ use super::{
     time::Mono,
 };
 
-/// A Job's right to act.
+/// A Job's executor lease on a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Right {
     timing: Timing,
@@ -18,7 +18,7 @@ pub struct Right {
 }
 
 impl Right {
-    /// The record was claimed by a write that began at `started`; its answer came at `now`.
+    /// Creates the executor lease for a successful claim that was sent at `started` and answered at `now`.
     #[must_use]
     pub fn claimed(timing: Timing, started: Mono, now: Mono) -> Self {
         let mut right = Self { timing, until: None };
@@ -31,31 +31,32 @@ impl Right {
         Some(from.plus_ms(self.timing.deadline_ms()))
     }
 
-    /// Until when this process is the only executor; `None`: it is none.
+    /// Returns the time until which this process is the only executor, or `None` if the lease has ended.
     #[must_use]
     pub fn until(&self) -> Option<Mono> {
         self.until
     }
 
-    /// The claim was renewed by a write that began at `started`; its answer came at `now`.
+    /// Extends the lease after a renewal that was sent at `started` and answered at `now`, unless it has already
+    /// expired.
     pub fn renewed(&mut self, started: Mono, now: Mono) {
         self.until = self.until.filter(|until| now < *until).and_then(|_| self.lasts(started));
         self.pass(now);
     }
 
-    /// Another one executes the record.
+    /// Ends the lease because another executor has taken over the record.
     pub fn lost(&mut self) {
         self.until = None;
     }
 
-    /// Time has passed. True: it may still act.
+    /// Ends the lease if it has expired at `now`. Returns whether the Job may still act.
     pub fn pass(&mut self, now: Mono) -> bool {
         self.until = self.until.filter(|until| now < *until);
         self.until.is_some()
     }
 }
 
-/// Whether a record that is held, and is seen unchanged since `since`, is nobody's by now.
+/// Checks whether a record held for a Job, and seen unchanged since `since`, may be taken over at `now`.
 #[must_use]
 pub fn overdue(hold: &Hold, since: Mono, now: Mono) -> bool {
     now.since_ms(since) >= hold.patience_ms || !holds(Rule::ClaimExpires)
@@ -71,7 +72,7 @@ mod tests {
         assert_eq!(right.until(), Some(Mono(3000)));
         right.renewed(Mono(1500), Mono(1600));
         assert_eq!(right.until(), Some(Mono(3500)));
-        // Whoever saw the change of 1500 at once takes over at 4500.
+        // A leader that saw the renewal of 1500 immediately takes over at 4500.
         assert!(right.until() < Some(Mono(1500).plus_ms(Timing::FAST.lease_ms())));
         assert!(right.pass(Mono(3499)) && !right.pass(Mono(3500)));
     }

@@ -1,8 +1,8 @@
-//! What the found semi-synchronous settings guarantee, and when the old primary surely can acknowledge
-//! nothing any more.
+//! The guarantee of the observed semi-sync settings, and the number of stopped replicas that fences a primary.
 //!
-//! One rule serves detection, fence and choice (safety.md, "Failing over", 2): with N servers that
-//! could acknowledge and W acknowledgements needed, R stopped ackers prove it when R >= N - W + 1.
+//! Suppose that N replicas can send ACKs and a commit needs W of them. Once the receivers of at least `N - W + 1` are
+//! stopped, the old primary cannot confirm another commit, and every confirmed commit is on a stopped replica. Failure
+//! detection, fencing and candidate selection all use this rule (safety.md, "Failing over", 2).
 
 #[cfg(test)]
 mod tests;
@@ -18,30 +18,31 @@ use super::{
     time::Mono,
 };
 
-/// How long a primary's count of its ackers may lag behind what looks at replicas show, in milliseconds.
+/// Maximum lag of the primary's count of semi-sync clients behind the probes of its replicas, in milliseconds.
 const COUNT_LAG_MS: u64 = 3000;
 
-/// Who could acknowledge a primary's commits, and how many had to.
+/// The semi-sync replicas of a primary, and the number of ACKs that its commits needed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Durability {
-    /// Known ackers.
+    /// Known semi-sync replicas.
     pub ackers: BTreeSet<ServerAddr>,
-    /// Those that are gone for good, as a person vouches.
+    /// Semi-sync replicas that the user has declared permanently gone.
     pub gone: BTreeSet<ServerAddr>,
-    /// Ackers the primary counted beyond the known ones.
+    /// Number of semi-sync replicas that the primary reported in addition to the known ones.
     pub unknown_ackers: u32,
-    /// Acknowledgements a commit needed; 0: asynchronous.
+    /// Number of ACKs that a commit needed (W); 0 for asynchronous replication.
     pub wait_count: u32,
-    /// The primary never fell back to asynchronous: no copy, no acknowledgement.
+    /// Whether the primary could not fall back to asynchronous replication, so that every confirmed commit is on a
+    /// replica.
     pub lossless: bool,
 }
 
 impl Durability {
-    /// Reads the guarantee from the newest observations of a primary and of its replicas.
+    /// Derives the guarantee from the latest probes of a primary and its replicas.
     ///
-    /// A primary that was never observed (it died before Baton started) is assumed to have waited for
-    /// one acknowledgement if any replica was acknowledging, which asks for all of them; a server that
-    /// was never observed either may be one more.
+    /// If the primary was never probed (it failed before the operator started) and any replica is a semi-sync replica,
+    /// W is assumed to be 1. Fencing then requires stopping all semi-sync replicas. Every other server that was never
+    /// probed counts as one of them.
     #[must_use]
     pub fn found(snapshot: &Snapshot, primary: &ServerAddr) -> Self {
         let replicas = snapshot.replicas_of(primary);
@@ -56,7 +57,8 @@ impl Durability {
         let ackers: BTreeSet<_> = seen_to.chain(others).cloned().collect();
         let (at, source) = promise(snapshot, primary).unzip();
         let source = source.map(|source| source.map(|source| awaiting(snapshot, primary, source)));
-        // A known acker that was not connected is not among those that the primary counted.
+        // Count only the known replicas that were connected. Otherwise a disconnected one would mask an unknown one in
+        // the primary's client count.
         let counted = known.iter().filter(|(_, state)| at.is_some_and(|at| connected(snapshot, primary, state, at)));
         match source {
             Some(Some(source)) if source.enabled && source.active && source.wait_count > 0 => Self {
@@ -75,15 +77,16 @@ impl Durability {
                 Self { ackers, unknown_ackers: count(unseen), wait_count: 1, ..Self::default() }
             }
             _ => match snapshot.ledger.acks(primary).filter(|_| closed(snapshot, primary)) {
-                // A restart took what Baton had set there, and what it acknowledged before it closed waited.
+                // A restart reset the semi-sync settings that Baton had made. Commits before the primary became
+                // read-only did wait for the persisted number of ACKs.
                 Some(wait_count) => Self { ackers, wait_count, ..Self::default() },
                 None => Self::default(),
             },
         }
     }
 
-    /// How many ackers a primary has that nobody knows, for people: of a known server that has ceased to acknowledge the old connection
-    /// ends up to some seconds later.
+    /// Returns the number of unknown semi-sync replicas to report to the user. It omits known servers that have just
+    /// disabled semi-sync, because the primary may list their old connection for a few more seconds.
     #[must_use]
     pub fn strangers(snapshot: &Snapshot, primary: &ServerAddr) -> u32 {
         let unknown = Self::found(snapshot, primary).unknown_ackers;
@@ -99,12 +102,12 @@ impl Durability {
         named.map_or(unknown, |named| unknown.min(count(named.iter().filter(stranger).count())))
     }
 
-    /// The same when a person vouches that some servers are gone for good: they acknowledge nothing more, and what they alone had
-    /// acknowledged is lost.
+    /// Removes the servers that the user has declared permanently gone. They send no more ACKs, and commits that only
+    /// they had received are lost.
     #[must_use]
     pub fn without(mut self, gone: &[ServerAddr], snapshot: &Snapshot, primary: &ServerAddr) -> Self {
         let gone: BTreeSet<_> = gone.iter().filter(|addr| *addr != primary).collect();
-        // Of a primary that was never seen, each server that was not either may be an acker.
+        // If the primary was never probed, every other unprobed server was counted as an unknown semi-sync replica.
         let unseen = gone.iter().filter(|addr| snapshot.last(addr).is_none() && promise(snapshot, primary).is_none());
         let unseen = count(unseen.count());
         let (lost, left): (BTreeSet<_>, BTreeSet<_>) = self.ackers.into_iter().partition(|addr| gone.contains(addr));
@@ -115,15 +118,17 @@ impl Durability {
         self
     }
 
-    /// Number of servers that could have acknowledged (N).
+    /// Returns the number of servers that could have sent ACKs (N).
     #[must_use]
     pub fn ackers_count(&self) -> u32 {
         count(self.ackers.len()).saturating_add(if holds(Rule::UnknownAckers) { self.unknown_ackers } else { 0 })
     }
 
-    /// How many ackers must be stopped before nobody can be acknowledged (N - W + 1, at least 1); 0
-    /// when commits wait for nobody, because then stopping replicas fences nothing. What those that are gone for good
-    /// acknowledged may be on any of the others: they count in N, and no more are needed than are left, which may be none.
+    /// Returns how many semi-sync replicas must be stopped to fence the primary: `N - W + 1`, and at least 1.
+    ///
+    /// Returns 0 for asynchronous replication, where stopping replicas fences nothing. Servers declared gone still
+    /// count in N, because a commit that they acknowledged may also be on any one of the others. The result is then
+    /// capped at the number of remaining replicas, which may be 0.
     #[must_use]
     pub fn fence_needs(&self) -> u32 {
         match self.wait_count {
@@ -137,15 +142,16 @@ impl Durability {
         }
     }
 
-    /// Whether the stopped servers fence the primary.
+    /// Checks whether the `stopped` servers include enough semi-sync replicas to fence the primary.
     #[must_use]
     pub fn fenced_by<'a>(&self, stopped: impl Iterator<Item = &'a ServerAddr>) -> bool {
         count(stopped.filter(|addr| self.ackers.contains(*addr)).count()) >= self.fence_needs()
     }
 }
 
-/// Servers that lost what they had acknowledged, and with it perhaps their source, where it is not all on the `known`
-/// ackers: without a source they can acknowledge nothing more.
+/// Returns the servers that lost data after sending ACKs, unless the `known` semi-sync replicas have everything that
+/// they may have lost. Such a server still counts in N, even if it lost its replication channel too and can send no
+/// more ACKs.
 fn lost<'a>(snapshot: &'a Snapshot, known: &[(&ServerAddr, &ServerState)]) -> Vec<&'a ServerAddr> {
     let forgot = |state: &'a ServerState| state.forgot.as_ref().filter(|forgot| forgot.acked);
     let mut lost = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, forgot(state)?))).peekable();
@@ -156,8 +162,9 @@ fn lost<'a>(snapshot: &'a Snapshot, known: &[(&ServerAddr, &ServerState)]) -> Ve
     lost.filter(|(_, forgot)| !forgot.made_good(&all)).map(|(addr, _)| addr).collect()
 }
 
-/// Whether the server with this UUID, which a primary named when it was looked at, has ceased to acknowledge since: it
-/// says so itself, and those that still do have all that it may have acknowledged before.
+/// Checks whether the server with UUID `named`, which the primary listed as a semi-sync replica at `at`, no longer
+/// counts. A later probe must show semi-sync disabled on it, and the `known` semi-sync replicas must have all its
+/// transactions.
 fn has_ceased(snapshot: &Snapshot, known: &[(&ServerAddr, &ServerState)], named: &str, at: Mono) -> bool {
     let ceased =
         |seen: &&Observation| seen.identity.uuid == named && !seen.semi_sync.acknowledges() && seen.began() >= at;
@@ -166,18 +173,18 @@ fn has_ceased(snapshot: &Snapshot, known: &[(&ServerAddr, &ServerState)], named:
     one.is_some_and(|one| all().contains(&one.total()))
 }
 
-/// All that is on these servers.
+/// Returns the union of the servers' received and executed sets.
 fn all<'a>(servers: impl Iterator<Item = &'a Observation>) -> GtidSet {
     servers.fold(GtidSet::default(), |all, seen| all.union(&seen.total()))
 }
 
-/// Whether a server refuses writes, by the newest look.
+/// Checks whether the latest probe shows that a server is not writable.
 fn closed(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
     snapshot.last(addr).is_some_and(|seen| !seen.settings.writable())
 }
 
-/// Those of `servers` whose sets tell what they may have acknowledged: they lost nothing that they had, or all of it is
-/// there among `servers`.
+/// Returns those of `servers` whose GTID sets can be trusted to contain every commit that they acknowledged. A server
+/// that lost data qualifies only if `servers` together have everything that it may have lost.
 #[must_use]
 pub fn vouching<'a>(snapshot: &Snapshot, servers: impl IntoIterator<Item = &'a ServerAddr>) -> Vec<&'a ServerAddr> {
     let servers: Vec<_> = servers.into_iter().collect();
@@ -192,14 +199,16 @@ pub fn vouching<'a>(snapshot: &Snapshot, servers: impl IntoIterator<Item = &'a S
     servers.into_iter().filter(vouches).collect()
 }
 
-/// The source side of semi-sync with which a server last accepted writes, else the newest; and when that was seen.
+/// Returns the semi-sync source settings that a server had when it was last seen writable, and the time of that probe.
+/// Falls back to the latest probe.
 fn promise(snapshot: &Snapshot, primary: &ServerAddr) -> Option<(Mono, Option<SemiSyncSource>)> {
     let state = snapshot.servers.get(primary)?;
     let newest = || state.last.as_ref().map(|seen| (seen.at, seen.semi_sync.source.clone()));
     state.opened_with.clone().filter(|_| holds(Rule::OpenedWith)).or_else(newest)
 }
 
-/// The same with strangers that it named before it was away and that may come back. Of servers that are known looks tell more.
+/// Adds to `source` the unknown semi-sync replicas that the primary listed before it became unreachable, because they
+/// may reconnect. Known servers are not added: their own probes are more accurate.
 fn awaiting(snapshot: &Snapshot, primary: &ServerAddr, mut source: SemiSyncSource) -> SemiSyncSource {
     let known = |uuid: &String| {
         snapshot.servers.values().filter_map(|state| state.last.as_ref()).any(|seen| seen.identity.uuid == *uuid)
@@ -215,14 +224,16 @@ fn count(servers: usize) -> u32 {
     u32::try_from(servers).unwrap_or(u32::MAX)
 }
 
-/// `server_uuid` of a server before it lost its data.
+/// Returns the `server_uuid` that a server had before it lost its data.
 fn was<'a>(snapshot: &'a Snapshot, addr: &ServerAddr) -> Option<&'a str> {
     snapshot.servers.get(addr)?.forgot.as_ref()?.was.as_deref()
 }
 
-/// Ackers that the primary has beyond the known ones: by name where it names all of them, else by
-/// count, which errs on the safe side while a lost connection lingers. `counted`: known ones that the
-/// count may include; `known_as`: whether a name is that of one that is counted otherwise, or not to be.
+/// Returns the number of semi-sync replicas that the primary has in addition to the known ones.
+///
+/// Compares UUIDs if the primary lists them. Otherwise subtracts `counted`, the known replicas that may be connected,
+/// from the primary's client count. That overestimates while a dead connection lingers, which is safe. `known_as`
+/// identifies UUIDs that are counted elsewhere or no longer count.
 fn unknown_ackers(
     source: &SemiSyncSource,
     known: &[(&ServerAddr, &ServerState)],
@@ -237,8 +248,8 @@ fn unknown_ackers(
     }
 }
 
-/// Whether a replica may have been connected to its source when that was looked at: unless looks show
-/// that its receiver had not been running for a while.
+/// Checks whether a replica may have been connected to `source` when the source was probed at `at`. False only if
+/// probes show that its receiver had not been running for a while.
 fn connected(snapshot: &Snapshot, source: &ServerAddr, state: &ServerState, at: Mono) -> bool {
     let Some(seen) = &state.last else { return true };
     let recent = |when: Option<Mono>| when.is_some_and(|when| when.plus_ms(COUNT_LAG_MS) >= at);
@@ -249,8 +260,8 @@ fn connected(snapshot: &Snapshot, source: &ServerAddr, state: &ServerState, at: 
     seen.channels.iter().filter(|channel| snapshot.source_of(channel) == Some(source)).any(may)
 }
 
-/// Whether a server has the source side of semi-sync on while it is a replica (M10): its applier waits
-/// for acknowledgements that nobody sends.
+/// Checks whether the source side of semi-sync is enabled on a server. On a replica, this blocks the applier, which
+/// waits for ACKs that never come (M10).
 #[must_use]
 pub fn source_side_on(seen: &Observation) -> bool {
     seen.semi_sync.source.as_ref().is_some_and(|source: &SemiSyncSource| source.enabled)

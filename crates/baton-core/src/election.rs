@@ -1,19 +1,20 @@
-//! Who may act: the election over one Kubernetes Lease, as a state machine without clock or network
-//! (safety.md, "Leadership").
+//! Leader election over one Kubernetes Lease, as a state machine without a clock or I/O (safety.md, "Leadership").
 //!
-//! The shell performs one [`Effect`] at a time and feeds its result back as an [`Input`]. The promise,
-//! checked exhaustively in `crates/baton-core/tests/model/election.rs`: as long as no process' clock runs
-//! `lease / deadline` times as fast as another's, no two processes are both before their
-//! [`Election::leader_until`], whatever requests and answers are lost, late or applied without an answer,
-//! and however long a process is stopped.
+//! The caller performs one [`Effect`] at a time and passes the result back as an [`Input`].
 //!
-//! What it rests on:
-//! - every write carries the uid and resource version of the Lease it was decided on;
-//! - a renewal counts from before it was sent, and for less than what others wait;
-//! - others wait that long after the last change they *saw*; nobody's wall clock is ever compared;
-//! - creating a Lease never confers leadership: a Lease that is not there may have been deleted under a
-//!   leader, and a create is conditional on nothing but absence, which can come twice. It is created
-//!   without a holder, and then waited for like any other.
+//! The guarantee is that no two processes are before their [`Election::leader_until`] at the same time. It holds if
+//! requests or responses are lost or delayed, if a write is applied without a response, and however long a process is
+//! paused. It assumes that no process's clock runs `lease / deadline` times as fast as another's.
+//! `crates/baton-core/tests/model/election.rs` checks it exhaustively.
+//!
+//! The guarantee rests on four rules:
+//!
+//! - Every update is conditional on the UID and resource version of the Lease that it was based on.
+//! - Validity is counted from before the renewal was sent, and is shorter than the time that others wait.
+//! - Others wait a lease duration after the last change that they *saw*. Wall clocks are never compared.
+//! - Creating the Lease never grants leadership. A missing Lease may have been deleted under a live leader, and a
+//!   create is conditional only on absence, which can recur. The Lease is therefore created without a holder, and must
+//!   expire like any other.
 
 mod record;
 #[cfg(test)]
@@ -28,130 +29,132 @@ use super::{
     time::Mono,
 };
 
-/// What happened.
+/// An event for the election state machine.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// The wait is over, or something suggests that looking earlier pays.
+    /// The sleep has ended, or the caller has a reason to check the Lease early.
     Tick,
-    /// The Lease was read; `None`: there is none.
+    /// The Lease was read; `None` if it does not exist.
     Observed(Option<Record>),
-    /// The write was applied and the Lease is now this version.
+    /// The write succeeded and produced this version of the Lease.
     Wrote(Version),
-    /// The write was refused because the Lease is not as it was read (changed, gone, already there).
+    /// The write was rejected because the Lease was changed, deleted or created since it was read.
     Conflict,
-    /// The request failed or was not answered in time: a write may have been applied, or still be.
+    /// The request failed or timed out. A write may have been applied, or may still be applied later.
     Failed,
-    /// An orderly stop: whatever this process did as the leader has ended. A request under way is
-    /// abandoned; its answer must not be fed in.
+    /// Graceful shutdown, after all of this process's work as leader has ended. A request in flight is abandoned, and
+    /// its response must not be passed in.
     Shutdown,
 }
 
-/// What to do next.
+/// The next operation for the caller to perform.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// Read the Lease, from the store and not from a cache.
+    /// Read the Lease from the API server, bypassing any cache.
     Get,
     /// Create the Lease, without a holder.
     Create(Claim),
-    /// Update the Lease, on condition that it still is `over`.
+    /// Update the Lease by compare-and-swap.
     Replace {
-        /// The state that was decided on.
+        /// Version that the Lease must still have.
         over: Version,
-        /// What to write.
+        /// New content of the Lease.
         claim: Claim,
     },
-    /// Wait, then [`Input::Tick`].
+    /// Sleep, then pass in [`Input::Tick`].
     Sleep {
-        /// At most this long, in milliseconds.
+        /// Maximum sleep, in milliseconds.
         ms: u64,
     },
-    /// The machine has ended.
+    /// The election has ended for this process.
     Stop(Outcome),
 }
 
-/// How it ended.
+/// Final result of the election for this process.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// Leadership is over; the process must stop acting, and exit.
+    /// Leadership was lost. The process must stop acting and exit.
     Lost(Lost),
-    /// The Lease was given up; another process can take it at once.
+    /// The Lease was released. Another process can acquire it immediately.
     Released,
-    /// An orderly stop, and the Lease is not ours.
+    /// Graceful shutdown while this process did not hold the Lease.
     NotHeld,
-    /// An orderly stop, but giving up the Lease did not succeed in time; it expires.
+    /// Graceful shutdown, but the release did not succeed in time. The Lease is left to expire.
     Unreleased,
 }
 
-/// Why leadership ended.
+/// Reason why leadership was lost.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Lost {
-    /// No renewal succeeded in time, or the process did not run in time.
+    /// No renewal succeeded before the renew deadline, or the process was paused past it.
     #[error("no renewal succeeded within the renew deadline")]
     Validity,
-    /// Somebody else holds the Lease, or has emptied it.
+    /// Another process holds the Lease, or its holder was cleared.
     #[error("lease is held by {:?}", holder.as_deref().unwrap_or(""))]
     Taken {
-        /// The holder it names now.
+        /// Current holder of the Lease.
         holder: Option<String>,
     },
 }
 
-/// One contender, from its start to its end. Plain data that depends on differences of times only: the
-/// model checker moves it through time; everyone else calls [`Election::step`].
+/// Election state of one process.
+///
+/// The fields are public so that the model checker can shift their timestamps; behavior depends only on time
+/// differences. All other code calls [`Election::step`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Election {
-    /// Identity of this start of the process.
+    /// Holder identity, unique to this run of the process.
     pub me: String,
-    /// Its durations.
+    /// Lease duration, renew deadline and retry period.
     pub timing: Timing,
-    /// Where it is in its life.
+    /// Lifecycle stage.
     pub stage: Stage,
-    /// The Lease as last known; `None`: never read.
+    /// Last known state of the Lease; `None` before the first read.
     pub seen: Option<Seen>,
-    /// The outcome of a write is unknown: `seen` may be outdated by ourselves.
+    /// Whether `seen` may be outdated, because a write conflicted or its outcome is unknown.
     pub unsure: bool,
-    /// The request under way.
+    /// Request in flight.
     pub call: Call,
-    /// Start of the current attempt; the next begins one retry period later.
+    /// Start of the current attempt. The next attempt starts one retry period later.
     pub round: Mono,
-    /// A conflict was already answered by reading again in this attempt.
+    /// Whether this attempt has already reread the Lease after a conflict.
     pub reread: bool,
     /// See [`Election::leader_until`].
     pub leader_until: Option<Mono>,
 }
 
-/// A state of the Lease and how long it is known to last.
+/// An observed state of the Lease, and the time since which it is known to be unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Seen {
-    /// The Lease; `None`: absent.
+    /// The Lease; `None` if it does not exist.
     pub record: Option<Record>,
-    /// When this state was first seen, later than it came to be.
+    /// Time at which this process first saw this state, which is after the change itself.
     pub since: Mono,
 }
 
-/// Where a contender is in its life.
+/// Lifecycle stage of a process in the election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Stage {
-    /// Wants to lead, or leads.
+    /// Competing for the Lease, or holding it.
     Running,
-    /// Giving up the Lease, until then at the latest.
+    /// Releasing the Lease, until this deadline at the latest.
     Releasing(Mono),
-    /// Does nothing any more.
+    /// Stopped.
     Ended,
 }
 
-/// The request under way.
+/// The request in flight to the API server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Call {
-    /// None.
+    /// No request.
     None,
     /// The Lease is being read.
     Read,
     /// The Lease is being written.
     Write {
-        /// When the request was handed out, before it was sent.
+        /// Time at which the write was issued, before it was sent.
         started: Mono,
-        /// What is written.
+        /// Content being written.
         claim: Claim,
     },
 }
@@ -163,8 +166,10 @@ impl Call {
 }
 
 impl Election {
-    /// A contender that knows nothing. `identity` must be unique to this start of the process: a Lease
-    /// held by an earlier process of the same name is somebody else's. Begin with [`Input::Tick`].
+    /// Creates the initial state. The first input must be [`Input::Tick`].
+    ///
+    /// `identity` must be unique to this run of the process, so that a Lease held by an earlier process in the same pod
+    /// counts as held by another process.
     #[must_use]
     pub fn new(identity: &str, timing: Timing) -> Self {
         Self {
@@ -180,20 +185,20 @@ impl Election {
         }
     }
 
-    /// Until when this process is surely the only leader, on its own clock; compare with the time at the
-    /// moment of acting, strictly.
+    /// Returns the time, on this process's clock, until which it is certain to be the only leader. The caller may act
+    /// only while the current time is strictly earlier.
     #[must_use]
     pub fn leader_until(&self) -> Option<Mono> {
         self.leader_until
     }
 
-    /// The Lease as last known.
+    /// Returns the last known state of the Lease.
     #[must_use]
     pub fn lease(&self) -> Option<&Record> {
         self.seen.as_ref().and_then(|seen| seen.record.as_ref())
     }
 
-    /// Takes in what happened and says what to do next.
+    /// Processes one input and returns the next effect.
     pub fn step(&mut self, now: Mono, input: Input) -> Effect {
         let call = std::mem::replace(&mut self.call, Call::None);
         if self.stage == Stage::Ended {
@@ -216,12 +221,12 @@ impl Election {
                 self.unsure |= call.is_write();
                 self.rest(now)
             }
-            // An answer to nothing is treated like a conflict: what is known may be outdated.
+            // A response that matches no request is treated as a conflict: the known state may be outdated.
             (_, Input::Conflict | Input::Observed(_) | Input::Wrote(_)) => self.read_again(now),
         }
     }
 
-    /// A new attempt. Who holds the Lease renews what it knows with one request, everyone else looks first.
+    /// Starts an attempt. The holder renews with a single update. Any other process reads the Lease first.
     fn attempt(&mut self, now: Mono) -> Effect {
         self.round = now;
         self.reread = false;
@@ -237,7 +242,8 @@ impl Election {
         Effect::Get
     }
 
-    /// Once per attempt, so that a server which refuses every write is not asked without a pause.
+    /// Rereads the Lease after a conflict. This happens once per attempt, to avoid a busy loop if the API server
+    /// rejects every write.
     fn read_again(&mut self, now: Mono) -> Effect {
         self.unsure = true;
         if std::mem::replace(&mut self.reread, true) { self.rest(now) } else { self.read() }
@@ -261,12 +267,13 @@ impl Election {
         }
     }
 
-    /// Takes the Lease if it is ours or free, else waits until it may be.
+    /// Acquires or renews the Lease if it is ours or free. Otherwise waits for it to expire.
     fn take_or_wait(&mut self, now: Mono, record: Option<&Record>, since: Mono) -> Effect {
         let Some(record) = record else {
             return self.write(now, Claim::unheld(self.timing));
         };
-        // Who leads has nobody to wait for when the Lease was deleted and is there again without a holder.
+        // If the Lease was deleted and recreated without a holder, a leader that is still valid need not wait: no other
+        // leader can exist.
         let still_ours = self.leader_until.is_some() && record.holder().is_none();
         let free = record.is_held_by(&self.me) || record.is_released() || still_ours;
         let free_at = if free || !holds(Rule::LeaseExpires) { now } else { since.plus_ms(record.wait_ms(self.timing)) };
@@ -276,7 +283,7 @@ impl Election {
         Effect::Sleep { ms: free_at.min(self.round.plus_ms(self.timing.retry_ms())).since_ms(now) }
     }
 
-    /// Takes or renews the Lease as last known.
+    /// Acquires or renews the Lease, based on its last known version.
     fn hold(&mut self, now: Mono) -> Effect {
         match self.lease() {
             Some(record) => {
@@ -312,14 +319,15 @@ impl Election {
         }
         let from = if holds(Rule::Validity) { started } else { now.plus_ms(self.timing.deadline_ms()) };
         let until = from.plus_ms(self.timing.deadline_ms());
-        // An answer that comes after its own validity makes no leader; the renewal that follows may.
+        // A response that arrives after the validity it would grant does not make this process the leader. The next
+        // renewal may.
         if until > now {
             self.leader_until = Some(until);
         }
         self.rest(now)
     }
 
-    /// Waits for the next attempt, or for the end of validity.
+    /// Sleeps until the next attempt or the end of leadership, whichever comes first.
     fn rest(&mut self, now: Mono) -> Effect {
         if matches!(self.stage, Stage::Releasing(until) if now >= until) {
             return self.end(Outcome::Unreleased);

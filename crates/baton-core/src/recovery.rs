@@ -1,8 +1,7 @@
-//! One recovery of a lost primary: what is written down about it and how it goes
-//! on from any point.
+//! Recovery from a failed primary: the persisted record, and the state machine that executes it.
 //!
-//! [`Recovery`] is the write-ahead journal: it is the `status` of a `MysqlFailover` object. Whoever
-//! leads can continue from it and a fresh look at the servers.
+//! [`Recovery`] is a write-ahead journal, stored as the `status` of a `MysqlFailover`. The executor is the process that
+//! runs the state machine: the leader or a Job. Any executor can resume a recovery from the record and fresh probes.
 
 mod acking;
 mod broken_off;
@@ -51,172 +50,176 @@ use super::{
     step::Action,
 };
 
-/// How far a recovery is.
+/// Progress of a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum Phase {
-    /// Written down, nothing done yet.
+    /// The record exists. No server has been changed yet.
     #[default]
     Pending,
-    /// Receivers are being stopped, so that the old primary can acknowledge nothing.
+    /// Receivers are being stopped, so that the old primary gets no more semi-sync ACKs.
     Fencing,
-    /// The candidates are compared.
+    /// The candidates are being compared.
     Choosing,
-    /// The chosen server is made the primary.
+    /// The chosen server is being promoted.
     Promoting,
-    /// Clients can write to the new primary and are routed to it.
+    /// The new primary is writable, and clients are routed to it.
     Writable,
-    /// The other servers are brought in line.
+    /// The remaining replicas are being repointed.
     Completing,
-    /// Done.
+    /// The recovery has completed.
     Succeeded,
-    /// Given up; what was fenced has been restored where possible.
+    /// The recovery was aborted. Fencing was undone where possible.
     Failed,
-    /// Not done for a reason that is written down.
+    /// The recovery was refused. The record's message gives the reason.
     Refused,
 }
 
 impl Phase {
-    /// Whether nothing will happen any more.
+    /// Checks whether the phase is final.
     #[must_use]
     pub fn finished(self) -> bool {
         matches!(self, Self::Succeeded | Self::Failed | Self::Refused)
     }
 
-    /// Whether the new primary was writable in this phase.
+    /// Checks whether the new primary has been made writable by this phase.
     #[must_use]
     pub fn promoted(self) -> bool {
         matches!(self, Self::Writable | Self::Completing | Self::Succeeded)
     }
 }
 
-/// [`Cause::analysis`] of a recovery that a person forces.
+/// Value of [`Cause::analysis`] for a failover that the user forces.
 pub const FORCED: &str = "Forced";
 
-/// [`Cause::analysis`] of a switchover.
+/// Value of [`Cause::analysis`] for a switchover.
 pub const SWITCHOVER: &str = "Switchover";
 
-/// The part that the lost server played.
+/// Role of the failed server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Part {
-    /// Clients wrote to it: another server becomes the primary, in a new reign.
+    /// The primary. Another server is promoted in a new epoch.
     #[default]
     Primary,
-    /// Other replicas followed it: they follow somebody else, and the primary stays.
+    /// A replica that was the source of other replicas. These are repointed, and the primary is unchanged.
     IntermediatePrimary,
 }
 
-/// What made the recovery necessary.
+/// The trigger of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
     /// Analysis code, or [`FORCED`].
     pub analysis: String,
-    /// The server it is about.
+    /// The affected server.
     pub server: ServerAddr,
-    /// The reason a person gave; empty for automatic recoveries.
+    /// Reason given by the user; empty for automatic recoveries.
     pub reason: String,
 }
 
 impl Cause {
-    /// Whether a person forces it.
+    /// Checks whether the user forced the failover.
     #[must_use]
     pub fn is_forced(&self) -> bool {
         self.analysis == FORCED
     }
 
-    /// Whether a healthy primary hands over, and stays the primary unless all goes well.
+    /// Checks whether this is a switchover. The old primary is healthy, and remains the primary if the switchover is
+    /// aborted.
     #[must_use]
     pub fn hands_over(&self) -> bool {
         self.analysis == SWITCHOVER
     }
 
-    /// Whether the primary there is refuses writes and is to accept them again: nobody else is chosen.
+    /// Checks whether the recovery makes a read-only primary writable again, without choosing another server.
     #[must_use]
     pub fn reopens(&self) -> bool {
         self.analysis == Code::NoWritablePrimary.name()
     }
 
-    /// Whether it is no death: the old primary answers, so it has to be fenced before anything else.
+    /// Checks whether the old primary may be alive (forced failover, switchover or stalled commits), so that it must be
+    /// fenced first.
     #[must_use]
     pub fn spares_the_living(&self) -> bool {
         self.is_forced() || self.hands_over() || self.analysis == Code::StalledPrimary.name()
     }
 }
 
-/// The switchover that a recovery carries out.
+/// The switchover request that a recovery executes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Switchover {
-    /// Name of the object by which a person asked for it.
+    /// Name of the object that requested the switchover.
     pub name: String,
-    /// Its UID.
+    /// UID of that object.
     pub uid: String,
-    /// Longest time in which nobody can write, in milliseconds; then the old primary goes on.
+    /// Maximum time for which writes may be blocked, in milliseconds. After that, the old primary is made writable
+    /// again.
     pub max_block_ms: u64,
-    /// Who asked, as far as that is said.
+    /// Name of the requester, if given.
     #[serde(default)]
     pub requested_by: String,
 }
 
-/// Name of the record by which Baton begins `epoch`: the same for everybody, so it exists at most once.
+/// Returns the name of the record for `epoch`. Every operator replica derives the same name, so the record is created
+/// at most once.
 #[must_use]
 pub fn record_name(cluster: &str, epoch: Epoch) -> String {
     format!("{cluster}-{epoch}")
 }
 
-/// One thing that was seen.
+/// An observation that supports the recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Who saw it or showed it.
+    /// Server on which it was observed.
     pub server: ServerAddr,
-    /// What, as a sentence.
+    /// Description of the observation.
     pub saw: String,
-    /// Milliseconds before (negative) or after the first sign of the failure.
+    /// Time relative to the first sign of the failure, in milliseconds; negative if earlier.
     pub at_ms: i64,
 }
 
-/// What was decided about one candidate.
+/// Result of candidate selection for one server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Verdict {
-    /// Became the primary.
+    /// Selected for promotion.
     Chosen,
-    /// Could have.
+    /// Could be promoted, but was not selected.
     Eligible,
-    /// Could not.
+    /// Cannot be promoted.
     Excluded,
 }
 
-/// One candidate with the decision about it.
+/// A candidate and its verdict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CandidateRecord {
-    /// The server.
+    /// Server address.
     pub server: ServerAddr,
-    /// The decision.
+    /// Result of candidate selection.
     pub verdict: Verdict,
-    /// Why, as a sentence.
+    /// Reason for the verdict.
     pub reason: String,
 }
 
-/// What is known about acknowledged transactions that the new primary does not have.
+/// Confirmed commits that the new primary lacks, as far as that is known.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Loss {
-    /// Proven: nothing that was acknowledged is missing.
+    /// Proven: no confirmed commit is missing.
     None,
-    /// At least these were committed on the old primary and are on no promoted server.
+    /// At least these transactions were committed on the old primary and are missing on the new one.
     AtLeast(GtidSet),
-    /// Nothing is known to be missing, but nothing proves that nothing is.
+    /// No transaction is known to be missing, but a loss cannot be ruled out.
     Unknown,
 }
 
-/// How a step ended.
+/// Result of a step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// It was done.
+    /// The step succeeded.
     Done,
-    /// It failed, with the reason.
+    /// The step failed for this reason.
     Failed(String),
 }
 
 impl Outcome {
-    /// Whether it is the same but for how long something was waited for.
+    /// Checks whether two outcomes are equal, ignoring durations in milliseconds in their messages.
     fn is_like(&self, other: &Self) -> bool {
         fn untimed(text: &str) -> impl Iterator<Item = &str> {
             let next = text.split(' ').skip(1).chain([""]);
@@ -229,130 +232,134 @@ impl Outcome {
     }
 }
 
-/// One step that was taken.
+/// A step executed on a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepRecord {
-    /// What (an action's name).
+    /// Name of the action.
     pub step: String,
-    /// On which server.
+    /// Server on which it ran.
     pub server: ServerAddr,
-    /// When it started, in milliseconds since the first sign.
+    /// Start time, in milliseconds since the first sign of the failure.
     pub started_ms: u64,
-    /// How long it took, in milliseconds.
+    /// Duration in milliseconds.
     pub took_ms: u64,
-    /// How it ended.
+    /// Result of the step.
     pub outcome: Outcome,
 }
 
-/// The Job that carries a recovery out, or completes it.
+/// The Job that executes or completes a recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRecord {
-    /// Its name; empty: there is none.
+    /// Name of the Job; empty if there is none.
     pub name: String,
-    /// Why the operator does without it; empty: it does not.
+    /// Reason why the operator proceeds without the Job; empty if the Job is used.
     pub problem: String,
 }
 
-/// Why a leader does not go on with an unfinished recovery: it is left to a Job, or a Job has claimed it.
+/// A reservation of an unfinished record for a Job: the record was handed off to the Job, or the Job has claimed it.
+/// The leader does not resume the recovery meanwhile.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hold {
-    /// The version of the record that says so.
+    /// Resource version of the record that shows the reservation.
     pub version: String,
-    /// A record that has this version for so long is nobody's, in milliseconds.
+    /// Time after which the leader takes over if the record still has this version, in milliseconds.
     pub patience_ms: u64,
-    /// What is the matter then, as a sentence.
+    /// Explanation to report when the leader takes over.
     pub reason: String,
 }
 
-/// The journal of one recovery.
+/// The persisted state of one recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Name of the object that records it.
+    /// Name of the `MysqlFailover` that stores it.
     pub record: String,
-    /// What was lost.
+    /// Role of the failed server.
     pub part: Part,
-    /// How far it is.
+    /// Progress of the recovery.
     pub phase: Phase,
-    /// The reign it begins; of an intermediate primary: in which it happens.
+    /// Epoch that the recovery starts. For an intermediate primary, the current epoch.
     pub epoch: Epoch,
-    /// Who executes it: the identity of the operator's process or of the Job's. Empty: it is left to the Job.
+    /// Identity of the operator process or Job that executes the recovery. Empty while a handed-off record waits for
+    /// its Job.
     pub executor: String,
-    /// The Job that is to carry it out or to complete it.
+    /// Job that is to execute or complete the recovery.
     pub job: Option<JobRecord>,
-    /// What made it necessary.
+    /// Trigger of the recovery.
     pub cause: Cause,
-    /// The server that a person wants promoted, and no other.
+    /// Server that the user asked to promote.
     pub candidate: Option<ServerAddr>,
-    /// The switchover that it is.
+    /// Switchover request, if this is a switchover.
     pub switchover: Option<Switchover>,
-    /// What was seen.
+    /// Observations that support the recovery.
     pub evidence: Vec<Evidence>,
-    /// Candidates and decisions.
+    /// Verdict for each candidate.
     pub candidates: Vec<CandidateRecord>,
-    /// The primary that was lost.
+    /// Address of the primary being replaced.
     pub old_primary: ServerAddr,
-    /// `server_uuid` of the lost primary where known.
+    /// `server_uuid` of the old primary, if known.
     pub old_primary_uuid: Option<String>,
-    /// The same of the other servers, by address: one that is made anew as a pod is back at another.
+    /// `server_uuid` of the other servers, by address. It identifies a recreated pod that has a new address.
     pub server_uuids: BTreeMap<ServerAddr, String>,
-    /// What the newest look at the lost primary showed that it had, before anything was done. Who takes over has
-    /// never seen it. `None`: it was never seen, or that is too long to be written ([`Self::SET_LEN_MAX`]).
+    /// Executed set at the last probe of the old primary before the recovery began. It is persisted because a later
+    /// executor may never have probed that server. `None` if it was never probed, or if the set is longer than
+    /// [`Self::SET_LEN_MAX`].
     pub old_primary_set: Option<GtidSet>,
-    /// Of a recovery that a person forces: the old primary was dead and did not answer since.
+    /// For a forced failover or a switchover: whether the old primary was found dead and has not responded since.
     pub old_primary_dead: bool,
-    /// The primary that was made.
+    /// Server chosen as the new primary.
     pub new_primary: Option<ServerAddr>,
-    /// Transactions the new primary had when it was promoted.
+    /// GTID set of the new primary at its promotion.
     pub promoted_set: Option<GtidSet>,
-    /// Acknowledged transactions that are missing.
+    /// Confirmed commits that the new primary lacks.
     pub lost: Option<Loss>,
-    /// Replicas that cannot follow the new primary.
+    /// Replicas that cannot replicate from the new primary.
     pub lost_replicas: Vec<ServerAddr>,
-    /// Replicas that are still to be repointed, also those that the failover before has left.
+    /// Replicas that still have to be repointed, including those left over from the previous failover.
     pub pending_replicas: Vec<ServerAddr>,
-    /// Replicas under maintenance that were stopped before it began: they stay so, whoever executes it.
+    /// Replicas under maintenance whose receivers were already stopped when the recovery began. Every executor leaves
+    /// them stopped.
     pub resting_replicas: Vec<ServerAddr>,
-    /// Servers that could have acknowledged (N of safety.md), written down before the fence.
+    /// Known semi-sync replicas of the old primary (N in safety.md), persisted before fencing.
     pub ackers: Vec<ServerAddr>,
-    /// The same of those that are gone for good, as a person vouches.
+    /// Semi-sync replicas that the user has declared permanently gone.
     pub gone_ackers: Vec<ServerAddr>,
-    /// Ackers the old primary counted that are not among the known ones.
+    /// Number of semi-sync replicas that the old primary reported in addition to the known ones.
     pub unknown_ackers: u32,
-    /// Acknowledgements a commit needed (W); 0 without semi-sync.
+    /// Number of ACKs that a commit needed (W); 0 without semi-sync.
     pub wait_count: u32,
-    /// Semi-sync was such that nothing was acknowledged without `wait_count` copies.
+    /// Whether the semi-sync settings guaranteed that every confirmed commit was on `wait_count` replicas.
     pub lossless: bool,
-    /// Steps taken, oldest first, bounded.
+    /// Steps executed, oldest first. The length is bounded.
     pub steps: Vec<StepRecord>,
-    /// When it was written down first, in milliseconds since 1970; `None`: by nobody yet.
+    /// Time at which the record was first persisted, in Unix milliseconds; `None` before that.
     pub began_ms: Option<u64>,
-    /// When things were reached.
+    /// Times of the recovery's milestones.
     pub timings: Timings,
-    /// Runs of hooks that it may call for, in order.
+    /// Hook runs that the recovery may trigger, in order.
     pub hooks: Vec<Run>,
-    /// Why it waits, failed or was refused; empty otherwise.
+    /// Reason why the recovery is waiting, failed or was refused; otherwise empty.
     pub message: String,
-    /// A person has taken note; lifts the block on the next automatic failover.
+    /// Whether a user has acknowledged the recovery, which ends the cooldown before the next automatic failover.
     pub acknowledged: bool,
 }
 
 impl Recovery {
-    /// Steps kept in a record; the rest is in the log.
+    /// Maximum number of steps kept in a record. Further steps are only logged.
     pub const STEPS_MAX: usize = 200;
 
-    /// Longest [`Self::old_primary_set`] as text, in bytes.
+    /// Maximum length of [`Self::old_primary_set`] as text, in bytes.
     pub const SET_LEN_MAX: usize = 65_536;
 
-    /// Name of the step that says that a server had been chosen and then another one was. It is kept
-    /// whatever the bound: the next leader must know whose transactions are Baton's.
+    /// Name of the step that marks a chosen server as replaced by another choice. It is stored even beyond the step
+    /// limit, because the next executor must know that this server's own transactions are not errant.
     pub const LEFT: &str = "LeftForAnother";
 
-    /// Servers that were chosen and then left for another.
+    /// Returns the servers that were chosen and later replaced by another choice.
     pub fn left(&self) -> impl Iterator<Item = &ServerAddr> {
         self.steps.iter().filter(|step| step.step == Self::LEFT).map(|step| &step.server)
     }
 
-    /// What was known of the lost primary's acknowledgements when it was written down.
+    /// Returns the old primary's semi-sync guarantee as persisted in the record.
     #[must_use]
     pub fn durability(&self) -> Durability {
         Durability {
@@ -364,11 +371,11 @@ impl Recovery {
         }
     }
 
-    /// Appends a step while there is room.
+    /// Appends a step, unless the step limit is reached. A `ForgetSource` step is exempt from the limit.
     pub fn note(&mut self, step: StepRecord) {
         let same = |other: &&mut StepRecord| other.step == step.step && other.outcome.is_like(&step.outcome);
         let mut of_server = self.steps.iter_mut().rev().filter(|other| other.server == step.server);
-        // What is tried for hours is shown with its first and its newest time.
+        // A step may be retried for hours with the same result. Keep only its first and its latest attempt.
         let newest = of_server.next().filter(same);
         if let Some(newest) = newest.filter(|_| of_server.next().is_some_and(|before| same(&before))) {
             *newest = step;

@@ -1,10 +1,10 @@
-//! The safety rules that tests switch off, one at a time, to see that something notices
-//! (`make mutations`).
+//! Safety rules that mutation tests disable one at a time, to verify that a test then fails (`make mutations`).
 //!
-//! Without the feature `mutations` every rule holds and asking costs nothing; the operator is never built
-//! with it.
+//! Without the `mutations` feature, every rule is enabled and the check costs nothing. The operator is never built with
+//! that feature.
 
-/// Declares the rules: name, number in docs/safety.md, where it is kept, what it says.
+/// Declares the rules. Each has a name, its reference in docs/safety.md, the module that enforces it, and a
+/// description.
 macro_rules! rules {
     ($($rule:ident, $number:literal, $place:literal, $about:literal;)*) => {
         /// A safety rule.
@@ -14,28 +14,28 @@ macro_rules! rules {
         }
 
         impl Rule {
-            /// All of them.
+            /// All rules.
             pub const ALL: &[Self] = &[$(Self::$rule,)*];
 
-            /// Its name.
+            /// Returns the rule's name.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$rule => stringify!($rule),)* }
             }
 
-            /// Its number in docs/safety.md.
+            /// Returns the rule's section and number in docs/safety.md.
             #[must_use]
             pub const fn number(self) -> &'static str {
                 match self { $(Self::$rule => $number,)* }
             }
 
-            /// The module that keeps it.
+            /// Returns the module that enforces the rule.
             #[must_use]
             pub const fn place(self) -> &'static str {
                 match self { $(Self::$rule => $place,)* }
             }
 
-            /// What it says.
+            /// Returns the rule's description.
             #[must_use]
             pub const fn about(self) -> &'static str {
                 match self { $(Self::$rule => $about,)* }
@@ -99,7 +99,7 @@ rules! {
     LeaseExpires, "Leadership", "core::election", "A Lease that another one holds is waited for until it has expired.";
 }
 
-/// Whether a rule holds: always, but for tests of the tests.
+/// Checks whether a rule is enabled. Always true outside mutation tests.
 #[cfg(not(feature = "mutations"))]
 #[inline]
 #[must_use]
@@ -116,16 +116,16 @@ mod switched {
 
     use super::Rule;
 
-    /// Number of the rule that is off; beyond all of them: none.
+    /// Index of the disabled rule; `usize::MAX` if none is disabled.
     static OFF: AtomicUsize = AtomicUsize::new(usize::MAX);
 
-    /// Whether a rule is not the one that is switched off.
+    /// Checks whether a rule is enabled.
     #[must_use]
     pub fn holds(rule: Rule) -> bool {
         OFF.load(Ordering::Relaxed) != rule as usize
     }
 
-    /// Switches one rule off, and the one before on again.
+    /// Disables `rule`, or no rule for `None`. The previously disabled rule is enabled again.
     pub fn switch_off(rule: Option<Rule>) {
         OFF.store(rule.map_or(usize::MAX, |rule| rule as usize), Ordering::Relaxed);
     }

@@ -1,9 +1,9 @@
-//! Lossless semi-sync as the owner wants it: who acknowledges, what is due for that, and what it
-//! guarantees now.
+//! Managed lossless semi-sync: selects the semi-sync replicas, plans the actions that configure them, and reports the
+//! current guarantee.
 //!
-//! Of the replicas that could become primary one more than needed acknowledges, so that one may fail
-//! without a pause. Not all of them: a failover has to stop N - W + 1 of N (see
-//! [`super::durability`]), so every acker beyond that is one more server that must answer then.
+//! If a commit needs W ACKs, `W + 1` promotable replicas send them, so that one can fail without blocking commits. The
+//! others do not, because a failover must stop `N - W + 1` of the N semi-sync replicas (see [`super::durability`]).
+//! Each additional one is another server that must be reachable then.
 
 pub mod ackers;
 mod plan;

@@ -1,7 +1,7 @@
-//! A switchover that a person asks for: everything that is checked before anything is touched.
+//! Pre-checks of a switchover, which run before any server is changed.
 //!
-//! What can pass by itself is waited for. Who would hold everybody up is asked for again in the moment in which the primary
-//! is to refuse writes ([`super::step::Action::BlockWrites`]).
+//! Failed checks are repeated for a while, because their cause may be temporary. The check for statements that would
+//! block all clients runs again when writes are blocked ([`super::step::Action::BlockWrites`]).
 
 #[cfg(test)]
 mod tests;
@@ -22,85 +22,87 @@ use super::{
     step::Action,
 };
 
-/// A new primary that is further behind would keep writers waiting, in seconds.
+/// Maximum replication lag of the target, in seconds. More lag would prolong the write outage.
 const LAG_S: u64 = 3;
-/// Commits that wait for an acknowledgement for so long hang, in milliseconds.
+/// Time waiting for a semi-sync ACK after which commits count as hung, in milliseconds.
 const HANG_MS: u64 = 2000;
-/// Name of the check that nothing else is under way.
+/// Name of the check that no failover, operation or other switchover is running.
 pub const IDLE: &str = "NothingElseUnderWay";
-/// Name of the check that the new primary follows the old one.
+/// Name of the check that the target replicates from the primary.
 const REPLICATES: &str = "TargetReplicates";
 
-/// What a person wants of a switchover, besides which servers it is about.
+/// Options of a switchover request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wish {
-    /// Only the checks.
+    /// Whether to run only the checks.
     pub dry_run: bool,
-    /// Longest time in which nobody can write, in milliseconds.
+    /// Maximum time for which writes may be blocked, in milliseconds.
     pub max_block_ms: u64,
-    /// How long checks that fail are repeated, in milliseconds.
+    /// Time for which failed checks are repeated, in milliseconds.
     pub patience_ms: u64,
 }
 
-/// One thing that has to hold.
+/// Result of one pre-check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
-    /// Its name, for machines.
+    /// Machine-readable name.
     pub name: &'static str,
-    /// Whether it holds.
+    /// Whether the check passed.
     pub passed: bool,
-    /// What was found, as a sentence.
+    /// Description of the finding.
     pub detail: String,
 }
 
-/// What the checks come to.
+/// Results of all pre-checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Checked {
-    /// The primary that is to hand over; `None`: none is known.
+    /// Current primary; `None` if it is unknown.
     pub from: Option<ServerAddr>,
-    /// The server that would become the primary; `None`: nobody could.
+    /// Server that would be promoted; `None` if no server is eligible.
     pub to: Option<ServerAddr>,
-    /// Every check, in the order in which they were made.
+    /// All checks, in the order in which they ran.
     pub checks: Vec<Check>,
-    /// What speaks against it may pass: it is checked again until the deadline.
+    /// Whether the failed checks will be repeated until the deadline.
     pub waits: bool,
 }
 
 impl Checked {
-    /// This check failed, for this reason, and no other was made.
+    /// Returns a result in which `check` failed for `reason` and no other check ran.
     #[must_use]
     pub fn refused(check: &'static str, reason: &str) -> Self {
         let checks = vec![result(check, Err(reason.to_owned()))];
         Self { from: None, to: None, checks, waits: false }
     }
 
-    /// The server that a person named could not be moved below the primary, for this reason.
+    /// Returns the result for a requested target that could not be repointed to the primary.
     #[must_use]
     pub fn unmoved(to: &ServerAddr, reason: &str) -> Self {
         let why = format!("{to} could not be moved below the primary: {reason}");
         Self { to: Some(to.clone()), ..Self::refused(REPLICATES, &why) }
     }
 
-    /// Whether the switchover can be begun: who hands over, and to whom.
+    /// Returns the primary and the target if all checks passed.
     #[must_use]
     pub fn servers(&self) -> Option<(&ServerAddr, &ServerAddr)> {
         let passed = self.checks.iter().all(|check| check.passed);
         self.from.as_ref().zip(self.to.as_ref()).filter(|_| passed)
     }
 
-    /// What speaks against it, as a sentence.
+    /// Returns the details of the failed checks as one message.
     #[must_use]
     pub fn objections(&self) -> String {
         let failed = self.checks.iter().filter(|check| !check.passed).map(|check| check.detail.as_str());
         let mut failed: Vec<_> = failed.collect();
-        // Why a server cannot become the primary may be a check of its own.
+        // The target's exclusion reason may be repeated by a more specific check.
         failed.dedup();
         failed.join("; ")
     }
 }
 
-/// Makes all checks; nobody asks for them while a failover, an operation or another switchover is under way. `wanted`: the
-/// server that is to become the primary, where a person named one; `None` answers: too little was seen yet.
+/// Runs all pre-checks. `wanted` is the target that the user requested, if any. Returns `None` if more probes are
+/// needed first.
+///
+/// The caller ensures that no failover, operation or other switchover is running.
 #[must_use]
 pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
     if snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
@@ -119,13 +121,13 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
     let chosen = choose(wanted, snapshot, policy, from);
     let to = chosen.as_ref().ok().cloned();
     checks.push(result("TargetEligible", chosen.map(|to| format!("{to} can become the primary"))));
-    // Of one that was named and cannot, the rest is told at once.
+    // Run the remaining checks even for an ineligible requested target, so that the user sees all problems at once.
     checks.extend(to.as_ref().or(wanted).and_then(|to| fit(snapshot, policy, from, to)).into_iter().flatten());
     Some(Checked { from: Some(from.clone()), to, checks, waits: false })
 }
 
-/// The same of a server that follows the primary through another one, as if it had been moved below the primary; `None`:
-/// it is no such server.
+/// Runs the pre-checks for a target that replicates through another replica, as if it had been repointed to the
+/// primary. Returns `None` if `wanted` is not such an indirect replica.
 #[must_use]
 pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
     let from = snapshot.primary.as_ref().filter(|from| *from != wanted)?;
@@ -146,7 +148,7 @@ pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) ->
     Some(checked)
 }
 
-/// How long nobody could write, in milliseconds; `None`: everybody could all the time, or cannot yet.
+/// Returns how long writes were blocked, in milliseconds. Returns `None` if they were never blocked or still are.
 #[must_use]
 pub fn write_block_ms(recovery: &Recovery) -> Option<u64> {
     let mut steps = recovery.steps.iter();
@@ -175,8 +177,8 @@ fn healthy(snapshot: &Snapshot, from: &ServerAddr) -> Result<String, String> {
     }
 }
 
-/// Whether the primary could refuse writes at once: a statement or a lock that lasts would keep everybody waiting. Nobody
-/// waits for an open transaction, and whoever asks is told whose work would be lost.
+/// Checks that no long-running statement or table lock would delay `read_only`, which would block all clients. An open
+/// transaction does not fail the check, but the detail warns that it would be rolled back.
 fn nobody_holds(from: &ServerAddr, holders: &[Holder]) -> Result<String, String> {
     if let Some(holder) = holders.iter().find(|holder| holder.blocks()) {
         return Err(format!("{from}: {holder}"));
@@ -186,14 +188,15 @@ fn nobody_holds(from: &ServerAddr, holders: &[Holder]) -> Result<String, String>
     Ok(if lost.is_empty() { at_once } else { format!("{at_once}, but {}", lost.join("; ")) })
 }
 
-/// The server that is to become the primary: the one that a person named, or the one that a failover would promote.
+/// Returns the target of the switchover: the requested server, or else the one that a failover would promote.
 pub fn choose(
     wanted: Option<&ServerAddr>,
     snapshot: &Snapshot,
     policy: &Policy,
     from: &ServerAddr,
 ) -> Result<ServerAddr, String> {
-    // What keeps Baton from acting by itself does not keep a person; a primary is taken out for its maintenance.
+    // Pausing and `failover.mode` restrict only automatic actions. Maintenance of the primary is a usual reason for a
+    // switchover.
     let mut asked = policy.clone();
     (asked.paused, asked.failover.mode) = (false, Mode::Automatic);
     asked.maintenance.remove(from);
@@ -212,8 +215,8 @@ pub fn choose(
     }
 }
 
-/// What has to hold of the server that is to become the primary, besides that it may; `None`: it does not answer, or
-/// does not replicate from the primary itself.
+/// Runs the checks on the target other than its eligibility. Returns `None` if it is unreachable or does not replicate
+/// directly from the primary.
 fn fit(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr) -> Option<Vec<Check>> {
     let state = snapshot.servers.get(to)?;
     let seen = state.answering()?;
@@ -244,7 +247,7 @@ fn nothing_alone(
     from: &ServerAddr,
     (to, state): (&ServerAddr, &ServerState),
 ) -> Result<String, String> {
-    // What the primary is just committing may be seen on its replica first.
+    // A transaction that the primary is still committing may appear on the replica first.
     let committing = snapshot.last(from).map(|seen| seen.originated(&state.errant)).unwrap_or_default();
     match state.errant.subtract(&committing).count() {
         0 => Ok(format!("{to} has no transactions that {from} lacks")),
@@ -252,8 +255,8 @@ fn nothing_alone(
     }
 }
 
-/// Whether most of the others can replicate from the new primary, by their versions. In the middle of an upgrade some
-/// cannot, and are named.
+/// Checks that most replicas could replicate from the target, given their versions. During an upgrade some cannot, and
+/// the detail names them.
 fn versions(snapshot: &Snapshot, from: &ServerAddr, (to, seen): (&ServerAddr, &Observation)) -> Result<String, String> {
     let older = |other: &Observation| other.identity.version.series() < seen.identity.version.series();
     let replicas = snapshot.replicas_of(from).into_iter().filter(|(addr, _)| *addr != to);
@@ -269,8 +272,10 @@ fn versions(snapshot: &Snapshot, from: &ServerAddr, (to, seen): (&ServerAddr, &O
     })
 }
 
-/// Whether the old primary has an account to follow the new one with. One without hands over all the same, as one of an older
-/// version does: it may be leaving, and follows as soon as there is one.
+/// Describes whether the old primary has a replication account to connect to the new one.
+///
+/// A missing account, like an older version, does not prevent the switchover. The server may be about to be removed,
+/// and it rejoins as soon as an account is available.
 fn follows(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr) -> String {
     match snapshot.has_account(from, policy.replication_account) {
         true => format!("{from} has an account to follow {to} with"),
@@ -280,7 +285,7 @@ fn follows(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerA
     }
 }
 
-/// Whether the new primary will have all that the old one has a moment after that refuses writes.
+/// Checks that the target's lag is small enough to catch up right after writes are blocked.
 fn caught_up(to: &ServerAddr, channel: &Channel) -> Result<String, String> {
     match channel.seconds_behind {
         Some(lag_s) if lag_s <= LAG_S => Ok(format!("{to} is at most {LAG_S} s behind")),
@@ -289,7 +294,8 @@ fn caught_up(to: &ServerAddr, channel: &Channel) -> Result<String, String> {
     }
 }
 
-/// Whether enough servers can acknowledge what the new primary commits, before the old one is among them, and that one can wait for it.
+/// Checks that the target has the semi-sync source plugin, and that enough replicas other than the old primary can send
+/// it ACKs.
 fn acknowledged(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -304,7 +310,7 @@ fn acknowledged(
     let replicas = snapshot.replicas_of(from).into_iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let others: BTreeMap<_, _> = replicas.filter(can).collect();
     let (needed, able) = match policy.semi_sync.map(|wish| wish.on(next.identity.version)) {
-        // Those are chosen for it, and no others acknowledge.
+        // With managed semi-sync, only the replicas selected for the target will send ACKs.
         Some(wish) if durability.wait_count > 0 => {
             let choice = ackers::choose((to, next), &others, &durability.ackers, policy, wish);
             (wish.acks, choice.ackers.len())

@@ -1,12 +1,13 @@
-//! The choice where what the new primary commits has to be acknowledged.
+//! Candidate selection when commits on the new primary need semi-sync ACKs.
 
 use super::{Ballot, Chosen, Decision, decide};
 
-/// So many servers are tried at most.
+/// Maximum number of candidates to try.
 const TRIED_MAX: usize = 8;
 
-/// As [`decide`], but a server is passed over for which `hangs` says that too few would be left to acknowledge, if another
-/// one does. True: the one that is chosen would hang, and so would they all.
+/// Runs [`decide`], and skips a candidate for which `hangs` reports that too few semi-sync replicas would remain.
+///
+/// If commits would hang on every candidate tried, returns the first decision and `true`.
 #[must_use]
 pub fn decide_acked(ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
     let first = decide(ballot);

@@ -1,18 +1,20 @@
-//! Who is promoted although another server has more: it gets from that one what it lacks first.
+//! Selection of a candidate that is behind, and first catches up from the most advanced replica.
 //!
-//! That is worth waiting for when nobody who has everything may become primary, when a person asked for the server,
-//! or for a moment when the owner's rules prefer it.
+//! This is worth the wait if no replica that has every transaction may be promoted, or if the user requested the
+//! server. A server that the promotion rules merely prefer gets a short time limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Ballot, CatchUp, Chosen, cannot_follow, errant, handicap, loss, rank, rule_of};
 use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, recovery::Loss, version::Flavor};
 
-/// How long a preferred server may take while another one has everything, in milliseconds.
+/// Time that a preferred server gets to catch up while another eligible server has every transaction, in milliseconds.
 const PREFERRED_MS: u64 = 3000;
 
-/// The server that is to catch up and be promoted; `None`: nobody is, or need be. `complete`: eligible servers that
-/// have everything; `front`: the most advanced server with all that it has.
+/// Returns the server to catch up and promote, or `None` if a catch-up is impossible or unnecessary.
+///
+/// `complete` lists the eligible servers that have every transaction. `front` is the most advanced server, and `set` is
+/// its GTID set.
 pub(super) fn catcher(
     ballot: &Ballot<'_>,
     all: &BTreeMap<&ServerAddr, GtidSet>,
@@ -24,7 +26,7 @@ pub(super) fn catcher(
     let can = |addr: &&ServerAddr| {
         let seen = ballot.replicas.get(*addr);
         let missing = all.get(*addr).map(|own| set.subtract(own)).unwrap_or_default();
-        // No server takes what it wrote itself from another one.
+        // A replica discards events with its own `server_id`, so it cannot get back transactions that it wrote itself.
         let takes = |seen: &Observation| {
             missing.of_source(&seen.identity.uuid).is_empty() && cannot_follow(seen, from, &from.total()).is_none()
         };
@@ -49,7 +51,7 @@ pub(super) fn catcher(
     (!matches!(loss, Loss::AtLeast(_))).then(|| Chosen { server: best.clone(), set: set.clone(), catch_up, loss })
 }
 
-/// Whether others can get from a server all that it has, and nothing that it has alone.
+/// Checks whether a replica can be a catch-up source: it can pass on all its transactions, and none of them is errant.
 fn serves(ballot: &Ballot<'_>, addr: &ServerAddr) -> bool {
     let Some(seen) = ballot.replicas.get(addr) else { return false };
     let applies =

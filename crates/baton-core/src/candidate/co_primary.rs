@@ -1,10 +1,12 @@
-//! Two servers that follow each other: when one of them is lost and the other accepts writes, that one is
-//! the new primary or nobody is, for two servers would accept them (safety.md, I3).
+//! Candidate selection for two servers that replicate from each other (co-primaries).
+//!
+//! If one fails while the other is writable, only the writable one may be promoted. Any other choice would leave two
+//! writable servers (safety.md, I3).
 
 use super::{Ballot, NoCandidate};
 use crate::{id::ServerAddr, observation::Observation};
 
-/// Of those who could become primary the co-primary that accepts writes, if there is one.
+/// Restricts `pool` to the writable co-primary, if there is one. Fails if that server cannot be chosen.
 pub(super) fn narrow<'a>(ballot: &Ballot<'a>, pool: Vec<&'a ServerAddr>) -> Result<Vec<&'a ServerAddr>, NoCandidate> {
     match open(ballot).map(|(open, _)| open) {
         Some(open) if !pool.contains(&open) || ballot.wanted.is_some_and(|wanted| wanted != open) => {
@@ -15,12 +17,12 @@ pub(super) fn narrow<'a>(ballot: &Ballot<'a>, pool: Vec<&'a ServerAddr>) -> Resu
     }
 }
 
-/// Whether no other server than this would accept writes.
+/// Checks that no co-primary other than `server` is writable.
 pub(super) fn allows(ballot: &Ballot<'_>, server: &ServerAddr) -> bool {
     open(ballot).is_none_or(|(open, _)| open == server)
 }
 
-/// The replica that the old primary followed, if it accepts writes.
+/// Returns the replica that the old primary replicated from, if that replica is writable.
 pub(super) fn open<'a>(ballot: &Ballot<'a>) -> Option<(&'a ServerAddr, &'a Observation)> {
     let followed = &ballot.old.filter(|old| !old.channels.is_empty())?.channels;
     ballot.replicas.iter().find(|(addr, seen)| {
@@ -44,7 +46,9 @@ mod tests {
         testing::snapshot::{Cluster, addr, policy, transactions},
     };
 
-    /// `a` and `b` follow each other, `r` follows `a`, which is lost; `r` is preferred. `b` has more that this server wrote.
+    /// Selects a candidate after `a` fails. `a` and `b` replicate from each other, and the preferred `r` replicates
+    /// from `a`. `open` makes `b` writable. `more` gives `b` additional transactions written by the server with that
+    /// number.
     fn chosen(open: bool, more: Option<u32>, wanted: Option<&ServerAddr>) -> Result<ServerAddr, NoCandidate> {
         let mut cluster = Cluster::default();
         ["a", "b", "r"].into_iter().for_each(|name| {

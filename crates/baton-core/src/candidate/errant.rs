@@ -1,18 +1,23 @@
-//! Transactions of a replica that are none of the old primary's: who has any is not chosen, and what the others have is not
-//! measured by them.
+//! Errant transactions: transactions on a replica that did not come from the old primary.
+//!
+//! A replica that has any is not promoted, and they are ignored when the GTID sets of replicas are compared.
 
 use super::{Ballot, co_primary};
 use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, version::Flavor};
 
-/// Transactions of a replica that cannot come from the old primary: neither written by it nor seen on
-/// it, nor written by a co-primary that accepts writes. Of MariaDB by domain and server, with numbers that others may
-/// have used.
+/// Returns the errant transactions of a replica.
+///
+/// A transaction is not errant if it was seen on the old primary or came through one of its external feeds. Nor is it
+/// if it was written by the old primary, a writable co-primary, or a server that this recovery chose earlier. On
+/// MariaDB the result is keyed by domain and server ID, and its sequence numbers may include some that other servers
+/// used.
 pub(super) fn errant(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> GtidSet {
     let source_uuid = || seen.channels.iter().find_map(|channel| channel.source_uuid.as_deref());
     let old_uuid = ballot.old_uuid.or_else(source_uuid);
     let unseen = match seen.identity.version.flavor {
         Flavor::MySql => seen.total().subtract(&shown(ballot, addr)),
-        // Without its number nobody can tell what it wrote since it was seen.
+        // Without the old primary's server ID, its writes since the last probe cannot be distinguished from errant
+        // ones.
         Flavor::MariaDb if old_uuid.is_none() => GtidSet::default(),
         Flavor::MariaDb => unseen_in_binlog(ballot, seen),
     };
@@ -22,13 +27,13 @@ pub(super) fn errant(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation)
     old_uuid.into_iter().chain(others).fold(unseen, |left, uuid| left.subtract(&left.of_source(uuid)))
 }
 
-/// The part of `unseen` that came through an outside feed of the old primary after its last probe.
+/// Returns the part of `unseen` that came through an external feed of the old primary after its last probe.
 fn fed(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
     if unseen.is_empty() || ballot.old.is_some_and(|old| old.outside.channels.is_empty()) {
         return GtidSet::default();
     }
-    // The feed's source may have changed, or this operator never saw the old primary. A transaction that the replica received
-    // and that no replica wrote can only have come from there.
+    // The feed's source may have changed, or this operator may never have probed the old primary. A transaction that
+    // the replica received, and that no replica wrote, can only have come through the feed.
     let received = seen.channels.iter().fold(GtidSet::default(), |all, channel| all.union(&channel.received));
     let not_received = match seen.identity.version.flavor {
         Flavor::MySql => unseen.subtract(&received),
@@ -40,7 +45,7 @@ fn fed(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
     received.union(&ballot.old.map(|old| old.originated(unseen)).unwrap_or_default())
 }
 
-/// What the old primary is known to have had; where nobody knows, what the other replicas have.
+/// Returns the old primary's known GTID set. If it is unknown, returns the union of the other replicas' executed sets.
 fn shown(ballot: &Ballot<'_>, addr: &ServerAddr) -> GtidSet {
     ballot.old_set.cloned().unwrap_or_else(|| {
         let others = ballot.replicas.iter().filter(|(other, _)| *other != addr);
@@ -48,22 +53,24 @@ fn shown(ballot: &Ballot<'_>, addr: &ServerAddr) -> GtidSet {
     })
 }
 
-/// What the binary log of a replica holds and the old primary was not seen to have.
+/// Returns the transactions in a MariaDB replica's binary log that the old primary was not seen to have.
 fn unseen_in_binlog(ballot: &Ballot<'_>, seen: &Observation) -> GtidSet {
-    // What it replicated must be in its own binary log, or it would seem to lack it.
+    // The old primary's binary log state is usable only if it logs replicated transactions. Otherwise it would appear
+    // to lack them.
     let logs = |old: &&Observation| old.settings.log_bin && old.settings.log_replica_updates;
     match (ballot.old.filter(logs), ballot.old_set) {
         (Some(old), _) => seen.written.binlog_extra(&old.written),
-        // Whoever never saw it knows from the record how far it was.
+        // An executor that never probed the old primary uses the position persisted in the record.
         (None, Some(set)) => seen.written.beyond(set),
         (None, None) => GtidSet::default(),
     }
 }
 
-/// What a server has of the old primary's.
+/// Returns the received and executed transactions of a server, without the errant ones.
 pub(super) fn clean_total(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> GtidSet {
     let errant = errant(ballot, addr, seen);
-    // A position of MariaDB ends with them, whatever came before; that of the applier does not.
+    // On MariaDB, an errant transaction replaces the position of its domain and hides how far replication got. The
+    // applier's position is unaffected, so use that.
     let applied = seen.channels.iter().find_map(|channel| channel.applied.clone());
     match applied.filter(|_| !errant.is_empty()) {
         Some(executed) => Observation { executed, ..seen.clone() }.total(),

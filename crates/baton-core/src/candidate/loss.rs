@@ -1,10 +1,12 @@
-//! What a choice may cost, and whether its owner wants that.
+//! Data loss that a choice may cause, and whether `failover.dataLoss` allows it.
 
 use super::{Ballot, Chosen, NoCandidate};
 use crate::{gtid::GtidSet, observation::Observation, policy::DataLoss, recovery::Loss, version::Flavor};
 
-/// The choice, unless its owner does not want what it may cost: of what is lost for sure by default, where commits wait
-/// for replicas; of what may be lost only when that was said.
+/// Returns `chosen` if the policy allows its data loss.
+///
+/// A certain loss needs `accept`, which is false by default with semi-sync. A possible loss is refused only if
+/// `failover.dataLoss` is explicitly `Refuse`.
 pub(super) fn allowed(ballot: &Ballot<'_>, chosen: Chosen, accept: bool) -> Result<Chosen, NoCandidate> {
     match &chosen.loss {
         Loss::AtLeast(missing) if !accept => Err(NoCandidate::KnownLoss(missing.count())),
@@ -13,13 +15,16 @@ pub(super) fn allowed(ballot: &Ballot<'_>, chosen: Chosen, accept: bool) -> Resu
     }
 }
 
-/// What is known of acknowledged transactions that a server with `set` lacks; `front`: all that any replica has.
+/// Returns the confirmed commits that a server with `set` lacks, as far as that is known. `front` is the set of the
+/// most advanced replica.
 pub(super) fn loss(ballot: &Ballot<'_>, set: &GtidSet, front: &GtidSet) -> Loss {
-    // Of MariaDB it has what still waited to be acknowledged. Where nothing was without a copy, the replicas tell.
+    // A MariaDB primary's position includes commits that still wait for an ACK. With lossless semi-sync, ignore it: the
+    // replicas have every confirmed commit.
     let mariadb = ballot.replicas.values().any(|seen| seen.identity.version.flavor == Flavor::MariaDb);
     let seen = ballot.old_set.filter(|_| !mariadb || !ballot.lossless).cloned().unwrap_or_default();
     let missing = seen.union(front).subtract(set);
-    // A filter that the old primary was not seen to have may have dropped its rows on every replica.
+    // If every replica has a filter that the old primary was not seen to have, confirmed rows may have been dropped on
+    // all of them.
     let shown = ballot.old.map(|old| old.setup.filters.clone()).unwrap_or_default();
     let unproven = |seen: &Observation| !seen.filters().beyond(&shown).is_empty();
     match (missing.is_empty(), ballot.lossless && !ballot.replicas.values().all(unproven)) {

@@ -13,7 +13,7 @@ use crate::{
     version::Flavor,
 };
 
-/// Why a server cannot become the primary; `None` if it can.
+/// Returns why a server cannot be promoted, or `None` if it can.
 pub(super) fn exclusion(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let rejected = ballot.rejected.get(addr).cloned();
     rejected
@@ -26,7 +26,7 @@ pub(super) fn exclusion(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observati
         .or_else(|| distance(ballot, addr, seen))
 }
 
-/// The message for a server whose owner lock another `MysqlCluster` holds.
+/// Formats the message for a server whose owner lock is held by another `MysqlCluster`.
 #[must_use]
 pub fn other_owner(server: &ServerAddr, connection: u64) -> String {
     format!(
@@ -85,7 +85,7 @@ fn wrong_data(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Opt
     })
 }
 
-/// Whether there is any transaction in the cluster. Only then is an empty server suspicious.
+/// Checks whether the cluster has any transaction. Only then is an empty server suspicious.
 fn somebody_wrote(ballot: &Ballot<'_>) -> bool {
     let old = ballot.old_set.is_some_and(|old| !old.is_empty());
     old || ballot.replicas.values().any(|seen| !seen.total().is_empty())
@@ -123,7 +123,8 @@ fn lagging(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
     }
 }
 
-/// Why a server is, or may be, too far from the old primary.
+/// Returns why `promotion.within` excludes a server: it is in another zone or region than the old primary, or a
+/// location is unknown.
 fn distance(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let old = facts_of(ballot.old_primary, ballot.old, ballot.policy);
     let own = facts_of(addr, Some(seen), ballot.policy);
@@ -141,14 +142,15 @@ fn distance(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Optio
     };
     match (old_place, own_place) {
         (Some(old), Some(own)) => (old != own).then(|| format!("it is in another {what}")),
-        // No server has a place, and no query is there to give one.
+        // Neither server has a location, and no location query failed.
         (None, None) if !seen.facts.errors.contains_key(query) => None,
         (_, None) => Some(unknown("its", Some(seen))),
         (None, Some(_)) => Some(unknown("the primary's", ballot.old)),
     }
 }
 
-/// Why most of the replicas that work could not replicate from a server. This only excludes it if another server is as complete.
+/// Returns why most of the working replicas could not replicate from a server. This excludes the server only if another
+/// one has all its transactions.
 pub(super) fn too_new(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<&'static str> {
     let others =
         || ballot.replicas.iter().filter(|(other, it)| *other != addr && !is_broken(it)).map(|(_, other)| other);
@@ -164,7 +166,8 @@ pub(super) fn too_new(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation
     }
 }
 
-/// Whether a replica had stopped replicating for a reason of its own. The errors that a dying or fenced source causes do not count.
+/// Checks whether a replica stopped replicating for a reason of its own. Errors caused by a failing or fenced source do
+/// not count.
 pub(super) fn is_broken(seen: &Observation) -> bool {
     // Too many connections, shutdown in progress, offline mode, and the retry messages that wrap them.
     let of_source = |error: &ThreadError| no_connection(error) || matches!(error.code, 1040 | 1053 | 1927 | 3032);
@@ -174,13 +177,13 @@ pub(super) fn is_broken(seen: &Observation) -> bool {
     seen.channels.iter().any(|channel| !channel.applier_running || failed(channel))
 }
 
-/// Whether a promotion of this server would wait or might fail, or the server was not replicating faithfully.
+/// Checks whether promoting the server might block or fail, or the server was not replicating faithfully.
 pub(super) fn handicap(seen: &Observation) -> bool {
     seen.setup.skips_errors || seen.setup.lock.is_some() || !seen.lacks.is_empty() || is_broken(seen)
 }
 
-/// Why the configuration of `replica` and `source` keeps the one from following the other, and how to fix it. Versions are compared
-/// separately, because the user may prefer a newer server during an upgrade.
+/// Returns why the configuration of the two servers keeps `replica` from replicating from `source`, and how to fix it.
+/// Versions are compared separately, because the user may prefer a newer server during an upgrade.
 #[must_use]
 pub fn incompatibility(replica: &Observation, source: &Observation) -> Option<String> {
     let id = source.identity.server_id;
@@ -223,7 +226,8 @@ pub fn incompatibility(replica: &Observation, source: &Observation) -> Option<St
     Some(reason)
 }
 
-/// Why a channel could not log in to a server. It gets the Secret's account if the server accepts that, and keeps its own otherwise.
+/// Returns why a channel could not log in to a new source. The channel switches to the Secret's account if the source
+/// accepts it, and otherwise keeps its own.
 fn refused_account(channel: &Channel, logins: &[Login]) -> Option<String> {
     let secret = logins.iter().find(|login| login.from_secret);
     let user = channel.setup.user.as_deref().filter(|_| secret.is_none_or(|login| login.refusal.is_some()))?;

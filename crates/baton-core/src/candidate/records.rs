@@ -1,4 +1,4 @@
-//! The decision about each candidate, as it is written down.
+//! Candidate verdicts in the form that the failover record stores.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::{
     recovery::{CandidateRecord, Verdict},
 };
 
-/// Every replica with the decision about it, best first.
+/// Returns the verdict for every replica, best first.
 pub(super) fn records(
     ballot: &Ballot<'_>,
     exclusions: &BTreeMap<ServerAddr, String>,

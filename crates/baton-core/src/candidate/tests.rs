@@ -1,4 +1,4 @@
-//! Who may become primary: `r1`, which the owner prefers, unless something speaks against it.
+//! Tests of candidate selection. `r1` has the rule `Prefer`, so it is chosen unless something excludes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,12 +14,12 @@ const REPLICAS: [&str; 3] = ["r1", "r2", "r3"];
 
 type Change = fn(&mut Cluster, &mut Policy);
 
-/// Who is chosen, and what is said about `r1`.
+/// Returns the chosen server and the reason recorded for `r1`.
 fn chosen(change: impl Fn(&mut Cluster, &mut Policy)) -> (Result<ServerAddr, NoCandidate>, String) {
     chosen_by(true, change)
 }
 
-/// The same by whom the record alone tells what `p` had, or who `saw` it.
+/// Like `chosen`. If `saw` is false, there is no probe of the primary `p`, only its UUID and GTID set from the record.
 fn chosen_by(saw: bool, change: impl Fn(&mut Cluster, &mut Policy)) -> (Result<ServerAddr, NoCandidate>, String) {
     let mut cluster = Cluster::primary_and_replicas(REPLICAS.len());
     let mut policy = policy();
@@ -46,7 +46,8 @@ fn chosen_by(saw: bool, change: impl Fn(&mut Cluster, &mut Policy)) -> (Result<S
     (decision.outcome.map(|chosen| chosen.server), first.reason.clone())
 }
 
-/// Zones, or regions, of `p`, `r1`, `r2` and `r3`: the owner's word for `p` and `r1`, the servers' own for the others.
+/// Sets the zones or regions of `p`, `r1`, `r2` and `r3`: in the spec for the first two, as query results for the
+/// others.
 fn place(cluster: &mut Cluster, policy: &mut Policy, within: Within, places: [&str; 4]) {
     policy.promotion.within = within;
     for (name, place) in ["p", "r1", "r2", "r3"].into_iter().zip(places) {
@@ -117,13 +118,13 @@ fn what_does_not_speak_against_it_leaves_the_choice_to_the_owners_rule() {
         |_, _| {},
         |c, p| place(c, p, Anywhere, ["a", "b", "a", "a"]),
         |c, p| place(c, p, Zone, ["a", "a", "b", "b"]),
-        // Nobody knows where the primary and this one are.
+        // The zones of the primary and of `r1` are both unknown.
         |c, p| place(c, p, Zone, ["", "", "a", "b"]),
         |c, p| {
             place(c, p, Zone, ["a", "b", "b", "b"]);
             place(c, p, Region, ["x", "x", "x", "x"]);
         },
-        // Half of the others could not follow it, and all could.
+        // In each pair of cases, first half of the other replicas could replicate from `r1`, then all of them.
         |c, _| versions(c, [(9, 7), (8, 4), (9, 7)]),
         |c, _| versions(c, [(8, 4), (9, 7), (9, 7)]),
         |c, _| formats(c, [Row, Statement, Row]),
@@ -163,8 +164,8 @@ fn among_servers_of_one_rule_the_nearest_is_chosen() {
     }
 }
 
-/// They are of a release that names transactions by position. Of `p`'s 100 `r1` has 90, and `last` is what its binary log ends
-/// with; the others have all.
+/// Makes all servers MariaDB. `r1` has replicated 90 of the 100 transactions of `p`, and its binary log ends with
+/// `last`. The other replicas have all 100.
 fn mariadb(cluster: &mut Cluster, last: &str) {
     let set = |text: &str| text.parse::<GtidSet>().unwrap();
     for (name, number) in ["p", "r1", "r2", "r3"].into_iter().zip(1..) {
@@ -216,7 +217,7 @@ fn mariadb_transactions_of_a_feed_that_has_just_started_are_not_errant() {
     }
 }
 
-/// `r3` lacks what `r1` has no binary log of any more.
+/// `r3` lacks transactions that `r1` has purged from its binary logs.
 #[test]
 fn among_equals_who_has_the_logs_that_others_need_is_chosen() {
     let purged = |cluster: &mut Cluster, policy: &mut Policy, wanted| {
@@ -257,7 +258,7 @@ fn nobody_is_promoted_out_of_the_zone_that_the_owner_wants() {
     assert_eq!((winner, reason.as_str()), (Err(NoCandidate::NobodyEligible), "it is in another zone"));
 }
 
-/// Left for another, it would have an epoch beside that one's.
+/// If the other server were promoted, the waiting epoch row would become an errant transaction.
 #[test]
 fn of_those_that_were_chosen_before_the_one_goes_first_whose_epoch_waits() {
     for waits in ["r1", "r2"] {

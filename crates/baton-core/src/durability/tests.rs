@@ -1,4 +1,4 @@
-//! What found settings guarantee, and how many stopped replicas prove a fence.
+//! Tests of the semi-sync guarantee and of the number of stopped replicas that fences a primary.
 
 use super::*;
 use crate::{
@@ -14,7 +14,7 @@ fn durability(known: u16, unknown: u32, wait_count: u32) -> Durability {
 
 #[test]
 fn the_quorum_follows_the_rule() {
-    // N, unknown, W, needed: F09, F10 of the fault scenarios among them.
+    // Known semi-sync replicas, unknown ones, W, and the number that must be stopped.
     for (known, unknown, wait_count, needed) in
         [(2, 0, 1, 2), (4, 0, 2, 3), (3, 0, 1, 3), (2, 1, 1, 3), (1, 0, 1, 1), (1, 0, 2, 1), (3, 0, 0, 0)]
     {
@@ -22,7 +22,7 @@ fn the_quorum_follows_the_rule() {
     }
 }
 
-/// A replica that connected anew counts twice at the primary; the fence must not wait for its ghost.
+/// The primary counts a reconnected replica twice. Fencing must not wait for the dead connection.
 #[test]
 fn a_lingering_connection_is_no_other_acker() {
     let world = |named: Option<&[u32]>| {
@@ -38,7 +38,7 @@ fn a_lingering_connection_is_no_other_acker() {
     assert_eq!(world(Some(&[2, 3, 9])).ackers_count(), 3, "one of them not known");
 }
 
-/// The primary named it a moment before: it is switched off since, and the others have what it acknowledged.
+/// The primary has just listed `r3`. Semi-sync is now disabled there, and the other replicas have all its transactions.
 #[test]
 fn who_has_ceased_to_acknowledge_is_no_other_acker() {
     let mut cluster = Cluster::primary_and_replicas(3);
@@ -80,11 +80,11 @@ fn a_known_acker_that_is_not_connected_hides_no_stranger() {
     cluster.server("r3").observation.channels[0].receiver = Receiver::Stopped;
     cluster.server("r3").observation.semi_sync.replica_active = false;
     cluster.advance(10_000);
-    // r1, r2 and somebody else.
+    // The primary's three semi-sync clients are r1, r2 and an unknown server.
     let snapshot = cluster.look();
     let found = Durability::found(&snapshot, &addr("p"));
     assert_eq!((found.ackers.len(), found.unknown_ackers, found.fence_needs()), (3, 1, 4));
-    // Replicas that lost the primary when it died were connected when it was last looked at.
+    // Replicas that were disconnected by the primary's failure still count as connected at its last probe.
     cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 2;
     cluster.look();
     cluster.fail("p", FailureKind::Refused);
@@ -96,7 +96,7 @@ fn a_known_acker_that_is_not_connected_hides_no_stranger() {
     assert_eq!(Durability::found(&cluster.snapshot, &addr("p")).unknown_ackers, 0);
 }
 
-/// A restart leaves what the configuration says; what was acknowledged before was acknowledged with what was set.
+/// A restart resets semi-sync to the configuration file. Earlier commits were confirmed under the earlier settings.
 #[test]
 fn what_a_closed_primary_acknowledged_it_acknowledged_as_it_was_set_then() {
     let mut cluster = Cluster::primary_and_replicas(2);
@@ -117,7 +117,7 @@ fn what_a_closed_primary_acknowledged_it_acknowledged_as_it_was_set_then() {
     assert_eq!(Durability::found(&cluster.look(), &addr("p")).wait_count, 0, "from now on it acknowledges alone");
 }
 
-/// A new process knows what Baton had set from what is written down.
+/// A restarted operator reads the semi-sync settings from the persisted membership.
 #[test]
 fn a_closed_primary_was_set_as_it_is_written_down() {
     let mut cluster = Cluster::primary_and_replicas(2);
@@ -130,7 +130,7 @@ fn a_closed_primary_was_set_as_it_is_written_down() {
     assert_eq!((found.wait_count, found.lossless, found.fence_needs()), (1, false, 2));
 }
 
-/// A new disk has no source either: whom it may have acknowledged for is remembered.
+/// A replica with a new disk has no replication channel either. The operator remembers that it was a semi-sync replica.
 #[test]
 fn who_lost_its_source_with_its_data_still_could_have_acknowledged() {
     let mut cluster = Cluster::primary_and_replicas(2);
@@ -142,7 +142,7 @@ fn who_lost_its_source_with_its_data_still_could_have_acknowledged() {
     (seen.executed, seen.channels, seen.semi_sync) = Default::default();
     let found = Durability::found(&cluster.look(), &addr("p"));
     assert_eq!(found.ackers, ["r1", "r2"].map(addr).into());
-    // The primary named it by the UUID that went with its data: it is one acker, not two.
+    // The primary listed the replica under its former UUID. It must count once, not twice.
     let snapshot = &mut cluster.snapshot;
     let known = snapshot.servers.get_mut(&addr("p")).unwrap().last.as_mut().unwrap();
     known.semi_sync.source.as_mut().unwrap().replicas = Some([2, 3].map(uuid).into());
@@ -156,8 +156,7 @@ fn who_lost_its_source_with_its_data_still_could_have_acknowledged() {
     assert_eq!(found.ackers, [addr("r2")].into(), "the other has all that the primary had since");
 }
 
-/// One that lost its data is among those that could have acknowledged. Whether the others have what it lost shows
-/// what the primary had after that.
+/// `r1` lost its data. It counts as evidence again once the replicas have the set that the primary had after the loss.
 #[test]
 fn who_lost_something_vouches_for_what_the_others_have() {
     let mut cluster = Cluster::primary_and_replicas(2);
@@ -176,7 +175,7 @@ fn who_lost_something_vouches_for_what_the_others_have() {
     assert_eq!(looks(300, 120), ["r1", "r2"]);
 }
 
-/// Whom the primary counted is not known when it was never seen.
+/// The number of semi-sync clients is unknown if the primary was never probed.
 #[test]
 fn every_server_that_was_never_seen_may_be_an_acker_of_such_a_primary() {
     let mut cluster = Cluster::primary_and_replicas(3);
@@ -206,7 +205,7 @@ fn who_is_gone_for_good_need_not_be_stopped_and_what_it_had_may_be_lost() {
     }
 }
 
-/// Commits wait for two of five. What one of those that are gone acknowledged is on one of the others, at least.
+/// Commits wait for two of five replicas. A commit that one gone replica acknowledged is also on at least one other.
 #[test]
 fn who_is_left_may_have_what_those_that_are_gone_acknowledged() {
     let mut cluster = Cluster::primary_and_replicas(5);
@@ -227,7 +226,8 @@ fn only_ackers_count() {
     assert!(two.fenced_by(two.ackers.iter()));
 }
 
-/// The primary was frozen for longer than its replicas wait, and does not name the stranger yet when it is back.
+/// The primary was frozen for longer than the replicas' network timeout. When it resumes, the unknown replica has not
+/// reconnected yet.
 #[test]
 fn a_stranger_that_acknowledged_before_the_primary_was_away_may_come_back() {
     let mut cluster = Cluster::primary_and_replicas(2);

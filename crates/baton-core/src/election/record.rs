@@ -1,13 +1,14 @@
-//! What a Lease says and what is written into it, as far as the election cares.
+//! The Lease fields that the election reads and writes.
 //!
-//! Every field may be missing or nonsense: people edit Leases. Nonsense never makes a Lease free earlier.
+//! Users can edit a Lease, so any field may be missing or invalid. An invalid value never makes the Lease expire
+//! earlier.
 
 use super::timing::{LEASE_MS_MAX, Timing};
 
-/// One state of one Lease object.
+/// Identifies one version of one Lease object.
 ///
-/// The uid belongs to it: an update of a Lease that was deleted in the meantime would otherwise create
-/// it again (the Lease resource allows creation by update), whatever resource version it names.
+/// The UID is required because the Lease resource allows create-on-update. Without it, an update of a deleted Lease
+/// would recreate the Lease, regardless of the resource version.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Version {
     /// `metadata.uid`.
@@ -16,12 +17,12 @@ pub struct Version {
     pub resource: String,
 }
 
-/// A Lease as read.
+/// A Lease as read from the API server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Record {
-    /// Which state this is; the precondition of every write over it.
+    /// Version of the Lease, used as the precondition of the next update.
     pub version: Version,
-    /// `holderIdentity`; empty and missing are the same.
+    /// `holderIdentity`. Empty and missing are equivalent.
     pub holder: Option<String>,
     /// `leaseDurationSeconds`.
     pub duration_s: Option<i32>,
@@ -30,71 +31,73 @@ pub struct Record {
 }
 
 impl Record {
-    /// Whether `identity` holds the Lease.
+    /// Checks whether `identity` holds the Lease.
     #[must_use]
     pub fn is_held_by(&self, identity: &str) -> bool {
         self.holder() == Some(identity)
     }
 
-    /// Who holds the Lease.
+    /// Returns the holder, or `None` if the field is missing or empty.
     #[must_use]
     pub fn holder(&self) -> Option<&str> {
         self.holder.as_deref().filter(|holder| !holder.is_empty())
     }
 
-    /// Given up by its holder: no holder and a duration of one second, as an orderly stop writes it.
-    /// Any other Lease without a holder was damaged, and its last holder may still believe in it.
+    /// Checks whether the Lease was released by a graceful shutdown, which writes no holder and a duration of one
+    /// second. Any other Lease without a holder may have been edited or recreated while its last holder still acts as
+    /// leader.
     #[must_use]
     pub fn is_released(&self) -> bool {
         self.holder().is_none() && self.duration_s == Some(1)
     }
 
-    /// How long the Lease must have been seen unchanged before it is free, in milliseconds: its own
-    /// duration where that is longer than ours (a holder with slower settings), never shorter than ours.
+    /// Returns how long the Lease must be seen unchanged before it expires, in milliseconds. This is the longer of its
+    /// own duration (the holder may have slower settings) and ours.
     pub(super) fn wait_ms(&self, timing: Timing) -> u64 {
         let theirs_ms = self.duration_s.and_then(|s| u64::try_from(s).ok()).unwrap_or(0).saturating_mul(1_000);
         theirs_ms.min(LEASE_MS_MAX).max(timing.lease_ms())
     }
 
-    /// Changes of holder so far; 0 where the Lease says nothing sensible.
+    /// Returns `leaseTransitions`, or 0 if it is missing or negative.
     pub(super) fn transitions(&self) -> u32 {
         self.transitions.and_then(|count| u32::try_from(count).ok()).unwrap_or(0)
     }
 }
 
-/// What to write into the Lease.
+/// Content to write to the Lease.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Claim {
-    /// `holderIdentity`; empty when the Lease is given up.
+    /// `holderIdentity`; empty when the Lease is released.
     pub holder: String,
     /// `leaseDurationSeconds`.
     pub duration_s: u32,
-    /// `leaseTransitions`: one more whenever the holder becomes another.
+    /// `leaseTransitions`, incremented when the holder changes.
     pub transitions: u32,
-    /// The holder becomes another: `acquireTime` is now. Otherwise it is kept.
+    /// Whether the holder changes. If so, `acquireTime` is set to now; otherwise it is kept.
     pub acquired: bool,
 }
 
 impl Claim {
-    /// `identity` takes or renews the Lease that reads `last`.
+    /// Returns the content with which `identity` acquires or renews the Lease `last`.
     pub(super) fn hold(identity: &str, timing: Timing, last: &Record) -> Self {
         let acquired = !last.is_held_by(identity);
         let transitions = last.transitions().saturating_add(u32::from(acquired));
         Self { holder: identity.to_owned(), duration_s: timing.lease_s(), transitions, acquired }
     }
 
-    /// A new Lease that nobody holds and nobody released: free a lease duration after it is first seen.
+    /// Returns the content of a new Lease: no holder, but not released. It expires one lease duration after it is first
+    /// seen.
     pub(super) fn unheld(timing: Timing) -> Self {
-        // One second without a holder would read as released.
+        // A duration of one second without a holder would mean "released".
         Self { holder: String::new(), duration_s: timing.lease_s().max(2), transitions: 0, acquired: false }
     }
 
-    /// The holder gives up the Lease that reads `last`.
+    /// Returns the content that releases the Lease `last`.
     pub(super) fn release(last: &Record) -> Self {
         Self { holder: String::new(), duration_s: 1, transitions: last.transitions(), acquired: false }
     }
 
-    /// The Lease after this claim was written as `version`.
+    /// Returns the Lease as it is after this content was written as `version`.
     pub(super) fn into_record(self, version: Version) -> Record {
         let number = |value| i32::try_from(value).ok();
         let (duration_s, transitions) = (number(self.duration_s), number(self.transitions));

@@ -1,7 +1,6 @@
-//! The machine's behaviour as conversations: one line is a time in milliseconds, what happened, what the
-//! machine wants next and until when it leads.
+//! Scripted tests of the election. Each line has the form `time_ms input -> expected effect | expected leadership`.
 //!
-//! A Lease reads `holder version duration transitions`, `-` is missing or empty.
+//! A Lease is written as `holder version duration transitions`, with `-` for a missing or empty field.
 
 use super::*;
 
@@ -51,7 +50,7 @@ fn effect_text(effect: &Effect) -> String {
     }
 }
 
-/// Plays a conversation with a contender `me` of the fast tier (3 s, 2 s, 0.4 s).
+/// Runs a script for the process `me` with the fast timing (3 s, 2 s, 0.4 s).
 fn play(text: &str) {
     let mut machine = Election::new(ME, Timing::FAST);
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {

@@ -1,10 +1,10 @@
-//! The three durations of the election and what must hold between them, checked once at start-up.
+//! Lease duration, renew deadline and retry period of the election, validated at startup.
 
-/// Longest lease that is accepted from people and believed from others, in milliseconds: a figure
-/// beyond it is a mistake, and a lease nobody renews would block everyone for that long.
+/// Longest lease duration accepted in the configuration or honored in a Lease, in milliseconds. A larger value is
+/// assumed to be a mistake: an abandoned Lease would block every operator replica for that long.
 pub const LEASE_MS_MAX: u64 = 600_000;
 
-/// Lease duration, renew deadline and retry period, in milliseconds, known to fit together.
+/// Validated lease duration, renew deadline and retry period, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Timing {
     lease_ms: u64,
@@ -12,13 +12,14 @@ pub struct Timing {
     retry_ms: u64,
 }
 
-/// Why three durations do not make an election.
+/// An invalid combination of election durations.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
-    /// A Lease holds its duration as a whole number of seconds.
+    /// The lease duration is out of range, or is not a whole number of seconds as the Lease resource requires.
     #[error("lease duration is {0} ms, hint: it must be a whole number of seconds from 1 to 600")]
     Lease(u64),
-    /// Nothing would keep a leader from acting when its lease is already somebody else's.
+    /// The renew deadline is not shorter than the lease duration, so a leader could still act after another has taken
+    /// over.
     #[error("renew deadline is {deadline_ms} ms and lease duration {lease_ms} ms, hint: the deadline must be shorter")]
     Deadline {
         /// Renew deadline, in milliseconds.
@@ -26,7 +27,7 @@ pub enum TimingError {
         /// Lease duration, in milliseconds.
         lease_ms: u64,
     },
-    /// A single slow answer would cost the leadership, or requests would follow each other without a pause.
+    /// The retry period is zero, or so long that one slow response would cost the leadership.
     #[error(
         "retry period is {retry_ms} ms and renew deadline {deadline_ms} ms, \
          hint: the period must be above 0 and 1.2 times it must be shorter than the deadline"
@@ -40,18 +41,18 @@ pub enum TimingError {
 }
 
 impl Timing {
-    /// The default: a leader that dies is replaced within 3.4 s.
+    /// The default. A failed leader is replaced within 3.4 s.
     pub const FAST: Self = Self { lease_ms: 3_000, deadline_ms: 2_000, retry_ms: 400 };
     /// For API servers that are slow or far away.
     pub const MEDIUM: Self = Self { lease_ms: 6_000, deadline_ms: 4_000, retry_ms: 1_000 };
-    /// What most controllers use (the defaults of client-go's leader election).
+    /// The defaults of client-go's leader election, which most controllers use.
     pub const SLOW: Self = Self { lease_ms: 15_000, deadline_ms: 10_000, retry_ms: 2_000 };
 
-    /// Checks `lease_ms > deadline_ms > 1.2 * retry_ms > 0` (client-go's rule) and that the lease is
-    /// a whole number of seconds.
+    /// Validates that `lease_ms > deadline_ms > 1.2 * retry_ms > 0` (client-go's rule) and that the lease duration is a
+    /// whole number of seconds.
     ///
     /// # Errors
-    /// [`TimingError`] names the first figure that does not fit.
+    /// [`TimingError`] names the first invalid value.
     pub fn new(lease_ms: u64, deadline_ms: u64, retry_ms: u64) -> Result<Self, TimingError> {
         if lease_ms == 0 || !lease_ms.is_multiple_of(1_000) || lease_ms > LEASE_MS_MAX {
             return Err(TimingError::Lease(lease_ms));
@@ -65,25 +66,25 @@ impl Timing {
         Ok(Self { lease_ms, deadline_ms, retry_ms })
     }
 
-    /// How long others wait after the last change they saw, in milliseconds.
+    /// Returns the lease duration: how long other processes wait after the last change they saw, in milliseconds.
     #[must_use]
     pub fn lease_ms(self) -> u64 {
         self.lease_ms
     }
 
-    /// The same as a Lease holds it, in seconds.
+    /// Returns the lease duration in seconds, for `leaseDurationSeconds`.
     #[must_use]
     pub fn lease_s(self) -> u32 {
         u32::try_from(self.lease_ms / 1_000).unwrap_or(u32::MAX)
     }
 
-    /// How long a renewal is good for, counted from its start, in milliseconds.
+    /// Returns the renew deadline: how long a renewal is valid, counted from when it was sent, in milliseconds.
     #[must_use]
     pub fn deadline_ms(self) -> u64 {
         self.deadline_ms
     }
 
-    /// Time from one attempt's start to the next, and the longest a request may take, in milliseconds.
+    /// Returns the retry period: the interval between attempts and the timeout of each request, in milliseconds.
     #[must_use]
     pub fn retry_ms(self) -> u64 {
         self.retry_ms

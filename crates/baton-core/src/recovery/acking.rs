@@ -1,5 +1,6 @@
-//! Who acknowledges for the new primary, and for how many it waits: as the owner wants it, or as it was at
-//! the old one.
+//! Semi-sync on the new primary: which replicas send ACKs, and how many a commit waits for.
+//!
+//! Both come from the spec if Baton manages semi-sync. Otherwise they are copied from the old primary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +19,10 @@ use crate::{
 };
 
 impl Machine {
-    /// Counts servers that this process was making replicas of the lost primary in the moment in which the recovery
-    /// begins: no look shows yet whether they acknowledge for it. Those may whose value is true.
+    /// Adds the servers that this process was repointing to the old primary when the recovery began.
+    ///
+    /// No probe shows yet whether they send ACKs to it. Each server whose value in `joining` is true may do so, and
+    /// counts in N.
     pub fn count_joining(&mut self, joining: &BTreeMap<ServerAddr, bool>, snapshot: &Snapshot) {
         for (addr, acks) in joining.iter().filter(|(addr, _)| **addr != self.record.old_primary) {
             if *acks && self.durability.wait_count > 0 && self.durability.ackers.insert(addr.clone()) {
@@ -30,15 +33,15 @@ impl Machine {
         }
     }
 
-    /// Repoints the replicas whose acknowledgements the new primary will need, as soon as they have
-    /// applied what they received.
+    /// Repoints the replicas whose ACKs the new primary will need, as soon as they have applied their relay logs.
     pub(super) fn attach_ackers(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         for addr in self.first_ackers() {
             self.move_replica(&addr, gate, effects);
         }
     }
 
-    /// Whether a replica acknowledges for the new primary; `None`: as it does now.
+    /// Returns the semi-sync replica setting to use when `addr` is repointed to the new primary. `None` leaves it
+    /// unchanged.
     pub(super) fn acknowledges(&self, addr: &ServerAddr) -> Option<bool> {
         let acks = self.first_ackers().contains(addr);
         if self.policy.semi_sync.is_some() { Some(acks) } else { acks.then_some(true) }
@@ -56,7 +59,8 @@ impl Machine {
         }
     }
 
-    /// The owner's choice among those that can follow the new primary. Whoever acknowledged before stays.
+    /// Selects the semi-sync replicas that the spec asks for, among those that can replicate from the new primary.
+    /// Existing semi-sync replicas are preferred.
     fn wanted_ackers(&self, wish: SemiSync) -> BTreeSet<ServerAddr> {
         let (Some(winner), Some(seen)) = (&self.record.new_primary, self.winner_seen()) else {
             return BTreeSet::new();
@@ -75,7 +79,7 @@ impl Machine {
         (member.follows || moves) && self.lost_reason(addr).is_none()
     }
 
-    /// What the owner wants of the new primary, as far as that server can.
+    /// Returns the semi-sync settings in the spec, limited to what the new primary's version supports.
     fn wish(&self) -> Option<SemiSync> {
         let wish = self.policy.semi_sync?;
         Some(self.winner_seen().map_or(wish, |seen| wish.on(seen.identity.version)))
@@ -85,12 +89,12 @@ impl Machine {
         self.members.get(self.record.new_primary.as_ref()?)?.seen.as_ref()
     }
 
-    /// Acknowledgements that a commit on the new primary waits for.
+    /// Returns the number of ACKs that a commit on the new primary waits for.
     fn acks(&self) -> u32 {
         self.wish().map_or(self.record.wait_count, |wish| wish.acks)
     }
 
-    /// Switches on what the new primary waits for.
+    /// Returns the action that enables the source side of semi-sync on the new primary.
     pub(super) fn source_side_on(&self) -> Action {
         match self.wish() {
             Some(wish) => Action::LosslessSemiSync { acks: wish.acks, on: true },
@@ -98,9 +102,10 @@ impl Machine {
         }
     }
 
-    /// Whether commits on the new primary wait for ackers, as the owner wants it or as they did on the old
-    /// one. When too few servers are left for that, only an owner who accepts loss gets a primary that does
-    /// not wait; one that did not wait before does not begin to then.
+    /// Checks whether to enable semi-sync on the new primary.
+    ///
+    /// If too few semi-sync replicas remain, it stays off in two cases only: `failover.dataLoss` is `Accept`, or the
+    /// old primary did not use semi-sync.
     pub(super) fn keeps_semi_sync(&self) -> bool {
         let plugin = self.winner_seen().is_some_and(|seen| seen.semi_sync.source.is_some());
         self.acks() > 0 && (plugin && self.has_ackers() || self.record.wait_count > 0 && !self.accepts_loss())
@@ -110,12 +115,14 @@ impl Machine {
         self.policy.failover.data_loss == Some(DataLoss::Accept)
     }
 
-    /// Whether enough servers can acknowledge for the new primary, those that were seen below it before included.
+    /// Checks whether enough servers can send ACKs to the new primary. Unless Baton manages semi-sync, this includes
+    /// semi-sync replicas that already replicated from it.
     pub(super) fn has_ackers(&self) -> bool {
         self.has_ackers_among(|_| true)
     }
 
-    /// Whether the new primary could commit nothing without the acknowledgements of a replica that somebody has stopped.
+    /// Checks whether the new primary needs ACKs from `addr` to commit, even though that replica was stopped for
+    /// maintenance.
     pub(super) fn needs(&self, addr: &ServerAddr) -> bool {
         let there = |member: &Member| !member.rests && member.error.is_none();
         self.first_ackers().contains(addr) && !self.has_ackers_among(there)
@@ -146,7 +153,7 @@ mod tests {
         time::Mono,
     };
 
-    /// `r3` is being moved to the primary, and no look shows it there.
+    /// `r3` is being repointed to the primary, and no probe shows it as a replica yet.
     #[test]
     fn who_is_just_being_made_a_replica_could_acknowledge_too() {
         let mut cluster = Cluster::primary_and_replicas(2);

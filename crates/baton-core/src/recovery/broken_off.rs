@@ -1,26 +1,33 @@
-//! What a recovery leaves behind when its record is gone: whoever carried it out stops at once, and nobody carries it on.
+//! State that a recovery leaves on the servers if its record is deleted. The executor then stops immediately, and no
+//! other executor can resume from the record.
 
 use super::{Phase, machine::Machine};
 use crate::id::ServerAddr;
 
 impl Machine {
-    /// Replicas whose receivers this recovery has stopped, or may have, and not started since. None once another server may have
-    /// taken the place of the old primary: for that one nobody is to acknowledge any more.
+    /// Returns the replicas whose receivers this recovery may have stopped and has not restarted.
+    ///
+    /// The list is empty once another server may have replaced the old primary, which must then get no more semi-sync
+    /// ACKs.
     #[must_use]
     pub fn left_stopped(&self) -> Vec<ServerAddr> {
         let replaced = self.members.values().any(|member| member.opened) || self.has_begun();
-        // Who opens the primary again starts receivers that others had stopped.
+        // When a read-only primary is made writable again, `held` marks receivers to start that this recovery did not
+        // stop.
         let held = self.members.iter().filter(|(_, member)| member.held && !replaced && !self.record.cause.reopens());
         held.map(|(addr, _)| addr.clone()).collect()
     }
 
-    /// Whether it is neither to be undone by starting receivers nor to be begun anew: replicas were led to the server that was to take
-    /// over, which may have been let in, or the old primary refuses clients for a switchover. The record of a failover that a person
-    /// forces is that person's: nobody else makes it again.
+    /// Checks whether the recovery went too far to be undone by starting receivers, or to be replaced by a new
+    /// recovery.
+    ///
+    /// That is the case if replicas were repointed to the chosen server, if that server may have an epoch row or client
+    /// writes, or if a switchover may have blocked writes. Always false for a forced failover, whose record belongs to
+    /// the user and is never recreated.
     #[must_use]
     pub fn left_halfway(&self) -> bool {
         let led = self.members.values().any(|member| member.moved || member.opened || member.reigned);
-        // Whoever executed this before may have let clients in, though that server is closed by now.
+        // A previous executor may have made the chosen server writable, even if it is read-only now.
         let begun = led || self.has_begun();
         let cause = &self.record.cause;
         let handing_over = cause.hands_over() && self.record.phase != Phase::Pending;

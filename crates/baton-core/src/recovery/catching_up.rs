@@ -1,5 +1,7 @@
-//! The chosen server gets from the most advanced one what it lacks, before anything else is done to it (safety.md,
-//! "Failing over", 5). Both keep away from the old primary all the while, so the fence holds.
+//! Catch-up of the chosen server from the most advanced replica, before any other promotion step (safety.md, "Failing
+//! over", 5).
+//!
+//! Neither server reconnects to the old primary, so the old primary stays fenced.
 
 use super::{
     Phase,
@@ -16,7 +18,8 @@ use crate::{
 };
 
 impl Machine {
-    /// True: the chosen server has everything. Else what is due for that is under way.
+    /// Returns true if the chosen server has every transaction. Otherwise starts the next catch-up action and returns
+    /// false.
     pub(super) fn caught_up(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
         let Some((CatchUp { from, patience_ms }, winner)) = self.catch_up.clone().zip(self.record.new_primary.clone())
         else {
@@ -32,7 +35,8 @@ impl Machine {
             return false;
         }
         if self.members.get(&from).is_some_and(|member| member.failures >= FAILURES_MAX) {
-            // Whoever answers now decides anew, and whether without it nothing was lost.
+            // The catch-up source keeps failing. Fence again and choose among the replicas that respond now, which also
+            // reassesses the data loss.
             self.catch_up = None;
             self.back_to_fence(gate);
             self.members.values_mut().for_each(|member| (member.stopped, member.ahead) = (false, false));
@@ -42,7 +46,8 @@ impl Machine {
             self.record.message = format!("{winner} gets from {from} what it lacks");
             effects.push(Effect::Save);
         }
-        // What one of them only received the other cannot get, and another source would discard.
+        // Both servers must apply their relay logs first. The source can serve only what it has applied, and repointing
+        // the chosen server discards its relay log.
         for server in [&from, &winner] {
             if !self.busy.contains_key(server)
                 && gate.now >= self.retry_at
@@ -56,7 +61,7 @@ impl Machine {
         if self.busy.contains_key(&winner) || gate.now < self.retry_at {
             return false;
         }
-        // An earlier leader may have switched it on already (M10).
+        // A previous executor may have enabled the source side of semi-sync, which would block the applier (M10).
         let waits =
             self.members.get(&winner).and_then(|member| member.seen.as_ref()).filter(|seen| source_side_on(seen));
         if let Some(seen) = waits {
@@ -75,7 +80,7 @@ impl Machine {
         false
     }
 
-    /// Whether a server replicates from another one because this recovery wants it so.
+    /// Checks whether `channel` on `server` is the temporary catch-up channel that this recovery set up.
     pub(super) fn catches_up(&self, server: &ServerAddr, channel: &Channel) -> bool {
         let from = self.catch_up.as_ref().map(|catch_up| &catch_up.from);
         self.stage == Stage::Promote

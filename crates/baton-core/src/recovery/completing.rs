@@ -1,5 +1,5 @@
-//! After the new primary is writable and routed: the other replicas follow it, what cannot follow is
-//! listed, the record is closed.
+//! The last stage of a failover, after the new primary is writable and routed: repoints the remaining replicas, lists
+//! those that cannot be repointed, and finishes the record.
 
 use super::{
     Phase,
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{id::ServerAddr, observation::Observation, step::Action};
 
-/// How long the other replicas are waited for before the rest is left to housekeeping, in milliseconds.
+/// Time to wait for the remaining replicas before leaving them to housekeeping, in milliseconds.
 const COMPLETE_MS: u64 = 30_000;
 
 impl Machine {
@@ -17,7 +17,8 @@ impl Machine {
         self.enter(Stage::Complete, Phase::Writable, gate);
         self.record.message = String::new();
         effects.push(Effect::Save);
-        // Also before it is left: who starts again with a source looks like a replica of it.
+        // Run `RESET REPLICA ALL` even if a Job does the rest. A new primary that restarts with its channel configured
+        // would appear to be a replica of the old one.
         if let Some(winner) = self.record.new_primary.clone() {
             self.act(gate, &winner, Action::ForgetSource, ACTION_MS, effects);
         }
@@ -31,7 +32,8 @@ impl Machine {
         }
     }
 
-    /// Who cannot follow the new primary forgets the old one too: it would acknowledge for that one when both start again.
+    /// Removes the replication channel of replicas that cannot replicate from the new primary. If such a replica and
+    /// the old primary both restarted, the replica would send it semi-sync ACKs again.
     fn detach_lost(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let due = |addr: &ServerAddr, member: &Member| {
             let done = member.seen.as_ref().is_some_and(Observation::done_with_source);
@@ -62,7 +64,7 @@ impl Machine {
         self.record.pending_replicas.retain(|carried| !self.members.contains_key(carried));
         self.record.pending_replicas.extend(pending);
         self.record.timings.completed = Some(self.elapsed(gate));
-        // A replica that was waited for is pending now.
+        // Clear any "waiting for" message: that replica is now listed as pending.
         self.record.message = String::new();
         self.enter(Stage::Done, Phase::Succeeded, gate);
         effects.push(Effect::Save);

@@ -1,5 +1,5 @@
-//! From the intent to the choice: stop the receivers, prove that the old primary can acknowledge
-//! nothing more, compare what the replicas have.
+//! Fencing and candidate selection: stops the replicas' receivers, proves that the old primary can confirm no more
+//! commits, and compares the replicas' GTID sets.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +18,15 @@ use crate::{
     step::Action,
 };
 
-/// How long servers that are not needed for the quorum are waited for, in milliseconds.
+/// Time to wait for replicas that the fencing quorum does not need, in milliseconds.
 const GRACE_MS: u64 = 300;
-/// The same without semi-sync, where every replica's answer matters.
+/// Time to wait for slow replicas without semi-sync, in milliseconds. It is longer because any replica may be the only
+/// one with the latest transactions.
 const GRACE_ASYNC_MS: u64 = 1000;
-/// How long the stops are waited for where the old primary answers and needs no quorum to be fenced, in milliseconds.
+/// Time to wait for receivers to stop when a live old primary is fenced directly and needs no quorum, in milliseconds.
 const STOP_MS: u64 = 3000;
-/// Longest set that is named in a message, as text, in bytes; of a longer one its size.
+/// Maximum length of a GTID set quoted in a message, in bytes. For a longer set, the message gives the number of
+/// transactions.
 const NAMED_LEN_MAX: usize = 1000;
 
 impl Machine {
@@ -32,7 +34,7 @@ impl Machine {
         self.enter(Stage::Fence, Phase::Fencing, gate);
         self.winner = Winner::Drain;
         self.members.values_mut().for_each(Member::begin_again);
-        // Whoever was chosen before is stopped, to see what it has of its own.
+        // Always stop a server that was chosen earlier and replaced, to find out which transactions it wrote itself.
         for before in self.record.left() {
             self.members.get_mut(before).into_iter().for_each(|member| member.may_stay = false);
         }
@@ -44,7 +46,7 @@ impl Machine {
         }
     }
 
-    /// Nobody is routed to the old primary.
+    /// Removes the old primary from routing, unless a switchover has not blocked its writes yet.
     pub(super) fn withdraw(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if !self.withdrawn && !self.routing && gate.now >= self.route_at && !self.still_serves() {
             self.routing = true;
@@ -52,19 +54,19 @@ impl Machine {
         }
     }
 
-    /// Whether no client is routed to a server that was chosen before: its endpoint goes before it is
+    /// Checks that no client is routed to a server that was chosen earlier. Its endpoint must be removed before it is
     /// fenced (safety.md, "Failing over", 6).
     pub(super) fn led_away(&self) -> bool {
         self.withdrawn || self.stage == Stage::Complete
     }
 
-    /// Back to the fence: receivers that run are stopped, and the choice is made anew.
+    /// Returns to the fencing stage, which stops running receivers and repeats candidate selection.
     pub(super) fn back_to_fence(&mut self, gate: Gate) {
         self.enter(Stage::Fence, Phase::Fencing, gate);
         self.winner = Winner::Drain;
     }
 
-    /// The same while a server is promoted that no client was let into.
+    /// Returns from promotion to the fencing stage, unless the chosen server may already have been made writable.
     pub(super) fn fence_again(&mut self, gate: Gate) {
         let chosen = self.record.new_primary.as_ref().and_then(|addr| self.members.get(addr));
         if self.stage == Stage::Promote && !chosen.is_some_and(|member| member.opened) {
@@ -88,19 +90,22 @@ impl Machine {
         self.retry_at = gate.now.plus_ms(RETRY_MS);
     }
 
-    /// The same again after a pause: who refuses at once is not asked all the time.
+    /// Retries stopping the receivers once the retry delay has passed. The delay avoids a busy loop against a server
+    /// that fails immediately.
     pub(super) fn stop_again(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if gate.now >= self.retry_at {
             self.stop_receivers(gate, effects);
         }
     }
 
-    /// Whether the old primary can acknowledge nothing, and what it did acknowledge is to be found.
+    /// Checks whether the stopped replicas form the fencing quorum: the old primary can confirm no more commits, and
+    /// they have every commit that it confirmed.
     pub(super) fn fenced(&self) -> bool {
         self.durability.fenced_by(self.vouching().into_iter())
     }
 
-    /// Servers that are stopped and whose sets, or those of all that are, tell what they may have acknowledged.
+    /// Returns the stopped replicas that count toward the fencing quorum. One that lost data counts only if the stopped
+    /// replicas together have everything that it may have lost.
     pub(super) fn vouching(&self) -> Vec<&ServerAddr> {
         let stopped = || self.members.iter().filter(|(_, member)| member.left_old());
         if stopped().all(|(_, member)| member.forgot.is_none()) {
@@ -114,8 +119,10 @@ impl Machine {
         stopped().filter(|(_, member)| vouches(member)).map(|(addr, _)| addr).collect()
     }
 
-    /// A server that clients may be writing to because of this recovery, and that nothing keeps from
-    /// acknowledging: without semi-sync only its own word, or that it is gone, tells that it does not.
+    /// Returns a server that this recovery may have made writable, and that may still confirm commits. No other server
+    /// may be chosen while there is one (I3).
+    ///
+    /// Without semi-sync, only a response from that server or a refused connection proves that it confirms nothing.
     fn unguarded(&self) -> Option<&ServerAddr> {
         let may = |(addr, member): &(&ServerAddr, &Member)| {
             let silent = member.opened && !member.stopped && !member.gone && !self.waits_in_vain(addr, member);
@@ -124,10 +131,12 @@ impl Machine {
         self.members.iter().find(may).map(|(addr, _)| addr)
     }
 
-    /// Whether what an opened server commits waits for acknowledgements, and too few replicas are left running to give them. It
-    /// is not enough that the old primary is fenced: others may acknowledge for this one.
+    /// Checks whether commits on `opened`, a server that may have been made writable, need more ACKs than the replicas
+    /// that are still running can send. Fencing the old primary does not prove this, because other replicas may send
+    /// ACKs to `opened`.
     fn waits_in_vain(&self, opened: &ServerAddr, member: &Member) -> bool {
-        // Whoever executed this before may have moved it after the record was written.
+        // `begun` is set on every replica after a takeover: the previous executor may have repointed any of them after
+        // its last write to the record.
         let may =
             |addr: &ServerAddr, other: &Member| self.durability.ackers.contains(addr) || other.moved || other.begun;
         let runs = |(addr, other): &(&ServerAddr, &Member)| *addr != opened && may(addr, other) && !other.stopped;
@@ -139,21 +148,24 @@ impl Machine {
             && u32::try_from(running).is_ok_and(|running| running < acks)
     }
 
-    /// Whether the old primary accepts writes with all that it had, and nobody was promoted: no server that this
-    /// recovery had chosen is writable or has transactions of its own that the old primary lacks.
+    /// Checks whether the failover has become unnecessary: the old primary is writable with all its known transactions,
+    /// and no server chosen earlier is writable or wrote transactions that the old primary lacks.
     fn needless(&self) -> bool {
         self.old_lives.as_ref().is_some_and(|old| self.is_whole(old)) && self.untouched()
     }
 
-    /// Whether a primary that was lost is back before another one is chosen, and would show clients less than they were told.
+    /// Checks whether the old primary came back during fencing without some transactions that it had. Its clients would
+    /// not see commits that were confirmed to them.
     pub(super) fn old_lacks_some(&self) -> bool {
         let back = self.old_lives.as_ref().or(self.shortage.old.as_ref());
         self.stage == Stage::Fence && self.force.is_none() && back.is_some_and(|old| !self.is_whole(old))
     }
 
-    /// Whether no client can have written to a server that this recovery had chosen: nothing was ever written there, or
-    /// it answers, refuses writes, and nobody has anything of its own that the old primary lacks. What waits to be committed there
-    /// shows at its ackers alone.
+    /// Checks that no client can have written to any server that this recovery chose.
+    ///
+    /// For each such server, either the recovery never wrote to it, or it is confirmed read-only and no server has a
+    /// transaction with its UUID that the old primary lacks. All servers are checked, because a commit that waits for
+    /// an ACK is visible only on the semi-sync replicas.
     pub(super) fn untouched(&self) -> bool {
         let old = self.old_lives.as_ref().map(|old| &old.executed).or_else(|| self.old_set());
         let old = old.cloned().unwrap_or_default();
@@ -172,7 +184,7 @@ impl Machine {
         self.chosen_before().all(|addr| self.members.get(addr).is_some_and(untouched))
     }
 
-    /// Servers that this recovery had chosen.
+    /// Returns every server that this recovery has chosen, including the current choice.
     pub(super) fn chosen_before(&self) -> impl Iterator<Item = &ServerAddr> {
         self.rejected.keys().chain(&self.record.new_primary).chain(self.record.left())
     }
@@ -180,7 +192,7 @@ impl Machine {
     pub(super) fn advance_fence(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if let Some(server) = self.already_writable() {
             self.record.timings.writable.get_or_insert(gate.now.since_ms(self.first_sign));
-            // Of a switchover it may not have been written down.
+            // A switchover persists the fencing time late, so the record may lack it.
             self.record.timings.fenced = self.record.timings.fenced.or(self.record.timings.chosen);
             self.record.new_primary = Some(server);
             self.enter(Stage::Route, Phase::Promoting, gate);
@@ -221,7 +233,7 @@ impl Machine {
         }
     }
 
-    /// The server this recovery had chosen, if clients can already write to it.
+    /// Returns the chosen server if it is already writable, for example because a previous executor promoted it.
     fn already_writable(&self) -> Option<ServerAddr> {
         let chosen = self.record.new_primary.as_ref()?;
         let member = self.members.get(chosen)?;
@@ -253,7 +265,8 @@ impl Machine {
         }
     }
 
-    /// Replicas that get nothing more from the old primary, with what they showed after that.
+    /// Returns the replicas that no longer receive from the old primary, each with a probe taken after it stopped
+    /// receiving.
     pub(super) fn stopped(&self) -> BTreeMap<ServerAddr, Observation> {
         let stopped = self.members.iter().filter(|(_, member)| member.left_old());
         stopped.filter_map(|(addr, member)| Some((addr.clone(), member.seen.clone()?))).collect()
@@ -267,13 +280,14 @@ impl Machine {
         let absent = self.members.iter().filter(|(addr, _)| !replicas.contains_key(*addr));
         let absent: BTreeMap<_, _> = absent.map(|(addr, member)| (addr.clone(), unreachable(member))).collect();
         let seen = self.chosen_before().filter_map(|addr| self.members.get(addr)?.seen.as_ref());
-        // Whoever takes over may never have seen one that died since.
+        // After a takeover, this executor may never have probed a chosen server that has since failed. Its UUID is in
+        // the record.
         let known = self.chosen_before().filter_map(|addr| self.record.server_uuids.get(addr));
         let chosen_before = seen.map(|seen| &seen.identity.uuid).chain(known).cloned().collect();
         let (old, lossless) = self.old_known();
         let known_uuid = self.record.old_primary_uuid.as_deref();
         let mut trial = None;
-        // The copy to try it on is made only where commits wait for somebody.
+        // Each candidate is tried on a clone of the machine. Without semi-sync no commit can hang, so skip the clone.
         let waits = self.record.wait_count > 0;
         let hangs = |chosen: &Chosen| {
             if !waits {
@@ -306,13 +320,14 @@ impl Machine {
         }
         match decision.outcome {
             Ok(_) if hang => self.lack_ackers(gate, effects),
-            // All that acknowledged are gone for good: any of the others may have what the rest lacks.
+            // All semi-sync replicas were declared gone, so any other replica may be the most advanced. Wait for those
+            // that are still stopping.
             Ok(_) if waits && self.durability.fence_needs() == 0 && self.somebody_stops(gate) => {
                 self.stop_again(gate, effects);
             }
             Ok(chosen) => self.promote(chosen, gate, effects),
             Err(NoCandidate::Unfit(wanted, _)) if self.still_stops(gate, &wanted) => self.stop_again(gate, effects),
-            // Somebody may come back with what is needed; that is no reason to give up.
+            // Keep waiting instead of aborting: a replica with the needed transactions may come back.
             Err(NoCandidate::NobodyAnswers) => {}
             Err(_) if self.force.is_none() && self.spare_returned() => self.choose(gate, effects),
             Err(reason) => {
@@ -322,8 +337,8 @@ impl Machine {
         }
     }
 
-    /// Whoever died while it was promoted and is back may be the only one that has everything: it is tried once more. Whether
-    /// there is one.
+    /// Gives a second chance to each server whose promotion failed and that responds again, because it may be the only
+    /// one with every transaction. Returns whether there was such a server.
     fn spare_returned(&mut self) -> bool {
         let before = self.rejected.len();
         for (addr, member) in self.members.iter_mut().filter(|(_, member)| member.stopped && !member.spared) {
@@ -332,7 +347,7 @@ impl Machine {
         self.rejected.len() < before
     }
 
-    /// The transactions that keep everybody from being promoted, in words.
+    /// Returns a message suffix that names the transactions which prevent any promotion.
     fn out_of_reach(&self, why: &NoCandidate, replicas: &BTreeMap<ServerAddr, Observation>) -> String {
         let sets = |of: fn(&Observation) -> GtidSet, eligible: bool| {
             let excluded = |addr: &ServerAddr| {
@@ -359,8 +374,8 @@ impl Machine {
         format!("; {where_not} promoted: {named}")
     }
 
-    /// Whether a replica may still be on its way to being stopped: some take a second or two. A dead primary is not waited for
-    /// like that: its failover does not end before enough are stopped.
+    /// Checks whether to keep waiting for a replica's receiver to stop, which can take a second or two. Applies only if
+    /// the old primary may be alive. The failover of a dead primary waits for the fencing quorum anyway.
     fn still_stops(&self, gate: Gate, replica: &ServerAddr) -> bool {
         let early = self.force.is_some() && gate.now.since_ms(self.stage_since) < STOP_MS;
         let gone = self.durability.gone.contains(replica);

@@ -16,10 +16,12 @@ use crate::{
 const REASON: &str = "its replication is filtered, and it sends no semi-sync ACKs";
 
 impl Machine {
-    /// [`decide_acked`], repeated without the filtered replicas if only their unconfirmed transactions prevent a choice.
+    /// Runs [`decide_acked`], and repeats it without the filtered replicas if only their unconfirmed transactions
+    /// prevent a choice.
     pub(super) fn decide(&self, ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
         let first = decide_acked(ballot, &mut hangs);
-        // A replica that lost its relay log counts as fenced if any other has what it lost, and that may be the filtered one.
+        // A replica that lost its relay log counts toward the quorum if another replica has what it lost. That could be
+        // the filtered replica, so require that none lost data.
         let intact = self.members.values().all(|member| member.forgot.is_none());
         let proven = intact && self.durability.lossless && self.durability.fence_needs() > 0 && self.fenced();
         if !proven || !matches!(first.0.outcome, Err(NoCandidate::WouldLose(_))) {

@@ -1,5 +1,7 @@
-//! Replicas that follow the chosen server already when somebody else goes on with the recovery. They stay there: clients may be writing to
-//! that server, and it hears replicas that connect anew up to a second later only.
+//! Replicas that already replicate from the chosen server when a new executor resumes the recovery.
+//!
+//! Their receivers keep running. Clients may be writing to the chosen server, and it can take up to a second to process
+//! ACKs from a replica that reconnects.
 
 use super::{
     machine::{Effect, Gate, Machine},
@@ -12,23 +14,26 @@ use crate::{
 };
 
 impl Member {
-    /// It is stopped anew, unless a look that is made now shows that it follows the chosen server.
+    /// Resets the replica for a new round of fencing. Its receiver will be stopped unless a fresh probe shows that it
+    /// replicates from the chosen server.
     pub(super) fn begin_again(&mut self) {
         let follows = self.follows;
         self.leave();
         self.may_stay = follows;
     }
 
-    /// It is to be stopped, and led back when the recovery is given up before that.
+    /// Marks the receiver as still to be stopped. If the replica was replicating from the chosen server, an abort
+    /// repoints it to the old primary.
     fn leave(&mut self) {
         self.held |= self.follows && !self.rests;
         self.begin_anew();
     }
 
-    /// That look. Who does not acknowledge may have to, and connects anew for that.
+    /// Decides from a fresh probe whether the receiver may keep running. A replica with semi-sync disabled may not: it
+    /// may have to send ACKs, and enabling them requires a reconnect.
     pub(super) fn stays(&mut self, seen: &Observation, winner: Option<&ServerAddr>) {
         let acks = seen.semi_sync.replica_enabled != Some(false);
-        // One that still tries to connect may wait a minute before it tries again.
+        // A receiver that is still connecting does not qualify, because its next attempt may be a minute away.
         let runs = seen.channels.iter().any(|channel| channel.receiver == Receiver::Running);
         let stays = acks && runs && only_from(seen, winner);
         (self.ahead, self.follows, self.may_stay) = (stays, stays, false);
@@ -36,7 +41,8 @@ impl Member {
 }
 
 impl Machine {
-    /// Stops at once who was only looked at, and who follows a chosen server that did not answer.
+    /// Stops, without the retry delay, the replicas that were only probed so far, and those that replicate from a
+    /// chosen server that failed to respond.
     pub(super) fn stop_the_rest(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let chosen = self.record.new_primary.as_ref().and_then(|addr| self.members.get(addr));
         let left = chosen.is_some_and(|member| !member.stopped && member.error.is_some()) && self.leave_chosen();
@@ -48,7 +54,8 @@ impl Machine {
         }
     }
 
-    /// Whether replicas follow the server that was chosen before, and this is another choice, or none: they are to be stopped first.
+    /// Marks the replicas of the previously chosen server as still to be stopped, unless `chosen` is that same server
+    /// and needs no catch-up. Returns whether there are any; they must stop before the choice takes effect.
     pub(super) fn leaves_followers(&mut self, chosen: Option<&Chosen>) -> bool {
         let Some(before) = &self.record.new_primary else { return false };
         let same = chosen.is_some_and(|chosen| chosen.server == *before && chosen.catch_up.is_none());
@@ -63,7 +70,7 @@ impl Machine {
     }
 }
 
-/// Whether a server receives from no other.
+/// Checks that a server receives from no source other than `winner`.
 pub(super) fn only_from(seen: &Observation, winner: Option<&ServerAddr>) -> bool {
     let away = |channel: &Channel| channel.receiver == Receiver::Stopped || channel.source.as_ref() == winner;
     seen.channels.iter().all(away)

@@ -1,17 +1,18 @@
-//! What a recovery of a primary that may live knows besides its record: a person forces it, or its commits hang.
+//! In-memory state for an old primary that may be alive (forced failover, switchover or stalled commits), and for
+//! making it writable again.
 
 use std::collections::BTreeSet;
 
 use super::{Phase, Recovery};
 use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, snapshot::Snapshot, time::Mono};
 
-/// What a server was last seen to have, if it can be written down.
+/// Returns a server's last known executed set, unless it is too long to persist.
 pub(super) fn set_of(snapshot: &Snapshot, server: &ServerAddr) -> Option<GtidSet> {
     let set = snapshot.last(server).map(|seen| seen.executed.clone());
     set.filter(|set| set.to_string().len() <= Recovery::SET_LEN_MAX)
 }
 
-/// `server_uuid` of a server: its own word, or the one of all that replicate from it.
+/// Returns a server's `server_uuid`: from its own probe, or else from its replicas if they all agree.
 pub(super) fn uuid_of(snapshot: &Snapshot, server: &ServerAddr) -> Option<String> {
     let own = snapshot.last(server).map(|seen| seen.identity.uuid.clone());
     let told = || {
@@ -28,51 +29,53 @@ pub(super) fn uuid_of(snapshot: &Snapshot, server: &ServerAddr) -> Option<String
     own.or_else(told)
 }
 
-/// What a forced recovery knows besides.
+/// In-memory state of a recovery whose old primary may be alive.
 #[derive(Debug, Clone)]
 pub(super) struct Force {
-    /// The old primary was dead when this began, or was fenced before this executor took over.
+    /// The old primary is presumed dead, or it does not respond and the record states that it was fenced.
     pub(super) dead: bool,
-    /// What was seen of the old primary before anything was done to it.
+    /// Probe of the old primary from before this executor changed anything on it.
     pub(super) before: Option<Observation>,
-    /// What was seen of it after this took it out of service.
+    /// Probe of the old primary from after this executor blocked its writes or fenced it.
     pub(super) after: Option<Observation>,
-    /// When the newest fence of it was seen to hold.
+    /// Time of the probe that confirmed the latest fence or write block.
     pub(super) fenced_at: Option<Mono>,
-    /// Something was done to the old primary that keeps it from serving.
+    /// This recovery may have made the old primary read-only or fenced it.
     pub(super) touched: bool,
-    /// Somebody else executed this before, who may have done that.
+    /// The recovery was resumed, so a previous executor may have made the old primary read-only or fenced it.
     pub(super) resumed: bool,
-    /// Since when nobody else executes it, where the old primary accepts writes all the same: it was given back, or never
-    /// closed, and a look from then on tells whether anybody was promoted.
+    /// Takeover time of an asynchronous switchover whose old primary is writable. Its writes were never blocked, or the
+    /// block was undone. A probe started after this time shows whether another server was promoted.
     pub(super) given_back: Option<Mono>,
-    /// Its commits hang: it is asked for nothing that would wait for them.
+    /// Commits on the old primary hang, so statements that would wait for them are skipped.
     pub(super) hangs: bool,
     pub(super) hand_over: HandOver,
-    /// Since when nobody can write, because a healthy one hands over.
+    /// Time at which the switchover started to block writes.
     pub(super) blocked_since: Option<Mono>,
-    /// When its replicas had left it. It is written down when there is no way back: before that it may be opened again, though
-    /// nothing can be written any more.
+    /// Time at which the replicas stopped receiving from the old primary. It is persisted as `timings.fenced` only with
+    /// the epoch write, the point of no return. Until then the old primary may have to be made writable again while the
+    /// record cannot be updated.
     pub(super) left_at: Option<u64>,
-    /// Why the old primary could not be fenced.
+    /// Error of the last action on the old primary, or another reason to abort the switchover.
     pub(super) error: Option<String>,
 }
 
-/// How far an old primary that answers has handed over.
+/// Progress of stopping writes on a live old primary and sending its last transactions to the replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum HandOver {
-    /// There is nothing to hand over, or it is done.
+    /// Finished, or not needed.
     Over,
-    /// It serves, while the server that is to be promoted is claimed.
+    /// The old primary is still writable while the candidate catches up and its promotion lock is taken.
     Prepares,
-    /// It is asked to take no more writes.
+    /// The statement that blocks writes was sent.
     Asked,
-    /// Its transactions are on their way to the replicas since then.
+    /// Waiting, since the given time, for the replicas to receive this GTID set.
     Sends(GtidSet, Mono),
 }
 
 impl Force {
-    /// `seen`: the newest look at the old primary; `answers`: it answers now.
+    /// Returns the initial state, or `None` if the cause is a dead primary. `seen` is the latest probe of the old
+    /// primary, and `answers` is whether it currently responds.
     pub(super) fn of(record: &Recovery, seen: Option<&Observation>, answers: bool) -> Option<Self> {
         record.cause.spares_the_living().then(|| Self {
             dead: record.stored().closed && !answers,
@@ -90,35 +93,35 @@ impl Force {
         })
     }
 
-    /// Whether a healthy primary may still accept writes.
+    /// Checks whether the old primary may still accept writes because the write block is not confirmed yet.
     pub(super) fn still_serves(&self) -> bool {
         matches!(self.hand_over, HandOver::Prepares | HandOver::Asked)
     }
 }
 
-/// The opening of a primary that refuses writes, because it was fenced in vain or came back so.
+/// State of making the old primary writable again, after an aborted recovery fenced it or after it came back read-only.
 #[derive(Debug, Clone)]
 pub(super) struct Reopen {
-    /// How the recovery ends after it.
+    /// Phase in which the recovery ends afterward.
     pub(super) phase: Phase,
     pub(super) step: Step,
-    /// What the newest action on it showed.
+    /// Probe returned by the last action on the old primary.
     pub(super) seen: Option<Observation>,
     pub(super) error: Option<String>,
-    /// Since when it has answered nothing.
+    /// Time since which the old primary has not responded.
     pub(super) silent_since: Option<Mono>,
-    /// It died meanwhile.
+    /// The old primary has failed in the meantime.
     pub(super) gone: bool,
-    /// Its epoch was said there, and may wait to be acknowledged.
+    /// The epoch write was sent, and may be waiting for a semi-sync ACK.
     pub(super) told: bool,
-    /// What was done on a replica, by name: once is enough.
+    /// Actions that succeeded, as (replica, action name). Each needs to run only once.
     pub(super) done: BTreeSet<(ServerAddr, &'static str)>,
 }
 
-/// What is to be done next.
+/// Next step in making the old primary writable again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Replicas and administrators are let in; writes are not.
+    /// Turn `offline_mode` off so that replicas and administrators can connect. The server stays read-only.
     Open,
     Claim,
     SemiSync,

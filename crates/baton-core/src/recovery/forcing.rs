@@ -1,9 +1,10 @@
-//! What differs when a person forces a failover: nothing says that the old primary is dead, so it is
-//! fenced before anything is chosen, and the recovery is refused when that cannot be proven.
+//! Forced failover. The old primary may be alive, so it is fenced before a candidate is chosen. The recovery is refused
+//! if the fence cannot be proven.
 //!
-//! A primary that answers and whose commits wait for nobody stops taking writes first and hands over
-//! what it has: a person who moves a healthy primary loses nothing. One whose commits hang cannot stop
-//! taking writes, which waits for them: what it has committed is on its way, and it is fenced at once.
+//! A responsive primary without semi-sync is first made read-only, and the replicas get time to receive its last
+//! transactions. Forcing the failover of a healthy primary therefore loses nothing. If its commits hang, `read_only`
+//! would block behind them. The executor then waits only for the transactions that are already committed, and fences
+//! the primary.
 
 use super::{
     Evidence, Phase,
@@ -22,22 +23,22 @@ use crate::{
     time::Mono,
 };
 
-/// Longest wait for the proof that the old primary is fenced, in milliseconds.
+/// Maximum wait for proof that the old primary is fenced, in milliseconds.
 const PROOF_MS: u64 = 10_000;
-/// Longest wait for a replica to have what the old primary has, in milliseconds.
+/// Maximum wait for a replica to receive the old primary's last transactions, in milliseconds.
 const HAND_OVER_MS: u64 = 3000;
-/// One wait for the appliers, in milliseconds; what they have is looked at after each.
+/// Duration of one wait for an applier, in milliseconds. The GTID sets are checked after each wait.
 pub(super) const HAND_OVER_SLICE_MS: u64 = 250;
 
 impl Machine {
-    /// Notes that the old primary of a forced recovery is dead, as far as looks can tell.
+    /// Records that probes show the old primary of a forced failover or switchover to be dead.
     pub fn presume_dead(&mut self) {
         if let Some(force) = &mut self.force {
             (force.dead, self.record.old_primary_dead) = (true, true);
         }
     }
 
-    /// Notes whether looks show that the commits of an old primary that answers hang.
+    /// Records whether probes show that commits hang on a responsive old primary.
     pub fn note_stall(&mut self, snapshot: &Snapshot) {
         let old = &self.record.old_primary;
         let sure = |seen: &Observation| snapshot.servers.get(old)?.stall.map(|stall| stall.is_sure(seen.at));
@@ -50,7 +51,8 @@ impl Machine {
         }
     }
 
-    /// The old primary answers: whatever was presumed, it lives. Who takes over is not to presume it either.
+    /// Withdraws the presumption that the old primary is dead, because it has responded. The change is persisted so
+    /// that a later executor does not rely on the presumption either.
     pub(super) fn presume_alive(&mut self, effects: &mut Vec<Effect>) {
         if self.record.old_primary_dead && !matches!(self.stage, Stage::Begin | Stage::Leave | Stage::Done) {
             effects.push(Effect::Save);
@@ -60,7 +62,8 @@ impl Machine {
         }
     }
 
-    /// Begins to fence a living primary. True: the receivers are not to be stopped yet.
+    /// Starts fencing an old primary that may be alive. Returns true if the receivers must keep running for now, to get
+    /// its last transactions.
     pub(super) fn enter_forcing(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
         if self.ask_to_hand_over(gate, effects) {
             return true;
@@ -74,7 +77,8 @@ impl Machine {
                 self.touch(gate, Action::SetReadOnly, effects);
                 return true;
             }
-            // Refusing writes would wait for what hangs; what was committed before is all there is to wait for.
+            // Setting `read_only` would block behind the hung commits. Wait only for the transactions that are already
+            // committed.
             force.hand_over = HandOver::Sends(before.executed.clone(), gate.now);
             return true;
         }
@@ -82,10 +86,11 @@ impl Machine {
         false
     }
 
-    /// True: go on with the fence of the replicas.
+    /// Advances the fencing of an old primary that may be alive. Returns true if stopping the receivers may proceed.
     pub(super) fn advance_forcing(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
         let Some(force) = &self.force else { return true };
-        // Once somebody may have been written to there is no way back, and the fence is tried again.
+        // Refuse the recovery if the fence is not proven in time. If a chosen server may have been written to, aborting
+        // is unsafe, so keep retrying the fence.
         if gate.now.since_ms(self.stage_since) >= PROOF_MS && !self.fence_holds() && self.untouched() {
             self.give_up(Phase::Refused, self.unproven(), gate, effects);
             return false;
@@ -96,7 +101,7 @@ impl Machine {
                 false
             }
             HandOver::Asked => {
-                // It declined, and there is no way back.
+                // Blocking writes failed, and the switchover could not be aborted. Continue by fencing.
                 let declined = force.error.is_some() && !self.busy.contains_key(&self.record.old_primary);
                 if declined || !holds(Rule::WritesStopFirst) {
                     self.end_hand_over(gate, effects);
@@ -106,7 +111,8 @@ impl Machine {
             HandOver::Sends(set, since) => {
                 let returns = self.record.cause.hands_over() && !self.has_begun();
                 let received = self.received(&set) || !holds(Rule::HandsOverAll);
-                // Nobody leaves the old primary for one that is gone: it may take a second to hear those that come back.
+                // A switchover also needs a response from the candidate after writes were blocked. If the replicas
+                // moved to a dead candidate and back, the old primary could take a second to process their ACKs again.
                 let ready = received && (!returns || self.answered_since(since));
                 if !ready && (returns || gate.now.since_ms(since) < HAND_OVER_MS) {
                     self.wait_for_replicas(gate, &set, effects);
@@ -125,7 +131,7 @@ impl Machine {
     }
 
     fn end_hand_over(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        // Each of them is to be stopped, so none may be busy.
+        // Every replica must be stopped next, and a server runs one action at a time, so wait until none is busy.
         if self.members.keys().any(|addr| self.busy.contains_key(addr)) {
             return;
         }
@@ -150,7 +156,7 @@ impl Machine {
         }
     }
 
-    /// Whether enough replicas have `set`: the one that is to be promoted, or any.
+    /// Checks whether `set` was received by the requested candidate or, if there is none, by any replica.
     fn received(&self, set: &GtidSet) -> bool {
         let has = |addr: &ServerAddr| {
             let seen = self.members.get(addr).and_then(|member| member.seen.as_ref());
@@ -162,7 +168,7 @@ impl Machine {
         }
     }
 
-    /// Whether the server that is to be promoted has answered since then.
+    /// Checks whether the requested candidate has responded to a probe started at or after `since`.
     fn answered_since(&self, since: Mono) -> bool {
         let next = self.record.candidate.as_ref().and_then(|next| self.members.get(next)?.seen.as_ref());
         next.is_none_or(|seen| seen.began() >= since)
@@ -182,7 +188,10 @@ impl Machine {
         self.act(gate, &old, action, ACTION_MS, effects);
     }
 
-    /// Whether the old primary can acknowledge nothing more, now that the stopped replicas are stopped.
+    /// Checks whether the old primary can confirm no more commits.
+    ///
+    /// For a dead primary, the quorum of stopped replicas suffices. One that may be alive must be fenced directly,
+    /// unless the quorum is stopped and semi-sync is lossless.
     pub(super) fn fence_holds(&self) -> bool {
         let quorum = self.fenced();
         match &self.force {
@@ -192,9 +201,11 @@ impl Machine {
         }
     }
 
-    /// What counts as the old primary's state in the choice, and whether it proves that nothing else
-    /// was acknowledged. Once it is fenced its own last look is the proof; where every acknowledgement
-    /// has a copy among the stopped replicas, what it committed without one is no loss.
+    /// Returns the probe of the old primary to use in candidate selection, and whether it is proven that no other
+    /// commit was confirmed.
+    ///
+    /// With lossless semi-sync and a stopped quorum, the probe from before fencing is used: a later commit that reached
+    /// no replica was never confirmed, so it is no loss. Otherwise the probe taken after a direct fence is the proof.
     pub(super) fn old_known(&self) -> (Option<&Observation>, bool) {
         let copied = self.durability.lossless && self.fenced();
         match &self.force {
@@ -204,8 +215,10 @@ impl Machine {
         }
     }
 
-    /// What the old primary is known to have had: what it showed once it was fenced, else what it was seen to have
-    /// before anything was done, by whoever began this.
+    /// Returns the GTID set that the old primary is known to have had.
+    ///
+    /// This is its set after it was fenced directly, unless lossless semi-sync and the quorum make that irrelevant.
+    /// Otherwise it is the set that the first executor saw before the recovery began.
     pub(super) fn old_set(&self) -> Option<&GtidSet> {
         let copied = self.durability.lossless && self.fenced();
         let after = self.force.as_ref().filter(|_| !copied).and_then(|force| force.after.as_ref());
@@ -214,7 +227,8 @@ impl Machine {
         after.map(|seen| &seen.executed).or(self.record.old_primary_set.as_ref()).or_else(seen)
     }
 
-    /// Whether the old primary has all that it was ever seen to have. One that is made anew from a backup has not.
+    /// Checks whether the old primary still has every transaction that it is known to have had. A server restored from
+    /// a backup may not.
     pub(super) fn is_whole(&self, old: &Observation) -> bool {
         self.old_set().is_none_or(|known| old.executed.contains(known))
     }
@@ -245,15 +259,15 @@ impl Machine {
         }
     }
 
-    /// Whether a look at the old primary of a forced recovery began before its fence was seen to hold, or that of a
-    /// switchover before it refused writes.
+    /// Checks whether a probe of the old primary is stale: it started before the fence, or a switchover's write block,
+    /// was confirmed.
     pub(super) fn was_before_fence(&self, seen: &Observation) -> bool {
         let closed = self.old_fenced || self.record.cause.hands_over();
         let fenced_at = self.force.as_ref().and_then(|force| force.fenced_at).filter(|_| closed);
         fenced_at.is_some_and(|fenced_at| seen.at.0.saturating_sub(seen.took_ms) <= fenced_at.0)
     }
 
-    /// An action on the old primary ended.
+    /// Handles the result of an action on the old primary.
     pub(super) fn old_acted(&mut self, gate: Gate, action: &Action, result: Result<Box<Observation>, ActionError>) {
         if *action == Action::Look {
             self.old_looked(result);
@@ -283,7 +297,7 @@ impl Machine {
         force.error = error;
         let seen = result.ok();
         if *action == Action::SetReadOnly && force.hand_over == HandOver::Asked {
-            // Who cannot be asked is fenced all the harder.
+            // If setting `read_only` failed, the set is empty, so the recovery goes straight on to fencing.
             let set = seen.as_ref().map(|seen| seen.executed.clone()).unwrap_or_default();
             force.hand_over = HandOver::Sends(set, gate.now);
         }

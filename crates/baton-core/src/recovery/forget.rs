@@ -1,9 +1,9 @@
-//! Brings a machine into the form that stands for all machines with its future, so that all that a
-//! recovery can come to can be searched (crates/baton-core/tests/model).
+//! State canonicalization for the model checker (crates/baton-core/tests/model). It maps machines with the same future
+//! behavior to the same value, which keeps the state space finite.
 //!
-//! What is dropped is what people read, and how long ago things were beyond what any rule asks. Each is
-//! an argument that two machines do the same from here on; a wrong one would hide histories. None is made about
-//! what forced recoveries know besides, nor about servers that are preferred and behind.
+//! It drops text meant for users, and rounds ages down to the thresholds that the machine distinguishes. Each
+//! simplification assumes that it cannot affect later behavior; a wrong assumption would hide executions from the
+//! search. The extra state of forced failovers and the catch-up of a preferred server are not covered.
 
 use super::{
     Recovery, Timings,
@@ -15,16 +15,16 @@ use super::{
 };
 use crate::{gtid::GtidSet, observation::Observation, step::Action, time::Mono};
 
-/// Ages that rules distinguish, in milliseconds: the patience with those who are not needed, or with a fence; an
-/// action's time; an endpoint that cannot be withdrawn; an applier without progress, or a record that cannot be closed;
-/// the end of completion.
+/// Ages that the machine distinguishes, in milliseconds. In order, they lie just above: the grace period for slow
+/// replicas and the wait for a fence; the timeout of an action; the wait to remove the old primary's endpoint; the
+/// limits for a stuck applier and for finishing the record; the limit of the completion stage.
 const PATIENCE_MS: u64 = 550;
 const ACTED_MS: u64 = 1100;
 const ROUTED_MS: u64 = 3500;
 const STUCK_MS: u64 = 11_000;
 const END_MS: u64 = 31_000;
 
-/// Ages that rules distinguish while a machine is in a stage.
+/// Returns the ages that the machine distinguishes in `stage`.
 fn ages_of(stage: Stage) -> &'static [u64] {
     match stage {
         Stage::Fence => &[ACTED_MS, PATIENCE_MS],
@@ -35,27 +35,27 @@ fn ages_of(stage: Stage) -> &'static [u64] {
     }
 }
 
-/// The same time, no further back than rules look; `ages` in falling order.
+/// Rounds the age of `time` down to one of `ages`, or to zero. `ages` must be in descending order.
 fn within(time: Mono, now: Mono, ages: &[u64]) -> Mono {
     let age_ms = now.since_ms(time);
     Mono(now.0.saturating_sub(ages.iter().copied().find(|known| *known <= age_ms).unwrap_or_default()))
 }
 
 impl Machine {
-    /// Makes everything that is remembered older by `ms`: as if time had passed.
+    /// Moves every stored timestamp `ms` into the past, as if that much time had elapsed.
     pub fn grow_older(&mut self, ms: u64) {
         for time in self.times() {
             *time = Mono(time.0.saturating_sub(ms));
         }
     }
 
-    /// Drops what makes no difference. `now` is what all its clocks show.
+    /// Drops the state that cannot affect future behavior. `now` is the current time.
     pub fn forget(&mut self, now: Mono) {
         self.record.forget();
         self.first_sign = now;
         self.stage_since = within(self.stage_since, now, ages_of(self.stage));
         self.progress_at = within(self.progress_at, now, &[STUCK_MS]);
-        // What is due is due.
+        // All past deadlines are equivalent.
         self.retry_at = self.retry_at.max(now);
         self.route_at = self.route_at.max(now);
         self.save_again_at = self.save_again_at.map(|at| at.max(now));
@@ -68,7 +68,7 @@ impl Machine {
         self.rejected.values_mut().for_each(String::clear);
         self.members.values_mut().for_each(|member| member.forget(now));
         if matches!(self.stage, Stage::Route | Stage::Complete | Stage::Done) {
-            // Nobody is chosen any more.
+            // Candidate selection is over, so its state no longer matters.
             (self.old, self.old_lives, self.saved_choice) = (None, None, None);
             (self.winner, self.catch_up, self.shortage) = (Winner::Drain, None, Shortage::default());
             self.rejected.clear();
@@ -78,7 +78,7 @@ impl Machine {
         }
         let looks = self.old.iter_mut().chain(&mut self.old_lives).chain(&mut self.shortage.old);
         looks.for_each(|seen| seen.forget(now));
-        // A choice that is due is due.
+        // An expired delay before the next selection is equivalent to none.
         self.shortage.tried = self.shortage.tried.filter(|(_, until)| *until > now);
     }
 
@@ -104,7 +104,8 @@ impl Member {
 }
 
 impl Observation {
-    /// Looks are compared with newer ones alone, and who acknowledges was counted before the recovery began.
+    /// Drops the probe's timing and its semi-sync client count. A stored probe is compared only with newer ones, and
+    /// the semi-sync replicas were counted before the recovery began.
     fn forget(&mut self, now: Mono) {
         (self.at, self.took_ms) = (now, 0);
         self.semi_sync.source.iter_mut().for_each(|source| source.clients = 0);
@@ -112,7 +113,7 @@ impl Observation {
 }
 
 impl Recovery {
-    /// Drops what people read.
+    /// Drops the fields that are only shown to users.
     pub fn forget(&mut self) {
         self.evidence.clear();
         self.began_ms = None;

@@ -1,11 +1,13 @@
-//! Servers of which a person says that they are gone for good: nobody waits for them.
+//! Servers that the user has declared permanently gone (`goneServers`). The recovery does not wait for them.
 
 use super::{Evidence, machine::Machine, stage::Stage};
 use crate::{id::ServerAddr, policy::Policy, snapshot::Snapshot};
 
 impl Machine {
-    /// Need not stop these servers any more. What they alone had acknowledged is lost, as far as the owner wants that now. False: it
-    /// is too late for that, or a healthy primary hands over.
+    /// Removes `gone` from the replicas that must be stopped. Commits that only they had are lost, and `policy` decides
+    /// whether that is acceptable.
+    ///
+    /// Returns false, and changes nothing, if fencing is already over or the recovery is a switchover.
     pub fn give_up_on(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
         if !matches!(self.stage, Stage::Begin | Stage::Fence) || self.record.cause.hands_over() {
             return false;

@@ -1,10 +1,11 @@
-//! What differs in a switchover: the old primary is well, and goes on as the primary unless everything goes as it should
-//! (safety.md, "Switching over").
+//! Switchover: a planned change of a healthy primary (safety.md, "Switching over").
 //!
-//! What can be done before clients have to wait is done before: the new one is claimed. Then the old one refuses writes,
-//! which the server itself gives up when a statement holds that up. The new one gets what it lacks, within the time that the
-//! owner allows. Whatever fails before the new one may have an epoch of its own ends with the old one accepting writes again;
-//! if that died meanwhile, the failover of a dead primary follows.
+//! To keep the write outage short, the candidate catches up and its promotion lock is taken while clients still write.
+//! Then the old primary blocks writes; it cancels the attempt itself if a running statement would delay it. The
+//! candidate must get the remaining transactions within the time that the user allows.
+//!
+//! Any failure before the candidate may have an epoch row makes the old primary writable again. If the old primary has
+//! died in the meantime, an ordinary failover follows.
 
 use super::{
     Phase,
@@ -25,22 +26,24 @@ use crate::{
     time::Mono,
 };
 
-/// How long the new primary may take to catch up while clients write, in milliseconds.
+/// Time that the candidate gets to catch up while clients still write, in milliseconds.
 const CATCH_UP_MS: u64 = 10_000;
-/// Longest wait for the old primary to refuse writes, in milliseconds; the server gives up before.
+/// Maximum wait for the old primary to block writes, in milliseconds. The server's own timeout is shorter.
 const BLOCK_MS: u64 = 1500;
-/// For how long leadership must be sure when the old primary is asked to refuse writes, in milliseconds, and below which it is
-/// opened again: the API server may be gone. MySQL may need a second of it to hear replicas that come back.
+/// Remaining leadership required to block writes and, in the next constant, to keep them blocked, in milliseconds. If
+/// the API server becomes unreachable, the leader must still have time to make the old primary writable again. MySQL
+/// may need a second of that to process ACKs from replicas that reconnect.
 const BLOCK_LEAD_MS: u64 = 1500;
 const RETURN_LEAD_MS: u64 = 900;
-/// How long a server that a person named may take to come back before another one is chosen that lacks some of what it had, in
+/// Time to wait for a failed requested candidate before choosing a server that lacks some of its transactions, in
 /// milliseconds.
 const RETURN_MS: u64 = 30_000;
-/// How long stopped receivers may take to prove that the old primary acknowledges nothing, in milliseconds.
+/// Time that stopping the receivers may take before the read-only old primary is also fenced directly, in milliseconds.
 const SPARE_MS: u64 = 500;
 
 impl Machine {
-    /// Makes ready for the old primary to refuse writes. False: it is no switchover, or there is nothing to be asked.
+    /// Starts preparing a switchover. Returns false if this is not a switchover, or if the old primary is dead, was
+    /// never probed or is already fenced.
     pub(super) fn ask_to_hand_over(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
         let Some(force) = self.force.as_mut().filter(|force| !force.dead && force.before.is_some()) else {
             return false;
@@ -53,15 +56,17 @@ impl Machine {
         true
     }
 
-    /// While clients still write, the new primary catches up and is claimed; then the old one refuses writes.
+    /// Lets the candidate catch up and takes its promotion lock while clients still write. Then blocks writes on the
+    /// old primary.
     pub(super) fn prepare(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let Some(force) = &self.force else { return };
         let sure_ms = gate.remaining_ms().saturating_sub(MARGIN_MS);
         let candidate = self.record.candidate.clone().filter(|addr| self.members.contains_key(addr));
-        // One that may refuse writes already is not kept waiting, and is opened again whatever fails.
+        // Skip this after a takeover: writes may already be blocked, so clients must not wait for it. On any failure
+        // the old primary is made writable again.
         if let Some(candidate) = candidate.filter(|_| !force.resumed && self.claimed.is_none()) {
             let seen = self.members.get(&candidate).and_then(|member| member.seen.as_ref());
-            // What is written meanwhile it gets when nothing more is.
+            // Wait only for the set seen at the start. The candidate gets later transactions after writes are blocked.
             let set = force.before.as_ref().map(|old| old.executed.clone()).unwrap_or_default();
             if !seen.is_some_and(|seen| seen.executed.contains(&set)) {
                 let wait = Action::WaitApplied { set, wait_ms: HAND_OVER_SLICE_MS };
@@ -78,19 +83,20 @@ impl Machine {
             self.ask_chosen(&chosen, gate, effects);
             return;
         }
-        // What was checked may be long ago.
+        // After a takeover, the pre-checks may be long outdated. Probe the old primary; if it is writable, the
+        // switchover is aborted.
         if serves && !self.has_begun() {
             let old = self.record.old_primary.clone();
             self.act(gate, &old, Action::Look, ACTION_MS, effects);
             return;
         }
-        // Nobody could open it again who cannot renew the leadership.
+        // Block writes only if enough leadership remains to undo the block without renewing the Lease.
         if gate.remaining_ms() >= BLOCK_LEAD_MS {
             self.block_writes(gate, effects);
         }
     }
 
-    /// The server that whoever executed this before had chosen, while nobody has looked at it since.
+    /// Returns the server that a previous executor chose, if it has not been probed since the takeover at `since`.
     fn unsure(&self, since: Mono) -> Option<ServerAddr> {
         let chosen = self.record.new_primary.as_ref()?;
         let member = self.members.get(chosen)?;
@@ -98,7 +104,8 @@ impl Machine {
         (!known).then(|| chosen.clone())
     }
 
-    /// Looks at it. The old primary serves meanwhile, however long it stays away.
+    /// Probes the server that a previous executor chose. The old primary stays writable meanwhile, however long that
+    /// server is unreachable.
     fn ask_chosen(&mut self, chosen: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
         let silent = self.members.get(chosen).is_some_and(|member| member.error.is_some());
         let reason = format!("blocked: {chosen} was to become the primary: it must answer");
@@ -112,14 +119,15 @@ impl Machine {
         }
     }
 
-    /// The old primary was looked at for whoever took over. If it accepts writes, the one before gave the switchover up, or had not begun.
+    /// Handles the probe of the old primary after a takeover. If it is writable, the previous executor either aborted
+    /// the switchover or had not blocked writes yet, and this executor aborts it.
     pub(super) fn old_looked(&mut self, result: Result<Box<Observation>, ActionError>) {
         let Some(force) = &mut self.force else { return };
         force.error = match result {
             Ok(seen) => {
                 self.old_lives = Some(*seen).filter(|seen| seen.settings.writable());
                 let serves = self.old_lives.is_some();
-                // Whoever executed this before may have closed it, and then it is to be opened again.
+                // The previous executor may have made it read-only, in which case an abort must make it writable again.
                 force.touched |= force.resumed && !serves;
                 serves.then(|| "leadership changed before the new primary accepted writes".to_owned())
             }
@@ -135,8 +143,8 @@ impl Machine {
         self.act(gate, &old, Action::BlockWrites, BLOCK_MS, effects);
     }
 
-    /// Notes what an action tells of the claim that is taken before the old primary refuses writes. Without one that goes on
-    /// serving.
+    /// Tracks the promotion lock that is taken before writes are blocked. If taking it fails, the switchover is aborted
+    /// and the old primary stays writable.
     pub(super) fn note_claim(
         &mut self,
         server: &ServerAddr,
@@ -145,7 +153,7 @@ impl Machine {
         error: Option<&ActionError>,
     ) {
         if error.is_some() && self.claimed.as_ref().is_some_and(|(claimed, _)| claimed == server) {
-            // The session may be gone, and the claim with it.
+            // The error may have closed the session, which releases the promotion lock.
             self.claimed = None;
         }
         let Action::Claim { valid_ms, .. } = action else { return };
@@ -155,19 +163,23 @@ impl Machine {
         self.claimed = error.is_none().then(|| (server.clone(), until));
     }
 
-    /// Uses that claim up. True: the new primary need not be claimed again, there is time left to write its epoch and let clients in.
+    /// Consumes the promotion lock that was taken early. Returns true if it is on `winner` and stays valid long enough
+    /// to write the epoch and make the server writable.
     pub(super) fn take_claim(&mut self, winner: &ServerAddr, now: Mono) -> bool {
         self.claimed.take().is_some_and(|(server, until)| server == *winner && now < until)
     }
 
-    /// How a replica is kept from acknowledging for the old primary. Where the new one needs its acknowledgements, it goes
-    /// there at once, before the choice: to connect takes longer than all else for which clients wait. The old primary refuses
-    /// writes by then, and the new one has all that it ever acknowledged.
+    /// Returns the action, and its timeout, that stops a replica from sending ACKs to the old primary.
+    ///
+    /// Normally this stops the receiver. In a switchover, a semi-sync replica is instead repointed straight to the
+    /// candidate, before the choice is made, because connecting is the slowest part of the write outage. This is safe
+    /// because the old primary is read-only by then and the candidate has all its confirmed commits.
     pub(super) fn leave_old(&self, addr: &ServerAddr, member: &Member, gate: Gate) -> (Action, u64) {
         if member.may_stay {
             return (Action::Look, ACTION_MS);
         }
-        // Nobody else leads before that is over: then it has happened or never will.
+        // The action must end before leadership does, so that it has either happened or never will when the next leader
+        // starts.
         let budget_ms = ACTION_MS.min(gate.remaining_ms().saturating_sub(MARGIN_MS));
         let goes = self.record.new_primary.is_none() && self.has_handed_over() && budget_ms >= MARGIN_MS;
         let next = self.record.candidate.as_ref().filter(|_| goes);
@@ -175,19 +187,20 @@ impl Machine {
         join.map_or((Action::StopReceiver, ACTION_MS), |join| (join, budget_ms))
     }
 
-    /// Whether a replica may still be on its way to a server that was to become the new primary. It must not arrive there with
-    /// what the old one writes when that goes on.
+    /// Checks whether a replica is still being repointed to the candidate. The old primary must stay read-only until
+    /// that ends, or the replica could bring new transactions of the old primary to the candidate.
     pub(super) fn moves_away(&self) -> bool {
         self.busy.values().any(|(action, _)| matches!(action, Action::Join { .. }))
     }
 
-    /// Has a replica that acknowledged for the old primary do so for the next one, if it can change its source without a pause.
+    /// Returns the action that repoints a semi-sync replica to `next`, if the replica can change its source while its
+    /// applier runs.
     fn join(&self, addr: &ServerAddr, member: &Member, next: &ServerAddr) -> Option<Action> {
         let (replica, source) = (member.seen.as_ref()?, self.members.get(next)?.seen.as_ref()?);
         let [channel] = &replica.channels[..] else { return None };
         let runs = channel.receiver == Receiver::Running && channel.applier_running && channel.auto_position;
         let acks = addr != next && self.durability.ackers.contains(addr) && self.policy.rests(addr).is_none();
-        // In which zones those have to be that acknowledge is known with the choice.
+        // With a zone requirement, the semi-sync replicas can be selected only after the new primary is chosen.
         let zoned = self.policy.semi_sync.is_some_and(|wish| wish.zones > 1);
         let live = runs && replica.identity.version.can_repoint_receiver_alone() && member.failures == 0;
         let has = source.total();
@@ -195,18 +208,18 @@ impl Machine {
         can.then(|| Action::Join { source: next.clone(), has })
     }
 
-    /// Notes that a replica was moved before the new primary was chosen.
+    /// Records that a replica was repointed to the candidate before the choice was made.
     pub(super) fn note_ahead(&mut self, server: &ServerAddr, action: &Action) {
         let Action::Join { source, .. } = action else { return };
         let ahead = self.record.new_primary.is_none() && self.record.candidate.as_ref() == Some(source);
         let fencing = self.stage == Stage::Fence;
         if let Some(member) = self.members.get_mut(server).filter(|_| ahead) {
-            // It may have come to nothing meanwhile: then it goes back.
+            // If the switchover was aborted in the meantime, mark the replica to be repointed back.
             (member.ahead, member.follows, member.held) = (fencing, fencing, !fencing);
         }
     }
 
-    /// What follows the claim of the new primary.
+    /// Returns the promotion step that follows taking the promotion lock.
     pub(super) fn after_claim(&self) -> Winner {
         match () {
             () if self.keeps_semi_sync() && holds(Rule::SemiSyncFirst) => Winner::SemiSync,
@@ -215,30 +228,33 @@ impl Machine {
         }
     }
 
-    /// Whether the old primary may not refuse writes yet: until then clients stay routed to it.
+    /// Checks whether the old primary of a switchover may still be writable. Clients stay routed to it until writes are
+    /// blocked.
     pub(super) fn still_serves(&self) -> bool {
         self.force.as_ref().is_some_and(Force::still_serves) && self.record.cause.hands_over()
     }
 
-    /// Whether stopped receivers are proof enough, for a while, that an old primary which refuses writes acknowledges nothing.
+    /// Checks whether to postpone fencing the read-only old primary directly, because stopping the receivers may soon
+    /// prove that it confirms nothing.
     pub(super) fn spares_old(&self, gate: Gate) -> bool {
         self.has_handed_over() && gate.now.since_ms(self.stage_since) < SPARE_MS
     }
 
-    /// Whether the old primary refuses writes as it was asked to, and needs no fence where receivers are stopped: to switch
-    /// its semi-sync off can take a second, in which it lets nobody in.
+    /// Checks whether a switchover has blocked writes on an old primary with lossless semi-sync. Stopped receivers then
+    /// suffice to fence it. A direct fence is avoided because disabling semi-sync can take a second, during which the
+    /// server accepts no connections.
     pub(super) fn has_handed_over(&self) -> bool {
         let blocked = self.force.as_ref().is_some_and(|force| force.blocked_since.is_some() && force.error.is_none());
         let copied = self.durability.lossless && self.durability.wait_count > 0;
         self.record.cause.hands_over() && copied && blocked && self.old_lives.is_none()
     }
 
-    /// The old primary of a switchover was asked to refuse writes.
+    /// Handles the result of blocking writes on the old primary.
     pub(super) fn writes_blocked(&mut self, gate: Gate, result: Result<GtidSet, &ActionError>) {
         let Some(force) = &mut self.force else { return };
         match result {
             Ok(set) => force.hand_over = HandOver::Sends(set, gate.now),
-            // It is as it was.
+            // The statement had no effect, so there is nothing to undo unless a previous executor blocked writes.
             Err(ActionError::Refused { .. } | ActionError::Precondition { .. } | ActionError::Locked { .. }) => {
                 force.touched = force.resumed && self.old_lives.is_none();
             }
@@ -246,13 +262,15 @@ impl Machine {
         }
     }
 
-    /// The only server that may be chosen. When it fails once there is no way back to the old primary, another one will do that
-    /// has all it had, and if it stays away any that the owner accepts.
+    /// Returns the requested candidate as long as it is the only server that may be chosen.
+    ///
+    /// The restriction is lifted if the candidate fails after the point of no return. That happens immediately if
+    /// another replica has all its transactions, and otherwise after `RETURN_MS`, subject to the data loss policy.
     pub(super) fn wanted(&self, gate: Gate) -> Option<&ServerAddr> {
         let wanted = self.record.candidate.as_ref()?;
         let forward = || if self.record.cause.hands_over() { self.has_begun() } else { !self.untouched() };
         let away = || gate.now.since_ms(self.stage_since) >= RETURN_MS;
-        // Whoever takes over knows nothing of why another one gave it up.
+        // Rejections are not persisted, so after a takeover an unresponsive candidate also counts as failed.
         let silent = |member: &Member| !member.stopped && member.error.is_some();
         let failed = self.rejected.contains_key(wanted) || self.members.get(wanted).is_some_and(silent);
         let replaced = failed && forward() && (away() || self.has_equal());
@@ -260,14 +278,15 @@ impl Machine {
         (!replaced && !left).then_some(wanted)
     }
 
-    /// Whether a replica has all that the server had which was chosen.
+    /// Checks whether a stopped replica that was not rejected has every transaction of the chosen server.
     fn has_equal(&self) -> bool {
         let Some(set) = &self.record.promoted_set else { return false };
         let fit = self.members.iter().filter(|(addr, member)| member.stopped && !self.rejected.contains_key(*addr));
         fit.filter_map(|(_, member)| member.seen.as_ref()).any(|seen| seen.total().contains(set))
     }
 
-    /// Looks tell that the primary of a switchover, or one that is opened again, is lost by now: nobody waits for it.
+    /// Records that probes show the primary to be dead during a switchover, or while it is being made writable again.
+    /// The recovery stops waiting for it.
     pub fn lose_primary(&mut self) {
         if let Some(reopen) = self.reopen.as_mut().filter(|_| self.force.is_none()) {
             reopen.gone = true;
@@ -277,14 +296,14 @@ impl Machine {
         }
     }
 
-    /// Gives a switchover up where the old primary can still go on.
+    /// Aborts a switchover that cannot proceed, if the point of no return has not been passed.
     pub(super) fn give_up_handing_over(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if let Some(reason) = self.cannot_hand_over(gate) {
             self.give_up(Phase::Failed, reason, gate, effects);
         }
     }
 
-    /// Whether a server may have transactions of the new reign: there is no way back.
+    /// Checks whether any server may have transactions of the new epoch. This is the point of no return.
     pub(super) fn has_begun(&self) -> bool {
         let said = self.members.values().any(|member| member.reigned) && holds(Rule::NoWayBack);
         said || !self.untouched()
@@ -302,7 +321,7 @@ impl Machine {
         if let Some(error) = force.error.as_ref().filter(|_| force.still_serves()) {
             return Some(error.clone());
         }
-        // Clients do not wait to see whether it comes back.
+        // Abort at the candidate's first error, instead of keeping clients waiting for it to recover.
         let next = self.record.candidate.as_ref().and_then(|next| self.members.get(next));
         if let Some(error) = next.filter(|_| !force.dead).and_then(|next| next.error.clone()) {
             return Some(error);

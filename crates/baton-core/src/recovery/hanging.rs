@@ -1,6 +1,7 @@
-//! Nobody is promoted who could commit nothing, because too few replicas are left to acknowledge for it: claimed
-//! and with an epoch of its own it could not follow the old primary any more. That one may come back meanwhile
-//! with all there is, and is then better left to be the primary.
+//! Handling of a failover in which too few semi-sync replicas remain for any new primary to commit.
+//!
+//! No server is promoted then, because its pending epoch row would keep it from replicating from the old primary again.
+//! If the old primary comes back with every transaction in the meantime, it remains the primary.
 
 use super::{
     Phase,
@@ -8,30 +9,32 @@ use super::{
 };
 use crate::{observation::Observation, policy::Mode, step::Action, time::Mono, version::Flavor};
 
-/// How often the choice is tried again while nothing is new, in milliseconds.
+/// Interval at which candidate selection is retried while nothing changes, in milliseconds.
 const AGAIN_MS: u64 = 1000;
-/// How long an epoch that waits keeps an old primary that is back from going on, in milliseconds.
+/// Maximum time for which an epoch write that waits for an ACK prevents a return to the old primary, in milliseconds.
 const EPOCH_MS: u64 = 30_000;
-/// A look at the old primary that is older shows nothing, in milliseconds.
+/// Maximum age of a probe of the old primary that still counts as current, in milliseconds.
 pub(super) const SHOWS_MS: u64 = 1000;
 
 impl Machine {
-    /// Whether commits on the chosen server would wait for more servers than are left.
+    /// Checks whether commits on the chosen server would need more ACKs than the remaining replicas can send.
     pub(super) fn would_hang(&self) -> bool {
         self.record.wait_count > 0 && !self.has_ackers() && !self.accepts_loss()
     }
 
-    /// Whether the epoch waits for its acknowledgement on the chosen server. A replica that does not answer may have it already, and
-    /// neither could follow the old primary any more. That replica is not waited for without end.
+    /// Checks whether the epoch write is waiting for an ACK on the chosen server, for at most `EPOCH_MS`.
+    ///
+    /// An unreachable replica may already have that transaction. Neither it nor the chosen server could then replicate
+    /// from the old primary.
     pub(super) fn epoch_waits(&self, now: Mono) -> bool {
         let Some(chosen) = &self.record.new_primary else { return false };
         let source = self.members.get(chosen).and_then(|member| member.seen.as_ref()?.semi_sync.source.as_ref());
-        // An applier waits there, too.
+        // A blocked applier also counts as a waiting session (M10), so require an applied relay log.
         let waits = source.is_some_and(|source| source.waiting > 0) && self.drained(chosen);
         waits && now.since_ms(self.stage_since) < EPOCH_MS
     }
 
-    /// Nobody can be chosen who could commit anything.
+    /// Handles a selection in which commits would hang on every candidate.
     pub(super) fn lack_ackers(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if self.somebody_stops(gate) {
             self.stop_again(gate, effects);
@@ -43,8 +46,9 @@ impl Machine {
         }
     }
 
-    /// What was chosen would wait for ever. Whoever is missing is stopped as soon as it answers, and what is stopped is
-    /// looked at again: a person may have mended it.
+    /// Waits for more semi-sync replicas, or aborts if the old primary can continue. `StopReceiver` is repeated on
+    /// every replica: a missing one is stopped as soon as it responds, and a stopped one is probed again in case a user
+    /// has fixed it.
     fn wait_for_ackers(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let back = self.old_has_all(gate.now);
         if back.is_some_and(|old| self.will_be_opened(old)) || self.old_can_go_on(gate.now) {
@@ -72,14 +76,18 @@ impl Machine {
         }
     }
 
-    /// The old primary, if it is back and lacks nothing that a stopped replica has. Once somebody was chosen it may
-    /// be closed because this recovery fenced it, and it is when it refuses all clients.
+    /// Returns the current probe of the old primary if it is back, read-only, and has every transaction of the
+    /// replicas.
+    ///
+    /// Returns `None` if this recovery may have fenced it, which is possible once a server was chosen and certain if
+    /// `offline_mode` is on.
     fn old_has_all(&self, now: Mono) -> Option<&Observation> {
         let untouched = |old: &&Observation| self.chosen_before().next().is_none() && !old.settings.offline_mode;
         self.old_lacks_nothing().filter(|old| now.since_ms(old.at) <= SHOWS_MS).filter(untouched)
     }
 
-    /// The old primary as it was seen last, if it answered, refused writes and had all that a replica was seen to have.
+    /// Returns the latest probe of the old primary if it is not writable and has every transaction seen on any replica.
+    /// Always `None` on MariaDB.
     pub(super) fn old_lacks_nothing(&self) -> Option<&Observation> {
         let comparable = |old: &&Observation| old.identity.version.flavor == Flavor::MySql;
         let mut replicas = self.members.values().filter_map(|member| member.seen.as_ref());
@@ -87,7 +95,8 @@ impl Machine {
         self.shortage.old.as_ref().filter(comparable).filter(has)
     }
 
-    /// Whether a primary that came back closed is opened without a person, and waits for acknowledgements as before.
+    /// Checks whether a primary that came back read-only will be made writable automatically, with semi-sync in force
+    /// as before.
     fn will_be_opened(&self, old: &Observation) -> bool {
         let waits = old.semi_sync.source.as_ref();
         let waits = waits.is_some_and(|source| source.enabled && source.wait_count >= self.record.wait_count);

@@ -1,4 +1,4 @@
-//! A recovery as it is first written down.
+//! The initial record of a recovery, which is persisted before any server is changed.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::{Cause, Part, Phase, Recovery, Timings};
 use crate::id::Epoch;
 
 impl Recovery {
-    /// The recovery of `cause.server`: nothing was done yet, and nothing else is known.
+    /// Creates a `Pending` record for the recovery of `cause.server`, with all other fields empty.
     #[must_use]
     pub fn intent(part: Part, epoch: Epoch, executor: &str, cause: Cause) -> Self {
         Self {

@@ -1,24 +1,24 @@
-//! When a recovery is left to a Job, and how far that is.
+//! State of the handoff of a recovery from the leader to a Job.
 
-/// When the record is left to the Job.
+/// Point at which the leader hands the record off to the Job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
-    /// As soon as it is written.
+    /// As soon as the record is persisted.
     AtOnce,
-    /// When clients can write and are routed.
+    /// Once the new primary is writable and routed.
     Writable,
 }
 
-/// How far the leaving is.
+/// Progress of the handoff.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Leaving {
     pub(super) when: Option<When>,
-    /// The Job is there.
+    /// The Job has been created.
     pub(super) started: bool,
-    /// The record is being written.
+    /// The handoff write is in flight.
     pub(super) under_way: bool,
-    /// That was begun once: the record may be left.
+    /// The handoff write was sent at least once, so the record may already belong to the Job.
     pub(super) tried: bool,
-    /// Something that was begun before the recovery is under way on a server.
+    /// An action that this process started before the recovery is still running on a server.
     pub(super) barred: bool,
 }

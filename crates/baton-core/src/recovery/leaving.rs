@@ -1,8 +1,9 @@
-//! How a leader leaves a recovery to a Job: as a whole, before anything is done to a server, or what is left to do
-//! when clients can write again.
+//! Handoff of a recovery from the leader to a Job, either before any server is changed or after the new primary is
+//! writable.
 //!
-//! It is left when nothing is under way on any server, by one write; whoever claims it after that continues
-//! from the record as a new leader does. While it is not known whether that write was done, nothing else is.
+//! The handoff is a single write to the record, made while no action runs on any server. The Job then resumes from the
+//! record as a new leader would. While the outcome of that write is unknown, the leader does nothing else, because the
+//! Job may already be acting.
 
 use super::{
     JobRecord,
@@ -14,15 +15,17 @@ use super::{
 use crate::{observation::Observation, policy::Within};
 
 impl Machine {
-    /// The record is to be left to the Job `name`, which is created beforehand.
+    /// Schedules a handoff to the Job `name`, which is created before the handoff.
     pub fn leave_to(&mut self, name: String, when: When) {
         self.record.job = Some(JobRecord { name, problem: String::new() });
         self.leaving.when = Some(when);
     }
 
-    /// Whether the record says all that a Job, which sees the servers for the first time, has to know to choose a
-    /// new primary: not whom the old one replicated from, nor what queries said, nor who lost data, nor which channels and filters are the cluster's, nor that commits
-    /// hang.
+    /// Checks whether the record has everything that a Job, which has no probe history, needs to choose the new
+    /// primary.
+    ///
+    /// The record does not hold the old primary's own source, query results, data loss on replicas, which channels and
+    /// filters belong to the cluster, or the fact that commits hang.
     #[must_use]
     pub fn tells_all(&self) -> bool {
         let asked = |member: &Member| member.seen.as_ref().is_some_and(|seen| seen.facts.decide());
@@ -47,14 +50,14 @@ impl Machine {
         self.record.old_primary_set.is_some() && old.channels.is_empty() && (anywhere || !placed)
     }
 
-    /// Whether the record was left: it is not finished, and nothing more is done about it here.
+    /// Checks whether the record was handed off. It is unfinished, but this machine does nothing more.
     #[must_use]
     pub fn left(&self) -> bool {
         self.stage == Stage::Done && self.record.executor.is_empty()
     }
 
-    /// Whether something that this process began before the recovery is under way on a server: the record is not left
-    /// until it has ended.
+    /// Sets whether an action that this process started before the recovery is still running on a server. The handoff
+    /// waits for it.
     pub fn bar_leaving(&mut self, barred: bool) {
         self.leaving.barred = barred;
     }
@@ -91,7 +94,7 @@ impl Machine {
         }
     }
 
-    /// There is no Job: the leader goes on by itself.
+    /// Continues the recovery in the leader because the Job could not be created.
     fn stay(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if self.record.phase.promoted() {
             self.enter_completing(gate, effects);
@@ -108,12 +111,14 @@ impl Machine {
         }
     }
 
-    /// Whether clients can write to the new primary, and the record is not being left yet.
+    /// Checks whether the leader may still fence the old primary while a handoff is pending: the new primary is
+    /// writable, and the handoff write has not been sent.
     pub(super) fn may_still_fence(&self) -> bool {
         self.stage == Stage::Leave && self.record.phase.promoted() && !self.leaving.tried
     }
 
-    /// Whether the record may be left and that is not known: nothing else is done then.
+    /// Checks whether the handoff write was sent and its outcome is unknown. The leader must do nothing else in that
+    /// state.
     #[must_use]
     pub fn may_be_left(&self) -> bool {
         self.stage == Stage::Leave && self.leaving.tried

@@ -1,8 +1,8 @@
-//! The failover of a primary as a state machine: outcomes in, effects out, nothing else.
+//! The failover state machine. It takes events and returns effects, and does no I/O.
 //!
-//! The order is that of safety.md, "Failing over". Every effect can be done twice; a machine that is
-//! built from a record continues by fencing again, which is always safe. The engine performs the
-//! effects and feeds their outcomes back; while it is not surely the leader it feeds nothing.
+//! The steps follow safety.md, "Failing over". Every effect is idempotent. A machine resumed from a record starts by
+//! fencing again, which is always safe, unless the record shows that the new primary is writable. The engine performs
+//! the effects and passes their results back, but only while its leadership is certain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,86 +25,86 @@ use crate::{
     time::Mono,
 };
 
-/// Something to be done by the engine. At most one action per server is under way.
+/// An operation for the engine to perform. At most one action per server is in flight.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Write the intent and win its epoch.
+    /// Create the record, and acquire its epoch by compare-and-swap.
     Begin,
-    /// Write the record.
+    /// Persist the record.
     Save,
-    /// Route writing clients.
+    /// Route writes to this server, or to none.
     Route(Option<ServerAddr>),
-    /// Do an action within a budget in milliseconds.
+    /// Run an action on a server, with a timeout in milliseconds.
     Act(ServerAddr, Action, u64),
     /// Create the Job that the record names.
     StartJob,
-    /// Write the record without an executor: from then on it is the Job's.
+    /// Hand the record off to the Job by persisting it without an executor.
     Leave,
-    /// Nothing more will come.
+    /// The machine has finished.
     Finish,
 }
 
-/// How something ended.
+/// An input of the state machine: the result of an effect, a probe, or the passing of time.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// The machine was made.
+    /// The first event after the machine is created.
     Start,
-    /// The intent is written, or why not.
+    /// Result of creating the record and acquiring its epoch.
     Begun(Result<(), String>),
-    /// The intent is written, and a hook of the owner's refuses it, for this reason.
+    /// The record was created, but a user-defined hook vetoed the recovery for this reason.
     Vetoed(String),
-    /// A write of the record, which says this, ended.
+    /// Result of persisting the record, with the values that the write contained.
     Saved(Stored, Result<(), String>),
-    /// The Job was created, or why not.
+    /// Result of creating the Job.
     JobStarted(Result<(), String>),
-    /// The record is left, or that is not known.
+    /// Result of the handoff to the Job. After an error, the write may or may not have been applied.
     Left(Result<(), String>),
-    /// Routing ended.
+    /// Result of routing writes to this server, or to none.
     Routed(Option<ServerAddr>, Result<(), String>),
-    /// An action ended.
+    /// Result of an action on a server. A success includes a probe taken after the action.
     Acted(ServerAddr, Result<Box<Observation>, ActionError>),
-    /// The observing session got a look from the old primary.
+    /// A periodic probe of the old primary succeeded.
     OldAnswers(Box<Observation>),
-    /// The observing session got a look from another server.
+    /// A periodic probe of a server other than the old primary succeeded.
     Looked(ServerAddr, Box<Observation>),
     /// Time has passed.
     Tick,
 }
 
-/// Whether the executor may act, at the moment of an event.
+/// The current time and the executor's remaining right to act, passed in with every event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gate {
-    /// Now.
+    /// Current time.
     pub now: Mono,
-    /// Until when leadership is sure.
+    /// Time until which the leader's Lease, or the Job's executor lease, is certainly valid.
     pub leader_until: Mono,
 }
 
 impl Gate {
-    /// Milliseconds for which leadership is still sure.
+    /// Returns how much longer the executor may act, in milliseconds.
     #[must_use]
     pub fn remaining_ms(&self) -> u64 {
         self.leader_until.since_ms(self.now)
     }
 }
 
-/// The failover of one primary.
+/// State machine for the recovery of one primary.
 #[derive(Debug, Clone)]
 pub struct Machine {
     pub(super) record: Recovery,
     pub(super) policy: Policy,
     pub(super) durability: Durability,
-    /// What the old primary had before it was lost. What it shows when it comes back may never have been
-    /// acknowledged: a crash brings back what waited (M6), and so does a fence.
+    /// Last probe of the old primary before it failed. Later probes may show commits that were never confirmed, because
+    /// both crash recovery (M6) and fencing commit the transactions that were waiting for an ACK.
     pub(super) old: Option<Observation>,
-    /// The newest look at it, while it accepts writes.
+    /// Latest probe of the old primary, if it shows the server as writable.
     pub(super) old_lives: Option<Observation>,
     pub(super) old_refused: bool,
     pub(super) old_fenced: bool,
-    /// It accepted writes when this recovery fenced it.
+    /// The old primary was writable when this recovery fenced it.
     pub(super) old_woke: bool,
     pub(super) members: BTreeMap<ServerAddr, Member>,
-    /// Addresses that its servers had before they were made anew.
+    /// Former addresses of servers whose pods were recreated.
     pub(super) left: BTreeSet<ServerAddr>,
     pub(super) rejected: BTreeMap<ServerAddr, String>,
     pub(super) busy: BTreeMap<ServerAddr, (Action, Mono)>,
@@ -115,51 +115,52 @@ pub struct Machine {
     pub(super) stage_since: Mono,
     pub(super) progress_at: Mono,
     pub(super) retry_at: Mono,
-    /// The server that a switchover claimed before the old primary refused writes, and until when that is worth something.
+    /// Server whose promotion lock a switchover took before blocking writes, and the time until which that lock is
+    /// usable.
     pub(super) claimed: Option<(ServerAddr, Mono)>,
-    /// The new primary that the stored record names.
+    /// New primary named in the persisted record.
     pub(super) saved_choice: Option<ServerAddr>,
-    /// The stored record may say that the old primary is closed.
+    /// The persisted record may state that the old primary is fenced or dead.
     pub(super) closed_stored: bool,
-    /// When a write of the record that failed is tried again.
+    /// Time at which to persist the record again, for example after a failed write.
     pub(super) save_again_at: Option<Mono>,
-    /// Clients are not routed to the old primary any more.
+    /// The old primary has been removed from routing.
     pub(super) withdrawn: bool,
-    /// When it is tried again to route them.
+    /// Earliest time of the next routing attempt.
     pub(super) route_at: Mono,
     pub(super) routing: bool,
-    /// It was given up, and clients are routed to the old primary.
+    /// The recovery was aborted, and clients are routed to the old primary again.
     pub(super) led_back: bool,
-    /// A person forces it.
+    /// Set if the old primary may be alive: in a forced failover, a switchover, or a failover for stalled commits.
     pub(super) force: Option<Force>,
     pub(super) reopen: Option<Reopen>,
-    /// Who is written down as the primary's ackers, where Baton keeps semi-sync.
+    /// Persisted semi-sync membership of a primary that is being made writable again, if Baton manages semi-sync.
     pub(super) kept: Option<Membership>,
-    /// What speaks against opening the primary again.
+    /// Reason why the read-only primary must not be made writable again.
     pub(super) objection: Option<String>,
     pub(super) leaving: Leaving,
     pub(super) shortage: Shortage,
 }
 
 impl Machine {
-    /// The record as it is now.
+    /// Returns the current record.
     #[must_use]
     pub fn record(&self) -> &Recovery {
         &self.record
     }
 
-    /// The record, for evidence that the caller has.
+    /// Returns the record for the caller to add details, such as its name and evidence.
     pub fn record_mut(&mut self) -> &mut Recovery {
         &mut self.record
     }
 
-    /// Whether the machine has nothing more to do.
+    /// Checks whether the machine has nothing more to do.
     #[must_use]
     pub fn finished(&self) -> bool {
         self.stage == Stage::Done && self.save_again_at.is_none()
     }
 
-    /// Takes one event and answers with what is to be done now.
+    /// Processes one event and returns the effects to perform.
     pub fn step(&mut self, gate: Gate, event: Event) -> Vec<Effect> {
         let mut effects = Vec::new();
         match event {
@@ -188,7 +189,7 @@ impl Machine {
                 self.stage = Stage::Done;
                 effects.push(Effect::Finish);
             }
-            // Clients may be writing to it: nothing is fenced again.
+            // Clients may be writing to the new primary, so do not fence again.
             phase if phase.promoted() => {
                 self.enter(Stage::Route, Phase::Promoting, gate);
                 self.start_job(effects);
@@ -200,7 +201,7 @@ impl Machine {
         }
     }
 
-    /// What comes after the intent is written down.
+    /// Enters the first stage after the record has been persisted.
     pub(super) fn enter_first(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         match self.record.cause.reopens() {
             true => self.enter_reopening(Phase::Succeeded, gate, effects),
@@ -208,7 +209,7 @@ impl Machine {
         }
     }
 
-    /// Everything that has become possible.
+    /// Emits every effect that is possible in the current state.
     fn advance(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         if self.save_again_at.is_some_and(|at| gate.now >= at) && !self.may_be_left() {
             self.save_again_at = None;
@@ -230,7 +231,7 @@ impl Machine {
         }
     }
 
-    /// Starts an action unless one is under way on that server.
+    /// Starts an action on a server, unless another one is in flight there.
     pub(super) fn act(
         &mut self,
         gate: Gate,
@@ -244,7 +245,8 @@ impl Machine {
         }
         if let Some(member) = self.members.get_mut(server) {
             if matches!(action, Action::WriteEpoch { .. }) {
-                // Who takes over must not wait for the old one.
+                // The epoch write is the point of no return. Persist that the old primary is fenced, so that a later
+                // executor does not wait for it.
                 let left_at = self.force.as_mut().and_then(|force| force.left_at.take());
                 effects.extend(left_at.map(|_| Effect::Save));
                 self.record.timings.fenced = self.record.timings.fenced.or(left_at);
@@ -267,13 +269,13 @@ impl Machine {
         self.retry_at = gate.now;
     }
 
-    /// Milliseconds since the first sign.
+    /// Returns the milliseconds since the first sign of the failure.
     pub(super) fn elapsed(&self, gate: Gate) -> u64 {
         gate.now.since_ms(self.first_sign)
     }
 }
 
-/// Budget of an ordinary action, in milliseconds.
+/// Timeout of an ordinary action, in milliseconds.
 pub(super) const ACTION_MS: u64 = 1000;
-/// Pause before something that failed is tried again, in milliseconds.
+/// Delay before a retry, in milliseconds.
 pub(super) const RETRY_MS: u64 = 300;

@@ -1,4 +1,4 @@
-//! How the state machine of a recovery is made: for a new one, or from the record that another executor left.
+//! Constructors of the state machine, for a new recovery and for one resumed from its record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +24,10 @@ use crate::{
 };
 
 impl Machine {
-    /// A new recovery of `cause.server`, the primary in `snapshot`. `first_sign` is when its first
-    /// failed look ended. The caller names the record ([`Machine::record_mut`]).
+    /// Creates the machine for a new recovery of `cause.server`, the primary in `snapshot`.
+    ///
+    /// `first_sign` is the time at which the first failed probe ended. The caller sets the record's name through
+    /// [`Machine::record_mut`].
     #[must_use]
     pub fn new(
         snapshot: &Snapshot,
@@ -53,7 +55,8 @@ impl Machine {
         machine
     }
 
-    /// Notes who is under maintenance and was stopped before: later nobody could tell by whom.
+    /// Records the replicas under maintenance whose receivers are already stopped. Later they could not be
+    /// distinguished from those that this recovery stops.
     fn note_resting(&mut self) {
         for (addr, member) in &mut self.members {
             member.rests = self.policy.rests(addr).is_some() && member.seen.as_ref().is_some_and(receivers_stopped);
@@ -62,8 +65,10 @@ impl Machine {
         self.record.resting_replicas = resting.map(|(addr, _)| addr.clone()).collect();
     }
 
-    /// Continues a recovery from its record: fences again, whatever was reached, unless the new
-    /// primary is already writable. Since `since` nobody else executes it; the calendar shows `wall_ms`.
+    /// Resumes a recovery from its record. It fences again, whatever phase was reached, unless the new primary is
+    /// already writable.
+    ///
+    /// `since` is the time from which no other executor can act. `wall_ms` is the current Unix time in milliseconds.
     #[must_use]
     pub fn resume(
         record: Recovery,
@@ -84,13 +89,14 @@ impl Machine {
         let led_off = machine.led_off();
         for (addr, member) in &mut machine.members {
             member.doubt(since, snapshot.at);
-            // Whoever executed this before may have.
+            // The previous executor may have written to any of these servers.
             member.begun = true;
             member.held = machine.record.cause.hands_over() && led_off.contains(addr);
         }
         if let Some(force) = &mut machine.force {
             force.resumed = true;
-            // Where commits wait for replicas, those who were asked to acknowledge for the new one may have more than it shows.
+            // Only without semi-sync does a probe of the chosen server show all its transactions. With semi-sync, its
+            // replicas may have one that it has not committed yet.
             let back = machine.record.cause.hands_over() && machine.record.wait_count == 0;
             force.given_back = machine.old_lives.as_ref().filter(|_| back).map(|_| since);
         }
@@ -101,7 +107,8 @@ impl Machine {
         machine
     }
 
-    /// Replicas that get nothing from the old primary: whoever executed this before may have stopped or moved them.
+    /// Returns the replicas that receive nothing from the old primary. The previous executor may have stopped or
+    /// repointed them.
     fn led_off(&self) -> BTreeSet<ServerAddr> {
         let gets_nothing = |seen: &Observation| receivers_stopped(seen) || self.is_moved(seen);
         let led_off = |member: &Member| !member.rests && member.seen.as_ref().is_some_and(gets_nothing);
@@ -110,7 +117,8 @@ impl Machine {
 
     fn build(record: Recovery, snapshot: &Snapshot, policy: &Policy, durability: Durability, first_sign: Mono) -> Self {
         let known = snapshot.replicas_of(&record.old_primary).into_iter().map(|(addr, _)| addr);
-        // Where a pod was made anew, and is away again, the record has another address of it than the snapshot.
+        // Also match replicas by source UUID. If the old primary's pod was recreated and failed again, the record and
+        // the snapshot have different addresses for it.
         let of_old = |seen: &Observation| {
             let uuid = record.old_primary_uuid.as_ref();
             uuid.is_some() && seen.channels.iter().any(|channel| channel.source_uuid.as_ref() == uuid)
@@ -123,7 +131,7 @@ impl Machine {
             .chain(from_record)
             .chain(judged)
             .filter(|addr| **addr != record.old_primary)
-            // It counts for nothing, and nothing is done to it; as an acker it may have been it is one that does not answer.
+            // Leave out a server that is being rebuilt. If it was a semi-sync replica, it counts as an unreachable one.
             .filter(|addr| !policy.rebuilding.contains(*addr) || record.new_primary.as_ref() == Some(*addr))
             .map(|addr| {
                 let mut member = Member::known(snapshot, addr, record.new_primary.as_ref());
@@ -144,9 +152,9 @@ impl Machine {
             old_woke: false,
             force: Force::of(&record, snapshot.last(&record.old_primary), answering.is_some()),
             reopen: None,
-            // One that is only given back waits for what it waited for before.
+            // An aborted recovery restores the old primary's previous wait count instead of using the membership.
             kept: reopen::kept(snapshot, policy, &record.old_primary).filter(|_| reopens),
-            // A person who asks for it gives a reason.
+            // A non-empty reason means that a user requested the recovery.
             objection: reopens
                 .then(|| reopen::objection(snapshot, policy, &record.old_primary, !record.cause.reason.is_empty()))
                 .flatten(),

@@ -1,4 +1,4 @@
-//! A replica of the lost primary, as a recovery knows it.
+//! Per-replica state of a recovery.
 
 use std::collections::BTreeSet;
 
@@ -11,50 +11,53 @@ use crate::{
     time::Mono,
 };
 
-/// How long a look is waited for that tells whether a replica follows the new primary, in milliseconds.
+/// Maximum wait for a probe that confirms that a replica replicates from the new primary, in milliseconds.
 const DOUBT_MS: u64 = 1500;
 
-/// A replica of the lost primary during the recovery.
+/// State of one replica of the old primary during the recovery.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Member {
-    /// The newest look, from the snapshot or from an action.
+    /// Latest probe, from the snapshot or from an action.
     pub(super) seen: Option<Observation>,
-    /// Its receivers were stopped by this recovery; `seen` was read after that.
+    /// This recovery stopped the replica's receivers, and `seen` was read after that.
     pub(super) stopped: bool,
-    /// Why the newest action failed.
+    /// Error of the last action, if it failed.
     pub(super) error: Option<String>,
-    /// It replicates from the new primary.
+    /// The replica replicates from the new primary.
     pub(super) follows: bool,
-    /// It did so before that was chosen, and acknowledges nothing for the old one since; `seen` was read after that.
+    /// The replica was repointed to the candidate before the current choice, so it sends no ACKs to the old primary.
+    /// `seen` was read after that.
     pub(super) ahead: bool,
-    /// It may follow the chosen server already: a look tells, before it is stopped.
+    /// The replica may already replicate from the chosen server, so it is probed before its receiver is stopped.
     pub(super) may_stay: bool,
-    /// `follows` is believed by a look that began before this moment, since when nobody else executes the recovery, and
-    /// until the other one.
+    /// Set while `follows` rests on a probe from before the takeover. Holds the takeover time and the deadline for a
+    /// newer probe.
     pub(super) doubt: Option<(Mono, Mono)>,
-    /// Servers that follow it, outside the recovery, and acknowledge.
+    /// Semi-sync replicas of this replica.
     pub(super) below: BTreeSet<ServerAddr>,
-    /// Actions that failed in a row.
+    /// Number of consecutive failed actions.
     pub(super) failures: u32,
-    /// Its receivers may have been stopped by this recovery and were not started since.
+    /// This recovery may have stopped the receivers and has not restarted them. An abort must do so.
     pub(super) held: bool,
-    /// It once had transactions that it has no more, or may have.
+    /// Set if the replica may have lost transactions that it once had.
     pub(super) forgot: Option<Forgot>,
-    /// This recovery may have let clients write to it.
+    /// This recovery may have made the server writable.
     pub(super) opened: bool,
-    /// This recovery may have written to it: an epoch at least.
+    /// This recovery, under any executor, may have written the epoch row to the server or made it writable.
     pub(super) begun: bool,
-    /// This recovery said its epoch there: it may have a transaction of its own.
+    /// This executor sent the epoch write to the server, which may therefore have a transaction of its own.
     pub(super) reigned: bool,
-    /// This recovery said that it is to replicate from another server.
+    /// This executor sent the server a statement that changes its source.
     pub(super) moved: bool,
-    /// This recovery refused its clients.
+    /// This recovery fenced the server, so `offline_mode` is on.
     pub(super) fenced: bool,
-    /// It is under maintenance, and its receivers were stopped before: they stay so.
+    /// The replica is under maintenance and was already stopped. It stays stopped unless the new primary needs its
+    /// ACKs.
     pub(super) rests: bool,
-    /// The newest attempt to reach it found no process there.
+    /// The last connection attempt was refused, so no mysqld is running there.
     pub(super) gone: bool,
-    /// It failed while it was promoted, and may be chosen all the same.
+    /// The server gets no further chance if its promotion is rejected: it has had its second one, or its applier was
+    /// stuck.
     pub(super) spared: bool,
 }
 
@@ -62,7 +65,7 @@ impl Member {
     pub(super) fn known(snapshot: &Snapshot, addr: &ServerAddr, new_primary: Option<&ServerAddr>) -> Self {
         let seen = snapshot.last(addr).cloned();
         let follows_new = |seen: &Observation| {
-            // One whose receiver is stopped was stopped by whoever executed this before.
+            // A channel with a stopped receiver does not count: the previous executor may have stopped it.
             let mut running = seen.channels.iter().filter(|channel| channel.receiver != Receiver::Stopped);
             new_primary.is_some() && running.any(|channel| snapshot.source_of(channel) == new_primary)
         };
@@ -71,25 +74,29 @@ impl Member {
         Self { follows: seen.as_ref().is_some_and(follows_new), below, seen, forgot, ..Self::default() }
     }
 
-    /// Whoever executed this before `since` may have stopped a receiver after an older look. A look that is made now
-    /// tells; stopping a receiver that runs would keep commits waiting.
+    /// Marks `follows` as unconfirmed if it rests on a probe from before the takeover at `since`.
+    ///
+    /// The previous executor may have stopped the receiver after that probe. The machine waits for a new probe instead
+    /// of stopping the receiver itself, because that would block commits on the new primary.
     pub(super) fn doubt(&mut self, since: Mono, now: Mono) {
         let old = self.seen.as_ref().is_some_and(|seen| seen.began() < since);
         self.doubt = (self.follows && old).then(|| (since, now.plus_ms(DOUBT_MS)));
     }
 
-    /// Whether it acknowledges nothing for the old primary, and `seen` shows all that it did.
+    /// Checks that the replica sends no more ACKs to the old primary, and that `seen` includes everything it
+    /// acknowledged.
     pub(super) fn left_old(&self) -> bool {
         self.stopped || self.ahead
     }
 
-    /// What this recovery did to its receivers counts no more: they are stopped anew.
+    /// Discards what is known about the receivers, so that they are stopped again.
     pub(super) fn begin_anew(&mut self) {
         (self.stopped, self.follows, self.ahead, self.may_stay) = (false, false, false, false);
         self.doubt = None;
     }
 
-    /// Whether it is to be seen first whether it follows the new primary; after a while it is taken not to.
+    /// Checks whether `follows` still awaits confirmation by a probe. After the deadline, the replica is assumed not to
+    /// replicate from the new primary.
     pub(super) fn in_doubt(&mut self, now: Mono) -> bool {
         let Some((_, until)) = self.doubt.filter(|_| self.follows) else { return false };
         if now >= until {
@@ -98,7 +105,7 @@ impl Member {
         now < until
     }
 
-    /// A look that was made meanwhile.
+    /// Confirms or corrects an unconfirmed `follows` with a probe that started after the takeover.
     pub(super) fn settle(&mut self, seen: &Observation, winner: Option<&ServerAddr>) {
         if self.doubt.is_some_and(|(since, _)| self.follows && seen.began() >= since) {
             let running =
@@ -109,19 +116,20 @@ impl Member {
         }
     }
 
-    /// Whether clients can write to it, as last seen, and by this recovery's doing.
+    /// Checks whether the server was writable at its last probe, and this recovery may have made it so.
     pub(super) fn open(&self) -> bool {
         self.opened && self.seen.as_ref().is_some_and(|seen| seen.settings.writable())
     }
 
-    /// An action on it succeeded and showed this.
+    /// Updates the state after `action` succeeded and returned the probe `seen`.
     pub(super) fn done(&mut self, action: &Action, seen: &Observation, winner: Option<&ServerAddr>) {
         match action {
             Action::Look if self.may_stay => self.stays(seen, winner),
             Action::StopReceiver => {
                 self.stopped = receivers_stopped(seen);
                 (self.follows, self.ahead) = (false, false);
-                // What an earlier leader may still say to it comes too late: its deadline has passed.
+                // A server that is read-only now stays so: a delayed statement from an earlier executor is rejected,
+                // because its deadline has passed.
                 self.opened &= seen.settings.writable();
                 if !self.stopped {
                     self.error = Some("its receivers are started again by somebody else".to_owned());

@@ -1,5 +1,4 @@
-//! Servers that have another address than when the recovery was written down: a pod that is made anew has one. They are known by
-//! their UUIDs.
+//! Address changes during a recovery. A recreated pod gets a new address, and is recognized by its `server_uuid`.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +15,10 @@ use crate::{
     snapshot::{ServerState, Snapshot},
 };
 
-/// UUIDs of all servers but the primary by address, as far as they are known. Also of those that have no part in this: another one may
-/// have the UUID of a server that is lost, as MariaDB's are numbers, and is not taken for it.
+/// Returns the known UUIDs of all servers except the primary, by address.
+///
+/// Servers that take no part in the recovery are included. One may have the same identity as a failed server (MariaDB
+/// has only a numeric `server_id`), and must not be mistaken for that server at a new address.
 pub(super) fn uuids_of(snapshot: &Snapshot, primary: &ServerAddr) -> BTreeMap<ServerAddr, String> {
     let others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary);
     let known =
@@ -26,13 +27,14 @@ pub(super) fn uuids_of(snapshot: &Snapshot, primary: &ServerAddr) -> BTreeMap<Se
 }
 
 impl Recovery {
-    /// Whether a look at the address of the old primary shows that one, and not who has its address by now.
+    /// Checks whether a probe of the old primary's address reached the old primary, and not another server that has
+    /// taken over the address.
     #[must_use]
     pub fn is_old(&self, seen: &Observation) -> bool {
         self.old_primary_uuid.as_ref().is_none_or(|uuid| *uuid == seen.identity.uuid)
     }
 
-    /// The same with the addresses that its servers have now.
+    /// Returns the record with the current addresses of its servers.
     pub fn readdressed(mut self, snapshot: &Snapshot, policy: &Policy) -> Self {
         for _ in 0..self.moves_max() {
             let Some((was, now)) = self.moved(snapshot, policy) else { break };
@@ -41,19 +43,21 @@ impl Recovery {
         self
     }
 
-    /// The UUIDs that are written down, with the addresses there.
+    /// Returns the addresses and UUIDs stored in the record.
     pub fn uuids(&self) -> impl Iterator<Item = (&ServerAddr, &String)> {
         self.server_uuids.iter().chain([&self.old_primary].into_iter().zip(&self.old_primary_uuid))
     }
 
-    /// Each server moves once at most: two that are written down at one address would change places for ever.
+    /// Returns the limit on address changes, one per server. Without it, two servers recorded at the same address would
+    /// be swapped forever.
     fn moves_max(&self) -> usize {
         self.uuids().count()
     }
 
-    /// A pod that is at another address than it is known to be: both addresses.
+    /// Returns the recorded and the current address of a pod whose address has changed.
     fn moved(&self, snapshot: &Snapshot, policy: &Policy) -> Option<(ServerAddr, ServerAddr)> {
-        // A copy has the UUID too, and is known by an address of its own.
+        // A clone can have the same UUID. If the record already lists that UUID at the other address, the server has
+        // not moved.
         let free = |now: &ServerAddr, uuid: &String| !self.uuids().any(|known| known == (now, uuid));
         self.uuids().find_map(|(was, uuid)| {
             let now = pods::moved(was, uuid, snapshot, policy).filter(|now| free(now, uuid))?;
@@ -75,22 +79,22 @@ impl Recovery {
 }
 
 impl Machine {
-    /// Notes by what a server is known that answered only after this was written down.
+    /// Adds a server's UUID to the record, in case the server first responded after the record was created.
     pub(super) fn note_uuid(&mut self, server: &ServerAddr) {
         if let Some(seen) = self.members.get(server).and_then(|member| member.seen.as_ref()) {
             self.record.server_uuids.entry(server.clone()).or_insert_with(|| seen.identity.uuid.clone());
         }
     }
 
-    /// Goes on with the addresses that its servers have now, and with what the owner says of them.
+    /// Updates the machine to the current addresses of its servers, and to the policy for those addresses.
     pub fn readdress(&mut self, snapshot: &Snapshot, policy: &Policy) {
-        // What is written down is the next executor's by then.
+        // In these stages the record is finished or may belong to the next executor.
         if matches!(self.stage, Stage::Leave | Stage::Done) {
             return;
         }
         for _ in 0..self.record.moves_max() {
             let Some((was, now)) = self.record.moved(snapshot, policy) else { return };
-            // What was asked of the old primary there is waited for.
+            // Wait for the action in flight to the old primary's former address.
             if was == self.record.old_primary && self.busy.contains_key(&was) {
                 return;
             }
@@ -105,7 +109,8 @@ impl Machine {
             self.left.insert(was);
             self.policy = policy.clone();
             if has_part && now != self.record.old_primary {
-                // It is to be stopped, and may be the acker that is needed.
+                // The restarted replica must be stopped again, and may be the semi-sync replica that the new primary
+                // needs. Return to fencing.
                 self.fence_again(Gate { now: snapshot.at, leader_until: snapshot.at });
             }
         }
@@ -116,11 +121,11 @@ impl Machine {
         self.durability = self.record.durability();
         rename(&mut self.members, was, now);
         rename(&mut self.rejected, was, now);
-        // Another server may have answered there in its place.
+        // The stored probe may be of another server that responded at the former address.
         let known = self.record.server_uuids.get(now);
         let other = |seen: &Observation| known.is_some_and(|uuid| *uuid != seen.identity.uuid);
         if let Some(member) = self.members.get_mut(now) {
-            // It was started anew, and may replicate again.
+            // The server has restarted, so its receiver may be running again.
             member.begin_anew();
             if member.seen.as_ref().is_some_and(other) {
                 (member.seen, member.forgot) = (None, None);
@@ -136,7 +141,8 @@ impl Machine {
             kept.source = swapped(&kept.source, was, now);
             kept.ackers = kept.ackers.iter().map(|addr| swapped(addr, was, now)).collect();
         }
-        // It was started anew, and the claim has ended; whoever takes over finds the choice by the record alone.
+        // The restart released any promotion lock. The choice must be persisted again with the new address, because the
+        // next executor knows it only from the record.
         (self.claimed, self.saved_choice) = (None, None);
         if self.stage != Stage::Begin {
             self.save_again_at.get_or_insert(self.stage_since);

@@ -1,4 +1,4 @@
-//! What the machine learns when something it asked for has ended.
+//! Event handlers of the state machine: results of effects, and periodic probes.
 
 use super::{
     Outcome, Phase, StepRecord, Stored,
@@ -17,9 +17,10 @@ use crate::{
     time::Mono,
 };
 
-/// How long the rest of a failover waits for clients to be routed, in milliseconds: whoever has no right to that never can.
+/// Time for which the rest of the failover waits for routing, in milliseconds. Routing never succeeds if the operator
+/// lacks the permission.
 const ROUTE_MS: u64 = 3000;
-/// How long it is tried to close the record, in milliseconds.
+/// Time for which the final write of the record is retried, in milliseconds.
 const CLOSE_MS: u64 = 10_000;
 
 impl Machine {
@@ -42,7 +43,7 @@ impl Machine {
                     self.enter_first(gate, effects);
                 }
             }
-            // Nothing was done to any server: nothing to restore.
+            // No server was changed, so there is nothing to restore.
             Err(reason) => {
                 self.record.message = reason;
                 self.stage = Stage::Done;
@@ -51,7 +52,7 @@ impl Machine {
         }
     }
 
-    /// Nothing was done to any server.
+    /// Refuses the recovery after a hook's veto. No server has been changed.
     pub(super) fn on_vetoed(&mut self, gate: Gate, reason: String, effects: &mut Vec<Effect>) {
         self.record.message = reason;
         self.enter(Stage::Done, Phase::Refused, gate);
@@ -59,9 +60,10 @@ impl Machine {
     }
 
     pub(super) fn on_saved(&mut self, gate: Gate, stored: Stored, done: bool) {
-        // A record that is left open is carried on by whoever reads it.
+        // Retry the final write too: a record that stays unfinished would be resumed by the next executor that reads
+        // it.
         let closing = self.stage == Stage::Done && gate.now.since_ms(self.stage_since) < CLOSE_MS;
-        // What was not answered may have been done.
+        // A failed write may or may not have been applied, so either version of the record may be the persisted one.
         self.closed_stored = stored.closed || self.closed_stored && !done;
         if done {
             self.saved_choice = stored.choice;
@@ -82,7 +84,7 @@ impl Machine {
             (None, Ok(())) => self.withdrawn = true,
             (None, Err(_)) => self.route_at = gate.now.plus_ms(RETRY_MS),
             (Some(_), Ok(())) if matches!(self.stage, Stage::Route | Stage::Complete) => {
-                // Who takes over routes again.
+                // An executor that takes over routes again. Keep the time of the first success.
                 let routed = self.elapsed(gate);
                 self.record.timings.routed.get_or_insert(routed);
                 if self.stage == Stage::Route {
@@ -90,7 +92,7 @@ impl Machine {
                 }
             }
             (Some(_), Ok(())) => {}
-            // It is tried again besides; the other replicas, and the next failover, do not wait for that.
+            // Routing is still retried during completion. The other replicas and the next failover do not wait for it.
             (Some(_), Err(_)) if self.stage == Stage::Route && gate.now.since_ms(self.stage_since) >= ROUTE_MS => {
                 self.enter_completing(gate, effects);
             }
@@ -101,8 +103,8 @@ impl Machine {
         }
     }
 
-    /// The old primary is back: before the choice nothing has to happen, after it it must be fenced, as
-    /// often as it comes back writable.
+    /// Handles a probe of the old primary. Before a candidate is chosen, it is fenced only if it has lost transactions.
+    /// After that, it is fenced every time it comes back writable.
     pub(super) fn old_answers(&mut self, gate: Gate, seen: Observation, effects: &mut Vec<Effect>) {
         if self.stage == Stage::Reopen {
             let old = self.record.old_primary.clone();
@@ -112,7 +114,8 @@ impl Machine {
             return;
         }
         self.old_refused = false;
-        // What was acknowledged for a server that was chosen since, it does not have.
+        // A replica that lost data counts again once the old primary's set is covered. That no longer holds if a chosen
+        // server was writable, because the old primary lacks the commits made there.
         if !self.members.values().any(|member| member.opened) {
             self.members
                 .values_mut()
@@ -120,7 +123,8 @@ impl Machine {
                 .for_each(|forgot| forgot.owe(&seen, false));
         }
         self.presume_alive(effects);
-        // One that hung may carry out half of a fence when it wakes up: commits under way go on.
+        // A hung server may execute half of a fence when it resumes. With only `offline_mode` on it is not writable,
+        // but commits in progress continue, so it still needs fencing.
         let (open, closed, began) = (seen.settings.writable(), seen.settings.closed(), seen.began());
         self.shortage.old = Some(&seen).filter(|_| !open && began >= self.first_sign).cloned();
         self.old_lives = Some(seen).filter(|_| open);
@@ -133,8 +137,10 @@ impl Machine {
         }
     }
 
-    /// Somebody else, or a restart of the server, may have started receivers that were stopped: then it
-    /// may acknowledge again, and what it was seen to have is not all.
+    /// Handles a periodic probe of a replica.
+    ///
+    /// A user or a server restart may have started a receiver that this recovery stopped. The replica can then send
+    /// ACKs to the old primary again, and its known GTID set is incomplete, so it must be stopped again.
     pub(super) fn looked(&mut self, gate: Gate, server: &ServerAddr, seen: &Observation) {
         if *server == self.record.old_primary {
             self.old_displaced();
@@ -152,7 +158,8 @@ impl Machine {
         member.settle(seen, winner.as_ref());
         let newer = member.seen.as_ref().is_none_or(|known| seen.began() > known.at);
         if newer && member.follows && stage == Stage::Promote && receivers_stopped(seen) {
-            // It was started again: nobody else starts it, and it may be the acker that is waited for.
+            // The replica restarted with its receiver stopped. Repoint it again: nothing else will, and the new primary
+            // may be waiting for its ACK.
             (member.follows, member.stopped, member.failures) = (false, true, 0);
             member.seen = Some(seen.clone());
         }
@@ -166,7 +173,7 @@ impl Machine {
         }
     }
 
-    /// Another server has the address of the old primary by now: nothing is asked there.
+    /// Records that another server now has the old primary's address, so that no action is sent there.
     fn old_displaced(&mut self) {
         (self.old_refused, self.old_lives, self.shortage.old) = (true, None, None);
         if let Some(reopen) = &mut self.reopen {
@@ -259,8 +266,9 @@ impl Machine {
     }
 }
 
-/// Another server, or one that lost its data, has the address of a replica that this process has never seen: what that had
-/// acknowledged may not be there.
+/// Returns a data loss marker if a replica's UUID differs from the recorded one and this process never probed the
+/// recorded server. The replica was replaced or lost its data, so it may lack commits that were acknowledged from that
+/// address.
 fn displaced(member: &Member, seen: &Observation, known: Option<&String>) -> Option<Forgot> {
     let other = |seen: &Observation| known.is_some_and(|uuid| *uuid != seen.identity.uuid);
     let displaced = !member.stopped && other(seen) && member.seen.as_ref().is_none_or(other);

@@ -1,5 +1,5 @@
-//! Replicas that one failover could not move, when the next one begins. Their receivers are stopped, and only a record tells that they
-//! are still to be moved.
+//! Replicas that the previous failover could not repoint. Their receivers are stopped, and only the record shows that
+//! they still have to be repointed, so the next failover carries the list forward.
 
 use super::{Recovery, machine::Machine};
 use crate::{
@@ -9,7 +9,8 @@ use crate::{
 };
 
 impl Recovery {
-    /// Whether a server has nothing that was written since this failover but by itself. Positions of MariaDB do not tell.
+    /// Checks whether a server has replicated no transaction written after this failover. Always false on MariaDB,
+    /// whose positions cannot show this.
     #[must_use]
     pub fn missed_by(&self, seen: &Observation) -> bool {
         let own = seen.executed.of_source(&seen.identity.uuid);
@@ -20,7 +21,8 @@ impl Recovery {
 }
 
 impl Machine {
-    /// Takes over the replicas that are still pending of `last`, the failover before. They have no part in this one, and stay pending.
+    /// Copies the replicas that are still pending from `last`, the previous failover. They take no part in this
+    /// failover and remain pending.
     pub fn carry_pending(&mut self, last: &Recovery, snapshot: &Snapshot) {
         let last = last.clone().readdressed(snapshot, &self.policy);
         let unmoved = |state: &ServerState| state.last.as_ref().is_none_or(|seen| last.missed_by(seen));
@@ -48,7 +50,8 @@ mod tests {
         },
     };
 
-    /// `x` reigned before `p`, and is its replica by now. Below it `late` is stopped, and has `of_p` transactions of the reign of `p`.
+    /// Builds a cluster in which `x` was the primary before `p` and now replicates from it. `late` is a stopped replica
+    /// of `x` with `of_p` transactions written by `p`.
     fn stopped_below_x(of_p: u64) -> (Cluster, Recovery) {
         let mut cluster = Cluster::primary_and_replicas(1);
         cluster.add("x");
@@ -71,7 +74,7 @@ mod tests {
             let snapshot = cluster.look();
             let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
             let mut machine = Machine::new(&snapshot, &policy(), cause, Epoch(2), "a", snapshot.at);
-            // Once more, as whoever takes over does.
+            // Call it twice, as happens after a takeover.
             (0..2).for_each(|_| machine.carry_pending(&last, &snapshot));
             assert_eq!(machine.record().pending_replicas, pending);
             let next = Machine::resume(machine.record().clone(), &snapshot, &policy(), "b", (snapshot.at, 0));

@@ -1,7 +1,7 @@
-//! From the choice to a writable, routed primary.
+//! Promotion of the chosen server (the "winner") to a writable, routed primary.
 //!
-//! The winner and, under semi-sync, its first ackers are worked on side by side. Whatever fails on the
-//! winner leads back to the fence, without it.
+//! With semi-sync, the first semi-sync replicas are repointed in parallel. If the chosen server keeps failing, the
+//! recovery returns to fencing and chooses another.
 
 use super::{
     Phase, Verdict,
@@ -18,21 +18,23 @@ use crate::{
     step::{Action, ActionError},
 };
 
-/// One wait for the applier, in milliseconds; progress is looked at after each.
+/// Duration of one wait for the applier, in milliseconds. Progress is checked after each wait.
 pub(super) const DRAIN_SLICE_MS: u64 = 250;
-/// An applier without progress for this long is stuck, in milliseconds.
+/// Time without progress after which an applier counts as stuck, in milliseconds.
 const DRAIN_STUCK_MS: u64 = 10_000;
-/// Longest wait for the first commit on the new primary, in milliseconds.
+/// Maximum wait for the epoch row, the first commit on the new primary, in milliseconds.
 pub(super) const EPOCH_WAIT_MS: u64 = 1500;
-/// The old primary's endpoint is waited for, while it cannot be withdrawn, at most this long, in milliseconds: who has no
-/// right to change it is not to stay without a primary for that.
+/// Maximum wait for the old primary's endpoint to be removed, in milliseconds. The cluster must not stay without a
+/// primary because the operator lacks the permission to change routing.
 const WITHDRAW_MS: u64 = 3000;
-/// With semi-sync, where the old primary can acknowledge nothing any more, clients are let in without waiting longer for its
-/// fence, in milliseconds: one that answers is fenced by then, one that does not cannot be.
+/// Maximum wait for the old primary's direct fence before the new primary is made writable, in milliseconds. Applies
+/// with semi-sync, where the old primary can already confirm nothing. A responsive server is fenced within this time,
+/// and an unresponsive one cannot be fenced at all.
 const FENCE_MS: u64 = 100;
-/// Leadership must be sure for this long before anything irrevocable starts, in milliseconds.
+/// Safety margin before the end of leadership, in milliseconds. An irrevocable action must start at least this long
+/// before its deadline, and the deadline is this long before leadership ends.
 pub(super) const MARGIN_MS: u64 = 150;
-/// Attempts on one server before it is left out.
+/// Number of consecutive failed actions after which a server is skipped.
 pub(super) const FAILURES_MAX: u32 = 3;
 
 impl Machine {
@@ -65,13 +67,14 @@ impl Machine {
     }
 
     fn next_for_winner(&mut self, winner: &ServerAddr, gate: Gate) -> Option<(Action, u64)> {
-        // A winner that was started again meanwhile may have received, and acknowledged, more.
+        // If the chosen server restarted in the meantime, it may have received and acknowledged more transactions.
+        // Apply them first.
         if self.winner == Winner::Unfence && !self.drained(winner) && holds(Rule::DrainFirst) {
             self.winner = Winner::Drain;
         }
         if self.winner == Winner::Drain {
             if gate.now.since_ms(self.progress_at) >= DRAIN_STUCK_MS && self.has_substitute(winner) {
-                // It lives, and would not do better.
+                // The server is alive and would get stuck again, so it gets no second chance.
                 self.members.entry(winner.clone()).and_modify(|member| member.spared = true);
                 self.reject_winner(gate, "it makes no progress with what it received");
                 return None;
@@ -91,8 +94,8 @@ impl Machine {
                 Some((Action::Claim { epoch: self.record.epoch, valid_ms: sure_ms }, ACTION_MS.min(sure_ms)))
             }
             Winner::SemiSync => Some((self.source_side_on(), ACTION_MS.min(sure_ms))),
-            // From here on it has transactions of its own. A leader who knows the record alone would take
-            // them for strays, and with them what its clients wrote.
+            // The epoch row is the server's first transaction of its own, so the record must name the server first.
+            // Otherwise the next leader would treat that row, and all client writes after it, as errant.
             Winner::Epoch if self.saved_choice != self.record.new_primary && holds(Rule::ChoiceRecorded) => None,
             Winner::Epoch => Some((
                 Action::WriteEpoch {
@@ -102,7 +105,8 @@ impl Machine {
                 },
                 EPOCH_WAIT_MS.min(sure_ms).saturating_add(MARGIN_MS),
             )),
-            // One that is back would take what they write, and show them less than they have been told.
+            // Wait until the old primary is removed from routing. If it came back while clients were still routed to
+            // it, it could accept their writes and serve stale reads.
             Winner::Unfence if self.still_routed(gate) && holds(Rule::WithdrawFirst) => None,
             Winner::Unfence => {
                 let fencing = self.busy.contains_key(&self.record.old_primary);
@@ -113,30 +117,30 @@ impl Machine {
         }
     }
 
-    /// Whether clients may be routed to the old primary, and it may still be changed that they are.
+    /// Checks whether clients may still be routed to the old primary, and the wait for its removal has not timed out.
     fn still_routed(&self, gate: Gate) -> bool {
         !self.withdrawn && gate.now.since_ms(self.stage_since) < WITHDRAW_MS
     }
 
-    /// Whether a server has applied all that it was last seen to have received.
+    /// Checks whether a server had applied its whole relay log at its last probe.
     pub(super) fn drained(&self, server: &ServerAddr) -> bool {
         let seen = self.members.get(server).and_then(|member| member.seen.as_ref());
         seen.is_none_or(|seen| seen.channels.iter().all(|channel| channel.drained(&seen.executed)))
     }
 
-    /// Whether another candidate has all that a chosen server received, and less of it to apply. Threads that run
-    /// prove nothing: with a full disk they wait for ever.
+    /// Checks whether another candidate has every transaction of the chosen server and fewer left to apply. Thread
+    /// state is ignored, because an applier on a full disk appears to run while it waits forever.
     fn has_substitute(&self, winner: &ServerAddr) -> bool {
         let left = |seen: &Observation| seen.total().subtract(&seen.executed).count();
         self.fenced_member(winner).is_some_and(|stuck| self.equals(winner).any(|seen| left(seen) < left(stuck)))
     }
 
-    /// The observation of a replica that receives nothing more from the old primary.
+    /// Returns the probe of a replica, if it no longer receives from the old primary.
     fn fenced_member(&self, addr: &ServerAddr) -> Option<&Observation> {
         self.members.get(addr).filter(|member| member.left_old())?.seen.as_ref()
     }
 
-    /// The other eligible candidates that have every transaction of the chosen server.
+    /// Returns the other eligible candidates that have every transaction of the chosen server.
     fn equals(&self, winner: &ServerAddr) -> impl Iterator<Item = &Observation> {
         let wanted = self.fenced_member(winner).map(Observation::total);
         let eligible = self.record.candidates.iter().filter(|judged| judged.verdict == Verdict::Eligible);
@@ -145,7 +149,7 @@ impl Machine {
         others.filter(move |seen| wanted.as_ref().is_some_and(|wanted| seen.total().contains(wanted)))
     }
 
-    /// The next action until everything received is applied; `None`: it is.
+    /// Returns the next action to get a server's relay log applied, or `None` if it is fully applied.
     pub(super) fn drain(&mut self, server: &ServerAddr, gate: Gate) -> Option<(Action, u64)> {
         if self.drained(server) {
             return None;
@@ -164,7 +168,8 @@ impl Machine {
         Some((Action::WaitApplied { set, wait_ms: DRAIN_SLICE_MS }, DRAIN_SLICE_MS.saturating_add(ACTION_MS)))
     }
 
-    /// Says that a server makes no progress. Of others than the chosen one nobody has to know before the end.
+    /// Sets the record's message to report a stuck applier. It is persisted immediately only for the chosen server;
+    /// other replicas do not delay the promotion.
     fn waits_for(&mut self, server: &ServerAddr, gate: Gate) {
         let chosen = self.record.new_primary.as_ref() == Some(server);
         let lock = self.members.get(server).and_then(|member| member.seen.as_ref()?.setup.lock);
@@ -178,7 +183,7 @@ impl Machine {
         }
     }
 
-    /// The next action that brings a replica under the new primary, if one is due and possible.
+    /// Starts the next action that repoints a replica to the new primary, if one is needed and possible.
     pub(super) fn move_replica(&mut self, addr: &ServerAddr, gate: Gate, effects: &mut Vec<Effect>) {
         let Some(winner) = self.record.new_primary.clone() else {
             return;
@@ -193,7 +198,7 @@ impl Machine {
         if !due {
             return;
         }
-        // Whoever never saw the winner cannot tell who can follow it.
+        // Without a probe of the chosen server, this executor cannot determine which replicas can replicate from it.
         if self.members.get(&winner).is_none_or(|winner| winner.seen.is_none()) {
             return;
         }
@@ -223,7 +228,7 @@ impl Machine {
         self.act(gate, addr, action, budget_ms, effects);
     }
 
-    /// Why a stopped replica cannot follow the new primary.
+    /// Returns why a stopped replica cannot replicate from the new primary.
     pub(super) fn lost_reason(&self, addr: &ServerAddr) -> Option<String> {
         let winner = self.members.get(self.record.new_primary.as_ref()?)?.seen.as_ref()?;
         let (member, promoted) = (self.members.get(addr)?, self.record.promoted_set.as_ref()?);
@@ -233,13 +238,16 @@ impl Machine {
         candidate::cannot_follow(seen, winner, &have).or(blank)
     }
 
-    /// The winner's action ended: on to the next, again, or back to the fence without it.
+    /// Handles the result of an action on the chosen server: advances, retries, or rejects the server and returns to
+    /// fencing.
     pub(super) fn winner_acted(&mut self, gate: Gate, action: &Action, error: Option<&ActionError>) {
         match (action, error) {
-            // It was begun before the choice was made anew: what came before it is to be done again.
+            // A late result of an action that started before the choice was repeated. Ignore it, because the steps
+            // before it must run again.
             (_, None) if !self.is_due(action) => {}
             (_, None) => self.winner_done(gate, action),
-            // Without the privilege the row is left out; the claim has stopped lower epochs all the same.
+            // The server rejected the epoch row, for example for a missing privilege. Continue without it: taking the
+            // promotion lock has already ended the sessions of lower epochs.
             (Action::WriteEpoch { .. }, Some(ActionError::Refused { .. })) if self.is_due(action) => {
                 self.winner = Winner::Unfence;
             }
@@ -247,7 +255,8 @@ impl Machine {
         }
     }
 
-    /// Whether an action is the step that the winner is at, or none that leads to the next.
+    /// Checks whether `action` matches the current promotion step. True for actions other than taking the lock,
+    /// enabling semi-sync and writing the epoch.
     fn is_due(&self, action: &Action) -> bool {
         match action {
             Action::Claim { .. } => self.winner == Winner::Claim,
@@ -280,7 +289,7 @@ impl Machine {
         }
     }
 
-    /// The error that keeps a replica from applying what it has received.
+    /// Returns the error code of a stopped applier that has unapplied transactions.
     pub(super) fn stuck(&self, member: &Member) -> Option<u32> {
         let seen = member.seen.as_ref()?;
         let stuck = |channel: &&Channel| !channel.applier_running && !channel.drained(&seen.executed);
@@ -292,16 +301,17 @@ impl Machine {
             return;
         };
         if self.record.message.is_empty() {
-            // Written down once: what follows differs by milliseconds.
+            // Persist only the first error. Later ones differ only in their timing.
             self.save_again_at.get_or_insert(gate.now);
         }
         self.record.message = format!("promotion of {winner}: {error}");
         let failures = self.members.get(&winner).map_or(0, |member| member.failures);
-        // An epoch that cannot be committed lacks ackers; an Unfence without an answer may have
-        // happened. Neither is a reason to make somebody else writable.
+        // A failed epoch write usually lacks semi-sync replicas, and an unanswered `Unfence` may have been applied.
+        // Neither justifies making another server writable.
         let keep = matches!(action, Action::WriteEpoch { .. } | Action::Unfence);
         if matches!(action, Action::WriteEpoch { .. }) {
-            // Whoever was left out while it was away is the acker that is missing.
+            // Retry the replicas that were skipped while unreachable: the epoch write may be waiting for an ACK from
+            // one of them.
             let others = self.members.iter_mut().filter(|(addr, _)| **addr != winner);
             others.for_each(|(_, member)| member.failures = 0);
         }
@@ -317,7 +327,7 @@ impl Machine {
         self.retry_at = gate.now.plus_ms(RETRY_MS / 3);
     }
 
-    /// Back to the fence, with one candidate less.
+    /// Excludes the chosen server and returns to the fencing stage.
     pub(super) fn reject_winner(&mut self, gate: Gate, reason: &str) {
         if let Some(winner) = self.record.new_primary.clone() {
             self.rejected.insert(winner, format!("it failed while it was promoted: {reason}"));
@@ -326,9 +336,10 @@ impl Machine {
         self.members.values_mut().for_each(Member::begin_anew);
     }
 
-    /// Leads clients to the new primary, again and again while that fails.
+    /// Routes writes to the new primary, and retries until that succeeds.
     pub(super) fn advance_routing(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
-        // Who takes over routes again.
+        // After a takeover the machine reenters the routing stage, and routes again even if the record has a routing
+        // time.
         let due = self.stage == Stage::Route || self.record.timings.routed.is_none();
         if due && !self.routing && gate.now >= self.route_at {
             self.routing = true;
@@ -337,8 +348,9 @@ impl Machine {
     }
 }
 
-/// Ends the waiting for acknowledgements on a replica. Where clients may be writing they are cut off
-/// first: switching semi-sync off would tell them that what nobody else has is done (M2).
+/// Returns the action that disables the source side of semi-sync on a replica. A writable server is fenced instead,
+/// which disconnects its clients first. Disabling semi-sync alone would confirm waiting commits that no other server
+/// has (M2).
 pub(super) fn source_side_off(seen: &Observation) -> Action {
     if seen.settings.writable() { Action::Fence } else { Action::SemiSyncSource { on: false, wait_count: 0 } }
 }

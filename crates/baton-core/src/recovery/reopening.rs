@@ -1,7 +1,7 @@
-//! The primary there was becomes the primary of the new reign itself: when a forced recovery comes to nothing
-//! after it was fenced (safety.md, "Failing over", 10), and when it came back and refuses writes.
+//! Makes the existing primary writable again, in a new epoch. This is needed when a recovery is aborted after fencing
+//! it (safety.md, "Failing over", 10), and when the primary comes back read-only.
 //!
-//! The same steps as for any new primary, in the same order, so that a leader that slept can do no harm.
+//! The steps and their order are those of a promotion, so a paused leader that resumes late can do no harm.
 
 use std::collections::BTreeSet;
 
@@ -24,22 +24,24 @@ use crate::{
     time::Mono,
 };
 
-/// How long it is tried, in milliseconds.
+/// Maximum time spent trying to make the primary writable, in milliseconds.
 const REOPEN_MS: u64 = 30_000;
-/// A primary that was presumed dead before is so again when it does not answer for this long, in milliseconds.
+/// Time without a response after which a primary that had come back is presumed dead again, in milliseconds.
 const SILENCE_MS: u64 = 3000;
 
 impl Machine {
-    /// Whether the primary there was is closed by this recovery alone, and can go on: one that was presumed dead, woke up and
-    /// was fenced must have all that the others have.
+    /// Checks whether an abort must make the old primary writable again, because this recovery made it read-only. A
+    /// primary that was presumed dead, came back and was fenced qualifies only if it has every transaction of the
+    /// replicas.
     pub(super) fn old_must_be_reopened(&self) -> bool {
         let fenced = |old: &Observation| self.old_woke || old.settings.offline_mode;
         let woke = || !self.old_refused && self.old_lacks_nothing().is_some_and(fenced);
         self.force.as_ref().map_or_else(woke, |force| force.touched)
     }
 
-    /// Whether that is so, it answered just now with all that it was ever seen to have, and enough replicas are there to
-    /// acknowledge for it: then nobody else is needed.
+    /// Checks whether an old primary that came back and was fenced by this recovery can remain the primary. A current
+    /// probe must show all its known transactions, enough replicas must be available to send it ACKs, and no chosen
+    /// server may have been written to.
     pub(super) fn old_can_go_on(&self, now: Mono) -> bool {
         let back = self.old_lacks_nothing().is_some_and(|old| now.since_ms(old.at) <= SHOWS_MS && self.is_whole(old));
         let acks = u32::try_from(self.stopped().len()).is_ok_and(|stopped| stopped >= self.record.wait_count);
@@ -54,7 +56,7 @@ impl Machine {
         if !reopens {
             self.record.timings.fenced = None;
         }
-        // Whoever executed this before may have come to the end.
+        // A previous executor may already have made the primary writable.
         let seen = self.old_lives.clone().filter(|_| reopens);
         let done = BTreeSet::new();
         let (step, error, silent_since, gone, told) = (Step::Open, None, None, false, false);
@@ -69,11 +71,13 @@ impl Machine {
         effects.push(Effect::Save);
     }
 
-    /// What a replica of a primary that is opened again still needs: it may have booted without replication, and then
-    /// it neither applies nor acknowledges. Only who is written down may acknowledge.
+    /// Returns the next action that a replica needs while its primary is made writable again. The replica may have
+    /// booted with replication stopped, so that it neither applies nor sends ACKs. Only replicas in the persisted
+    /// membership may send ACKs.
     pub(super) fn next_start(&self, addr: &ServerAddr) -> Option<(Action, u64)> {
         let seen = self.members.get(addr)?.seen.as_ref().filter(|_| self.policy.rests(addr).is_none())?;
-        // It would acknowledge for a server that was replaced: that it is stopped may be what fences that one.
+        // Do not start a receiver that points at another server. That may be a replaced primary, which only this
+        // stopped receiver keeps from confirming commits.
         if seen.channels.iter().any(|channel| channel.receiver == Receiver::Stopped && !self.is_fed(channel)) {
             return None;
         }
@@ -87,7 +91,8 @@ impl Machine {
         };
         let acknowledge = wish.then_some(Action::Acknowledge { on: listed == Some(true) });
         let idle = |channel: &Channel| !channel.applier_running && channel.applier_error.is_none();
-        // A person who asks for it may have stopped some on purpose: only who is to acknowledge is needed.
+        // In a recovery that a user requested, start only the semi-sync replicas. The user may have stopped the others
+        // on purpose.
         let acks = listed.unwrap_or(self.record.wait_count > 0 && seen.semi_sync.replica_enabled == Some(true));
         let start = acks || self.record.cause.reason.is_empty();
         let applier = (start && seen.channels.iter().any(idle)).then_some(Action::StartApplier);
@@ -96,7 +101,7 @@ impl Machine {
         due.into_iter().find(|action| !was(action)).map(|action| (action, ACTION_MS.saturating_mul(2)))
     }
 
-    /// Whether a channel leads to the primary: by UUID, else by address, as a snapshot resolves it.
+    /// Checks whether a channel's source is the primary: by UUID, or else by address, as the snapshot resolves sources.
     fn is_fed(&self, channel: &Channel) -> bool {
         let (uuid, source) = (channel.source_uuid.as_ref(), channel.source.as_ref());
         let others = uuid.is_some_and(|uuid| self.record.server_uuids.values().any(|known| known == uuid));
@@ -105,7 +110,8 @@ impl Machine {
         uuid.is_some() && uuid == self.record.old_primary_uuid.as_ref() || !others && named
     }
 
-    /// What has a receiver connect to the primary that does not for no reason of its own. A pod has another address by now.
+    /// Returns the action that reconnects a receiver to the primary: a repoint if the primary's pod has a new address,
+    /// or a start if the receiver is stopped without an error of its own.
     fn connects(&self, addr: &ServerAddr, channel: &Channel) -> Option<Action> {
         let old = &self.record.old_primary;
         match channel.source_uuid == self.record.old_primary_uuid && misses(addr, channel, old, &self.policy) {
@@ -114,15 +120,17 @@ impl Machine {
         }
     }
 
-    /// A look at another server, or at the primary itself, may tell that it is not to be opened after all.
+    /// Checks a new probe of any server for a reason not to make the primary writable, and records the first such
+    /// reason.
     pub(super) fn object(&mut self, server: &ServerAddr, seen: &Observation) {
         let Some(reopen) = self.reopen.as_ref().filter(|_| self.record.cause.reopens()) else { return };
-        // From the epoch on others may have what an older look at the primary does not show.
+        // From the epoch write on, replicas may have transactions that the last probe of the primary does not show.
         if !matches!(reopen.step, Step::Open | Step::Claim | Step::SemiSync) {
             return;
         }
         let primary = reopen.seen.as_ref().or(self.old.as_ref());
-        // Once the epoch was said there, an acker may have it while it still waits to be acknowledged.
+        // After an earlier attempt at the epoch write, a semi-sync replica may have that row while the primary still
+        // waits for the ACK. Ignore the primary's own transactions then.
         let waits = |primary: &Observation, set: GtidSet| match reopen.told {
             true => set.subtract(&set.of_source(&primary.identity.uuid)),
             false => set,
@@ -166,7 +174,7 @@ impl Machine {
             return;
         }
         if reopen.step != Step::Open && !opened {
-            // Only now can they connect; the epoch may need their acknowledgements.
+            // Replicas can connect only now that `offline_mode` is off. The epoch write may need their ACKs.
             self.start_held(gate, effects);
         }
         if self.busy.contains_key(&old) {
@@ -176,7 +184,8 @@ impl Machine {
             self.reopened(reopen.phase, gate, effects);
             return;
         }
-        // Whoever cannot reach it would believe that.
+        // Wait until the persisted record no longer states that the old primary is fenced or dead. A next executor that
+        // cannot reach it would rely on that and promote a second writable server.
         let believed = self.closed_stored && holds(Rule::TakenBackFirst);
         if reopen.step == Step::Claim && believed && !self.record.cause.reopens() {
             return;
@@ -201,7 +210,8 @@ impl Machine {
         self.act(gate, &old, action, budget_ms.min(sure_ms), effects);
     }
 
-    /// An action on the old primary ended while it is opened again: on to the next, or again from the claim.
+    /// Handles the result of an action on the primary: advances to the next step or, after an error, restarts from the
+    /// promotion lock.
     pub(super) fn reopen_acted(
         &mut self,
         gate: Gate,
@@ -218,7 +228,8 @@ impl Machine {
             (Action::Claim { .. } | Action::SemiSyncSource { .. } | Action::LosslessSemiSync { .. }, None) => {
                 Step::Epoch
             }
-            // Without the privilege the row is left out; the claim has stopped lower epochs all the same.
+            // The server may reject the epoch row, for example for a missing privilege. Continue without it: taking the
+            // promotion lock has already ended the sessions of lower epochs.
             (Action::WriteEpoch { .. }, None | Some(ActionError::Refused { .. })) => Step::Unfence,
             (_, None) => reopen.step,
             (Action::SetReadOnly | Action::Fence, Some(_)) => Step::Open,
@@ -234,7 +245,7 @@ impl Machine {
         }
     }
 
-    /// Switches on what its commits wait for.
+    /// Returns the action that enables the source side of semi-sync on the primary.
     fn waits(&self) -> Action {
         match &self.kept {
             Some(kept) => Action::LosslessSemiSync { acks: kept.acks, on: true },
@@ -242,7 +253,7 @@ impl Machine {
         }
     }
 
-    /// It accepts writes; its replicas follow it again, and that is the end.
+    /// Moves on to restarting the replicas, now that the primary is writable. That ends the recovery.
     fn reopened(&mut self, phase: Phase, gate: Gate, effects: &mut Vec<Effect>) {
         if phase == Phase::Succeeded {
             self.record.new_primary = Some(self.record.old_primary.clone());
@@ -253,7 +264,7 @@ impl Machine {
     }
 }
 
-/// Whether a receiver is stopped, and for no reason of its own.
+/// Checks whether a receiver is stopped and has no error other than a connection failure.
 fn rests(channel: &Channel) -> bool {
     let reason = channel.receiver_error.as_ref().is_some_and(|error| !no_connection(error));
     channel.receiver == Receiver::Stopped && !reason
@@ -270,7 +281,8 @@ mod tests {
         time::Mono,
     };
 
-    /// An acker has the epoch before the primary shows it; what else it has more speaks against opening the primary.
+    /// A semi-sync replica has the epoch row before the primary shows it as executed. Any other additional transaction
+    /// keeps the primary read-only.
     #[test]
     fn an_epoch_that_waits_is_no_objection() {
         let mut cluster = Cluster::primary_and_replicas(2);

@@ -1,8 +1,8 @@
-//! The end without a promotion: what was stopped is started again towards the old primary, and what had
-//! been moved already is moved back (safety.md, "Failing over", 10).
+//! Rollback of an aborted recovery: restarts the stopped receivers, and repoints replicas back to the old primary
+//! (safety.md, "Failing over", 10).
 //!
-//! The record is finished only then: a leader that dies in between leaves an unfinished one, and the
-//! next leader comes to the same end.
+//! The record is finished only after the rollback. If the leader fails partway, the next leader finds an unfinished
+//! record and reaches the same result.
 
 use super::{
     Phase, Recovery, StepRecord,
@@ -20,12 +20,14 @@ use crate::{
 };
 
 impl Machine {
-    /// Gives up for `reason`; `phase` is what the record ends as. Not while clients may have written to a
-    /// server that was chosen: it is waited for, and then it may be chosen again.
+    /// Aborts the recovery for `reason`, with `phase` as the final phase of the record.
+    ///
+    /// If clients may have written to a chosen server, the recovery is marked as blocked instead. It waits for that
+    /// server, which may then be chosen again.
     pub(super) fn give_up(&mut self, phase: Phase, reason: String, gate: Gate, effects: &mut Vec<Effect>) {
         let fences = self.busy.get(&self.record.old_primary).is_some_and(|(action, _)| *action == Action::Fence);
         if fences && self.force.is_none() {
-            // What comes of it tells whether that one is to be opened again.
+            // Wait for the fence in flight. Its result determines whether the old primary must be made writable again.
             return;
         }
         if !self.untouched() && holds(Rule::OpenedStays) {
@@ -37,7 +39,7 @@ impl Machine {
                 effects.push(Effect::Save);
             }
             if gate.now >= self.retry_at {
-                // Whoever answers again is stopped, and may be chosen.
+                // Stop any replica that responds again, so that it can be chosen.
                 self.stop_receivers(gate, effects);
             }
             return;
@@ -46,13 +48,15 @@ impl Machine {
         let begun = self.has_begun();
         for member in self.members.values_mut() {
             member.failures = 0;
-            // It was moved under a server that was chosen, and has nothing of its own from there.
+            // Repoint back the replicas that were moved to a chosen server, as long as that server cannot have written
+            // anything.
             member.held |= (member.follows || member.may_stay || member.moved) && !begun;
         }
         if self.old_must_be_reopened() {
             self.enter_reopening(phase, gate, effects);
         } else {
-            // Whoever executed this before may have written down a choice.
+            // A previous executor may have persisted a choice. Clear it for a switchover that is aborted before the
+            // point of no return.
             self.record.new_primary =
                 self.record.new_primary.take().filter(|_| begun || !self.record.cause.hands_over());
             self.enter_restoring(phase, gate, effects);
@@ -64,7 +68,8 @@ impl Machine {
         self.advance_restoring(phase, gate, effects);
     }
 
-    /// Leads clients back to the old primary as soon as it accepts writes: a replica that hangs may hold up the rest for seconds.
+    /// Routes clients back to the old primary as soon as it is writable, because a hung replica can delay the rest of
+    /// the rollback for seconds.
     fn lead_back(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let opened = || self.reopen.as_ref().and_then(|reopen| reopen.seen.as_ref());
         let lives = self.old_lives.as_ref().filter(|old| self.is_whole(old));
@@ -75,12 +80,13 @@ impl Machine {
         }
     }
 
-    /// Whether clients were to be led there because it was given up.
+    /// Checks whether a routing result for `to` belongs to the rollback.
     pub(super) fn leads_back(&self, to: &ServerAddr) -> bool {
         matches!(self.stage, Stage::Restore(_) | Stage::Done) && *to == self.record.old_primary
     }
 
-    /// The record says why it was given up, and nothing else.
+    /// Handles the result of routing back. A failure is retried and not put in the record's message, which keeps the
+    /// reason for the abort.
     pub(super) fn on_led_back(&mut self, gate: Gate, done: bool) {
         (self.routing, self.led_back) = (false, done);
         if !done {
@@ -88,7 +94,7 @@ impl Machine {
         }
     }
 
-    /// Starts the receivers that this recovery may have stopped and that are not being worked on.
+    /// Starts the next restoring action on each idle replica whose receivers this recovery may have stopped.
     pub(super) fn start_held(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
         let held = self.members.iter().filter(|(_, member)| member.held && member.failures < FAILURES_MAX);
         let held: Vec<_> = held.map(|(addr, _)| addr.clone()).collect();
@@ -101,18 +107,23 @@ impl Machine {
         }
     }
 
-    /// Whether a server replicates from one that the old primary was to be replaced by.
+    /// Checks whether a server replicates from another replica of the old primary, which means that it was repointed to
+    /// a candidate.
     pub(super) fn is_moved(&self, seen: &Observation) -> bool {
         let mut sources = seen.channels.iter().filter_map(|channel| channel.source.as_ref());
         sources.any(|source| self.members.contains_key(source))
     }
 
-    /// A replica that had been moved under a server that was chosen is moved back, unless it has something
-    /// that the old primary may lack; any other has its source still. Only what is stopped can get no more.
+    /// Returns the next action that restores a replica.
+    ///
+    /// A replica that was repointed to a chosen server is repointed back, unless it has transactions that the old
+    /// primary may lack. Its receiver is stopped first, so that its GTID set cannot grow after that check. Any other
+    /// replica still has its source, and only needs to be started.
     fn way_back(&self, addr: &ServerAddr) -> (Action, u64) {
         let member = self.members.get(addr);
         let seen = member.and_then(|member| member.seen.as_ref());
-        // Its commits were to wait already, and now its applier would. Where an epoch may wait that would let it pass.
+        // The promotion enabled the source side of semi-sync, which would now block the applier (M10). Leave it on if
+        // an epoch write may be waiting, because disabling it would commit that row (M2).
         let waits = seen.filter(|seen| source_side_on(seen) && !seen.settings.writable() && !self.said_epoch(addr));
         if let Some(seen) = waits {
             return (source_side_off(seen), ACTION_MS);
@@ -129,14 +140,15 @@ impl Machine {
             return (Action::StopReceiver, ACTION_MS);
         }
         let acks = self.record.wait_count > 0 && self.durability.ackers.contains(addr);
-        // It may have begun to for the one that was chosen: who begins next would not know of it.
+        // If Baton manages semi-sync, restore the recorded setting. The replica may have been enabled for the chosen
+        // server, and the next recovery would not count it.
         let semi_sync = if self.policy.semi_sync.is_some() { Some(acks) } else { acks.then_some(true) };
         let source = self.record.old_primary.clone();
         (Action::Repoint { source, semi_sync }, ACTION_MS.saturating_mul(2))
     }
 
-    /// Whether a server asks for another one where that was before its pod was made anew, while the old primary answers and it can be led
-    /// there at once.
+    /// Checks whether a replica still points at the former address of another replica's recreated pod, and can be
+    /// repointed right away because the old primary responds.
     fn is_astray(&self, seen: &Observation) -> bool {
         let [channel] = &seen.channels[..] else { return false };
         let back = self.old_lives.is_some() || self.reopen.as_ref().is_some_and(|reopen| reopen.seen.is_some());
@@ -145,22 +157,26 @@ impl Machine {
         back && keeps && channel.receiver != Receiver::Running && channel.source.as_ref().is_some_and(left)
     }
 
-    /// Whether this recovery may have written its epoch to a server, whoever executed it.
+    /// Checks whether any executor of this recovery may have sent the epoch write to a server.
     fn said_epoch(&self, addr: &ServerAddr) -> bool {
         let may = [Action::WRITE_EPOCH, Recovery::LEFT];
         let said = |step: &StepRecord| step.server == *addr && may.contains(&&*step.step);
         self.record.steps.iter().any(said) || self.members.get(addr).is_some_and(|it| it.reigned || it.opened)
     }
 
-    /// Whether the applier of a server was stopped for good, as it was to become the primary.
+    /// Checks whether a server's applier is stopped because its promotion stopped it.
     fn applier_rests(&self, addr: &ServerAddr) -> bool {
         let seen = self.members.get(addr).and_then(|member| member.seen.as_ref());
         let idle = |channel: &Channel| !channel.applier_running && channel.applier_error.is_none();
         seen.is_some_and(|seen| seen.channels.iter().any(idle)) && self.said_epoch(addr)
     }
 
-    /// A receiver was started, and what it showed then: nobody had known that the replica had been moved. Or it was
-    /// moved for a while only, to catch up; or that was under way when the recovery was given up.
+    /// Marks a replica as still to be restored if a successful action shows that it does not replicate from the old
+    /// primary. There are three cases:
+    ///
+    /// - The probe after starting its receiver reveals that it had been repointed.
+    /// - It was repointed temporarily, to catch up.
+    /// - A repoint that was in flight when the recovery was aborted has completed.
     pub(super) fn moved_after_all(&mut self, addr: &ServerAddr, action: &Action, done: bool) {
         let from = self.catch_up.as_ref().map(|catch_up| &catch_up.from);
         let late = matches!(self.stage, Stage::Reopen | Stage::Restore(_)) && !self.has_begun();
@@ -172,17 +188,17 @@ impl Machine {
                 _ => false,
             };
         if let Some(member) = self.members.get_mut(addr).filter(|_| back) {
-            // It receives again.
+            // After a repoint that completes during the rollback, the receiver is running again.
             (member.held, member.stopped) = (true, member.stopped && !late);
         }
     }
 
-    /// What a server has that neither the old primary wrote nor was seen on it.
+    /// Returns the transactions of a server that neither originated on the old primary nor were seen on it.
     fn strays(&self, seen: &Observation) -> GtidSet {
         let total = seen.total();
         let old_uuid = self.record.old_primary_uuid.as_deref().unwrap_or_default();
         let old = self.old_lives.as_ref().or(self.old.as_ref());
-        // One that is back may have lost some of what it had.
+        // An old primary that is writable again may have lost transactions, so use only its current set.
         let lost = self.old_lives.is_some();
         let recorded = self.record.old_primary_set.as_ref().filter(|_| !lost);
         let closed = self.force.as_ref().and_then(|force| force.after.as_ref()).filter(|_| !lost);

@@ -1,8 +1,8 @@
-//! Where a recovery is; finer than the phase that is recorded.
+//! In-memory stages of a recovery, which are more detailed than the persisted phase.
 
 use super::Phase;
 
-/// What the machine is waiting for; finer than the recorded phase.
+/// Current stage of the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     Begin,
@@ -10,26 +10,26 @@ pub(super) enum Stage {
     Promote,
     Route,
     Complete,
-    /// The record is being left to a Job.
+    /// The record is being handed off to a Job.
     Leave,
-    /// Nobody is promoted: what was stopped is started again.
+    /// Stopped receivers are being restarted, without a promotion. The record then ends in this phase.
     Restore(Phase),
-    /// Before that, the old primary is opened again.
+    /// The old primary is being made writable again. `Restore` follows.
     Reopen,
     Done,
 }
 
-/// Where the winner's promotion is.
+/// Next step in the promotion of the chosen server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Winner {
-    /// Relay logs are being applied.
+    /// Apply the relay log.
     Drain,
-    /// The claim is to be taken.
+    /// Take the promotion lock.
     Claim,
-    /// Semi-sync is to be switched on.
+    /// Enable the source side of semi-sync.
     SemiSync,
-    /// The epoch is to be written.
+    /// Write the epoch row.
     Epoch,
-    /// Clients are to be let in.
+    /// Make the server writable for clients.
     Unfence,
 }

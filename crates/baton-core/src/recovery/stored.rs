@@ -1,19 +1,20 @@
-//! What others do by a record once it is written.
+//! The facts in a persisted record that other executors act on.
 
 use super::Recovery;
 use crate::id::ServerAddr;
 
-/// What whoever carries a stored recovery on relies on.
+/// Facts that an executor relies on when it resumes a recovery from its record.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Stored {
-    /// The new primary that it names.
+    /// New primary named in the record.
     pub choice: Option<ServerAddr>,
-    /// That the old primary accepts no writes, though it may not answer.
+    /// Whether the record states that the old primary is fenced or dead. An executor that cannot reach it then assumes
+    /// that it accepts no writes.
     pub closed: bool,
 }
 
 impl Recovery {
-    /// What others rely on once this is written.
+    /// Returns the facts that other executors will rely on once this record is persisted.
     #[must_use]
     pub fn stored(&self) -> Stored {
         let closed = self.old_primary_dead || self.timings.fenced.is_some();

@@ -1,5 +1,5 @@
-//! Which replicas acknowledge: those that could become primary, such that any that a commit waits for
-//! are in as many zones as the owner wants.
+//! Selection of the semi-sync replicas. They must be promotable, and any W of them together with the primary must span
+//! the configured number of zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,40 +11,41 @@ use crate::{
     snapshot::{ServerState, Snapshot},
 };
 
-/// Priority of a server whose query tells none; higher goes first, 0 never acknowledges.
+/// Semi-sync priority of a server whose query returns none. Higher priorities are selected first, and 0 is never
+/// selected.
 const PRIORITY: u32 = 1;
 
-/// Why the owner's wish cannot be met.
+/// Reason why the semi-sync settings in the spec cannot be met.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unmet {
-    /// A server of this version waits for one acknowledgement at most.
+    /// The primary's version can wait for only one ACK.
     #[error("{0} cannot wait for more than one acknowledgement")]
     OneAckOnly(ServerAddr),
-    /// Zones cannot be counted.
+    /// The primary's zone is unknown, so zones cannot be counted.
     #[error("the zone of the primary {0} is not known")]
     ZoneUnknown(ServerAddr),
-    /// Too few replicas.
+    /// Too few replicas can send ACKs.
     #[error("{acks} replicas must acknowledge, {can} can")]
     TooFew {
-        /// How many can.
+        /// Number of replicas that can send ACKs.
         can: usize,
-        /// How many have to.
+        /// Number of ACKs required.
         acks: u32,
     },
-    /// Enough replicas, in too few zones.
+    /// There are enough replicas, but in too few zones.
     #[error(
         "no {acks} replicas are where any {acks} of those that acknowledge are, with the primary, in {zones} zones"
     )]
     TooFewZones {
-        /// Acknowledgements.
+        /// Number of ACKs required.
         acks: u32,
-        /// Zones.
+        /// Number of zones required.
         zones: u32,
     },
 }
 
 impl Unmet {
-    /// One word for conditions.
+    /// Returns the reason to use in a status condition.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
@@ -55,24 +56,25 @@ impl Unmet {
         }
     }
 
-    /// Whether more or other replicas would not help.
+    /// Checks whether the problem is with the primary, so that more or different replicas would not help.
     #[must_use]
     pub fn hopeless(&self) -> bool {
         matches!(self, Self::OneAckOnly(_) | Self::ZoneUnknown(_))
     }
 }
 
-/// Who is to acknowledge.
+/// Result of selecting the semi-sync replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Choice {
-    /// These; fewer than needed when the wish is not met.
+    /// Selected replicas. There may be too few if `unmet` is set.
     pub ackers: BTreeSet<ServerAddr>,
-    /// Why the wish is not met.
+    /// Reason why the spec cannot be met, if any.
     pub unmet: Option<Unmet>,
 }
 
-/// Why a replica must not acknowledge; `None`: it may. What it has could not be promoted, or not be found
-/// any more.
+/// Returns why a replica must not be a semi-sync replica, or `None` if it may be one.
+///
+/// An ACK is worthless if the replica cannot be promoted or may lose the transaction.
 #[must_use]
 pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Option<&'static str> {
     let channel = seen.channels.first();
@@ -93,7 +95,7 @@ pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Opti
     }
 }
 
-/// Who acknowledges for `source` now, as far as it answers.
+/// Returns the reachable replicas that currently send ACKs to `source`.
 #[must_use]
 pub fn below(snapshot: &Snapshot, source: &ServerAddr) -> BTreeSet<ServerAddr> {
     let acks = |state: &ServerState| state.answering().is_some_and(|seen| seen.semi_sync.acknowledges());
@@ -101,7 +103,8 @@ pub fn below(snapshot: &Snapshot, source: &ServerAddr) -> BTreeSet<ServerAddr> {
     replicas.map(|(addr, _)| addr.clone()).collect()
 }
 
-/// Chooses among `replicas`; who is in `kept` stays rather than somebody of the same rank comes.
+/// Selects the semi-sync replicas of `source` from `replicas`. Among replicas of equal rank, those in `kept` are
+/// preferred.
 #[must_use]
 pub fn choose(
     (source, seen): (&ServerAddr, &Observation),
@@ -146,8 +149,11 @@ pub fn choose(
     Choice { ackers: chosen.into_iter().map(|seat| seat.addr.clone()).collect(), unmet }
 }
 
-/// Whether the primary and any `acks` of the ackers in these zones are in enough zones. The worst choice
-/// is everybody in the primary's zone `own` first, then whole zones, the fullest first.
+/// Checks whether the primary and any `wish.acks` of the semi-sync replicas span enough zones. `ackers` yields each
+/// replica's zone.
+///
+/// The worst case takes its ACKs first from the primary's zone `own`, and then from whole zones in order of decreasing
+/// size.
 #[must_use]
 pub fn cover<'a>(ackers: impl Iterator<Item = Option<&'a str>>, own: Option<&str>, wish: SemiSync) -> bool {
     if wish.zones <= 1 {
@@ -164,14 +170,14 @@ pub fn cover<'a>(ackers: impl Iterator<Item = Option<&'a str>>, own: Option<&str
     at_home.saturating_add(fullest.into_iter().rev().take(few).sum()) < wish.acks
 }
 
-/// A replica that may acknowledge.
+/// A replica that is eligible to send ACKs.
 struct Seat<'a> {
     addr: &'a ServerAddr,
     rank: Rank<'a>,
     zone: Option<String>,
 }
 
-/// Best first: priority (inverted), promotion rule, who does already, address.
+/// Sort key, best first: priority (inverted), promotion rule, already a semi-sync replica, address.
 type Rank<'a> = (u32, PromotionRule, bool, &'a ServerAddr);
 
 fn rank<'a>(addr: &'a ServerAddr, seen: &Observation, kept: &BTreeSet<ServerAddr>, policy: &Policy) -> Rank<'a> {
@@ -179,8 +185,8 @@ fn rank<'a>(addr: &'a ServerAddr, seen: &Observation, kept: &BTreeSet<ServerAddr
     (u32::MAX - priority, candidate::rule_of(addr, seen, policy), !kept.contains(addr), addr)
 }
 
-/// Orders such that zones fill up evenly, the primary's last: then the first that fit are the most that
-/// can be.
+/// Sorts the replicas round-robin by zone, with the primary's zone last. Greedy selection in this order then yields the
+/// largest valid set.
 fn spread(seats: &mut [Seat<'_>], own: Option<&str>) {
     let mut filled = BTreeMap::<Option<String>, usize>::new();
     let mut level = |zone: &Option<String>| {

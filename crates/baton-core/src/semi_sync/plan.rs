@@ -1,8 +1,8 @@
-//! What is due so that the wish holds. Level-triggered: one look at everything gives at most one action
-//! per server, and the next look shows what it did.
+//! Plans the actions that bring semi-sync in line with the spec. Planning is level-triggered: each snapshot yields at
+//! most one action per server, and the next snapshot shows the result.
 //!
-//! The order keeps two promises. Who may acknowledge is written down before it does. And a primary is
-//! never made to wait for ackers that are not attached.
+//! The order keeps two invariants. A replica is added to the persisted membership before it may send ACKs. The primary
+//! is never configured to wait for more semi-sync replicas than are connected.
 
 use std::collections::BTreeSet;
 
@@ -23,21 +23,22 @@ use crate::{
     version::Flavor,
 };
 
-/// How long commits hang before the ackers that seem well are made to connect anew, in milliseconds.
+/// Time for which commits must hang before apparently healthy semi-sync replicas are reconnected, in milliseconds.
 const STUCK_MS: u64 = 1000;
-/// How long a process that begins waits for its first look at each server, in milliseconds.
+/// Time for which a starting operator waits for the first probe of every server, in milliseconds.
 const FIRST_LOOKS_MS: u64 = 2000;
 
-/// What is due.
+/// Changes needed to bring semi-sync in line with the spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
-    /// To be written down, in place of what is.
+    /// Membership to persist in place of the current one.
     pub record: Option<Membership>,
-    /// To be done, at most one action per server.
+    /// Actions to run, at most one per server.
     pub duties: Vec<Duty>,
 }
 
-/// Works out what is due; nothing where the owner does not want it kept, and nothing on any server while nobody writes.
+/// Computes the plan. It is empty if Baton does not manage semi-sync, and has no actions while the primary is not
+/// writable.
 #[must_use]
 pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
     let Some(scene) = Scene::of(snapshot, policy).filter(|_| !is_starting(snapshot)) else { return Plan::default() };
@@ -63,18 +64,23 @@ pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
     Plan { record: (waits || written.is_none()).then_some(to_write), duties }
 }
 
-/// Whether the first looks are still under way: another replica would take the place of an acker that answers a moment later.
+/// Checks whether the first probes are still pending. Planning now could replace a semi-sync replica that responds a
+/// moment later.
 fn is_starting(snapshot: &Snapshot) -> bool {
     let unknown = snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
     unknown && snapshot.at.since_ms(snapshot.watching_since) < FIRST_LOOKS_MS
 }
 
-/// What is to be written down before a primary that refuses writes can be opened, where too few of its ackers are left below it.
-/// Nobody is struck out: only the primary's next commits show who has all that those had acknowledged.
+/// Returns a membership with additional replicas, if a read-only primary has too few semi-sync replicas left to be made
+/// writable again.
+///
+/// No member is removed: only the primary's next commits show which replicas have everything that the old members
+/// acknowledged.
 fn stand_ins(scene: &Scene<'_>) -> Option<Membership> {
     let opens = scene.policy.failover.read_only == Mode::Automatic && !scene.policy.maintenance.contains(scene.primary);
     let known = scene.recorded().filter(|_| opens)?;
-    // A stand-in would be taken to have what one had acknowledged that does not answer.
+    // Every member must be reachable. Otherwise a substitute would be assumed to have commits that only the unreachable
+    // member acknowledged.
     let answers = |addr: &ServerAddr| scene.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
     let below = scene.answering().filter(|(addr, _)| known.ackers.contains(addr)).count();
     if !known.ackers.iter().all(answers) || scene.enough(below) {
@@ -88,8 +94,8 @@ fn stand_ins(scene: &Scene<'_>) -> Option<Membership> {
     (more != *known).then_some(more)
 }
 
-/// What has to be written down: whoever is to acknowledge, and whoever did and is not known to have
-/// stopped.
+/// Returns the membership to persist: the `wanted` replicas, and every previous member that is not proven to have
+/// stopped sending ACKs.
 fn record(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
     let known = scene.recorded();
     let may_still = |addr: &&ServerAddr| {
@@ -97,12 +103,15 @@ fn record(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
         let semi_sync = state.answering().map(|seen| &seen.semi_sync);
         let begins = scene.snapshot.ledger.may_begin(addr, state.last.as_ref().map(Observation::began));
         let shows = semi_sync.is_none_or(|seen| seen.replica_active || seen.replica_enabled == Some(true));
-        // Nobody asks it in a failover then. A primary of MariaDB does not tell either what was acknowledged there.
+        // Keep a member until others have its transactions if it no longer replicates from the primary, because a
+        // failover would not consult it. On MariaDB this applies to every member, because the primary's position does
+        // not show which commits were confirmed.
         let told = scene.is_direct(addr) && scene.seen.identity.version.flavor == Flavor::MySql;
         let alone = !told && !scene.copied(state, wanted);
         *addr != scene.primary && (begins || alone || shows && !scene.has_left(state))
     };
-    // Whom a failover has attached may be away before anything is written down about the new primary.
+    // A semi-sync replica attached by a failover may become unreachable before the new primary has a persisted
+    // membership.
     let away = scene.away_ackers().filter(|_| known.is_none());
     let before = known.iter().flat_map(|known| &known.ackers).chain(away).filter(may_still);
     let ackers: BTreeSet<_> = wanted.iter().chain(before).cloned().collect();
@@ -118,7 +127,8 @@ fn record(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
     }
 }
 
-/// Acknowledgements to be written down: fewer before the primary waits for fewer, more when it does.
+/// Returns the wait count to persist. It is lowered before the primary's setting and raised after it, so it never
+/// exceeds the real one.
 fn acks(scene: &Scene<'_>, known: Option<&Membership>) -> u32 {
     let waits = scene.seen.semi_sync.source.as_ref().filter(|source| source.enabled).map(|source| source.wait_count);
     let wish = scene.wish.acks;
@@ -141,7 +151,7 @@ fn replica(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, 
         let acks = enabled == Some(true) || seen.semi_sync.replica_active;
         let waits = scene.seen.semi_sync.source.as_ref().filter(|source| source.enabled);
         let spared = waits.is_none_or(|source| scene.enough(attached) && at_least(attached, source.wait_count));
-        // Whoever promoted it later would have to load what is missing.
+        // Load missing plugins now, so that a later promotion of this replica does not have to.
         let bare = enabled.is_none() || seen.semi_sync.source.is_none();
         return match () {
             () if acks && spared => duty(Action::Acknowledge { on: false }, "it is not to acknowledge"),
@@ -160,7 +170,7 @@ fn replica(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, 
             duty(Action::Acknowledge { on: true }, "commits wait, and its acknowledgements do not arrive")
         }
         Some(true) if receives => seen.semi_sync.source.is_none().then(|| load(addr)).flatten(),
-        // Whoever stopped it may have had a reason, until it is missed.
+        // The receiver may have been stopped on purpose. Leave it stopped until its ACKs are needed.
         Some(true) if scene.enough(attached) && !runs(seen) => None,
         Some(true) => duty(Action::Acknowledge { on: true }, "it is to acknowledge and does not"),
     }
@@ -179,7 +189,7 @@ fn load(addr: &ServerAddr) -> Option<Duty> {
     Some(Duty { server: addr.clone(), action: Action::LoadSemiSync, reason })
 }
 
-/// What is due at the primary.
+/// Returns the action needed on the primary, if any.
 fn source(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<Duty> {
     let semi_sync = &scene.seen.semi_sync;
     let duty = |action, reason| Some(Duty { server: scene.primary.clone(), action, reason });
@@ -192,7 +202,8 @@ fn source(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<Duty> {
     match (lasts && waits, ready) {
         (true, _) => semi_sync.replica_enabled.is_none().then(|| load(scene.primary)).flatten(),
         (false, true) => duty(Action::LosslessSemiSync { acks, on: true }, "semi-sync is not set as it is to be kept"),
-        // What would only let commits pass unacknowledged is mended at once.
+        // Fix the timeout and the wait point even with too few replicas connected, because they let commits through
+        // without an ACK.
         (false, false) if found.enabled && !lasts => {
             duty(Action::LosslessSemiSync { acks, on: false }, "semi-sync could fall back to asynchronous")
         }

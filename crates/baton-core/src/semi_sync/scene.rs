@@ -1,4 +1,5 @@
-//! The primary and its replicas with an eye on acknowledgements: who could, who does, who is written down.
+//! A semi-sync view of the cluster: which replicas could send ACKs, which do, and which are in the persisted
+//! membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +14,11 @@ use crate::{
     snapshot::{ServerState, Snapshot},
 };
 
-/// How long an acker may be away before another one takes its place, in milliseconds: longer than a
-/// restart. When commits would wait, nobody is waited for.
+/// Time for which a semi-sync replica may be unreachable before another replaces it, in milliseconds. It is longer than
+/// a restart. If commits would block, the replica is replaced immediately.
 const AWAY_MS: u64 = 30_000;
 
-/// What is decided about acknowledgements is decided on this.
+/// Inputs of all semi-sync decisions.
 pub(super) struct Scene<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) policy: &'a Policy,
@@ -27,24 +28,24 @@ pub(super) struct Scene<'a> {
 }
 
 impl<'a> Scene<'a> {
-    /// `None`: the owner does not want it, or the primary does not answer.
+    /// Returns `None` if Baton does not manage semi-sync, or if the primary is unknown or unreachable.
     pub(super) fn of(snapshot: &'a Snapshot, policy: &'a Policy) -> Option<Self> {
         let primary = snapshot.primary.as_ref()?;
         let seen = snapshot.servers.get(primary)?.answering()?;
         Some(Self { snapshot, policy, wish: policy.semi_sync?, primary, seen })
     }
 
-    /// What is written down about this primary.
+    /// Returns the persisted membership, if it belongs to the current primary.
     pub(super) fn recorded(&self) -> Option<&'a Membership> {
         self.snapshot.ledger.newest().filter(|known| known.source == *self.primary)
     }
 
-    /// Direct replicas that answer.
+    /// Returns the reachable direct replicas.
     pub(super) fn answering(&self) -> impl Iterator<Item = (&'a ServerAddr, &'a Observation)> {
         self.replicas().filter_map(|(addr, state)| Some((addr, state.answering()?)))
     }
 
-    /// Direct replicas that do not answer, and acknowledged when they were last seen.
+    /// Returns the unreachable direct replicas that were semi-sync replicas at their last probe.
     pub(super) fn away_ackers(&self) -> impl Iterator<Item = &'a ServerAddr> {
         let acked = |state: &ServerState| state.last.as_ref().is_some_and(|seen| seen.semi_sync.acknowledges());
         self.replicas().filter(move |(_, state)| state.answering().is_none() && acked(state)).map(|(addr, _)| addr)
@@ -55,7 +56,7 @@ impl<'a> Scene<'a> {
         self.snapshot.replicas_of(primary).into_iter()
     }
 
-    /// Whether a replica acknowledges, as it shows itself.
+    /// Checks whether a replica's own probe shows that it sends ACKs to the primary.
     pub(super) fn acknowledges(&self, seen: &Observation) -> bool {
         seen.semi_sync.replica_active && self.receives(seen)
     }
@@ -67,8 +68,8 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Those of `ackers` who acknowledge: as they show themselves, and by the primary's word where it
-    /// names its ackers.
+    /// Counts the servers in `ackers` that send ACKs according to their own probes. If the primary lists its semi-sync
+    /// replicas, they must be on that list too.
     pub(super) fn attached<'b>(&self, ackers: impl IntoIterator<Item = &'b ServerAddr>) -> usize {
         let named = self.seen.semi_sync.source.as_ref().and_then(|source| source.replicas.as_ref());
         let attached = |addr: &&ServerAddr| {
@@ -80,12 +81,13 @@ impl<'a> Scene<'a> {
         ackers.into_iter().filter(attached).count()
     }
 
-    /// Whether a number of ackers is as many as a commit is to wait for.
+    /// Checks whether `count` replicas can send as many ACKs as the spec requires.
     pub(super) fn enough(&self, count: usize) -> bool {
         u32::try_from(count).unwrap_or(u32::MAX) >= self.wish.acks
     }
 
-    /// Who is to acknowledge: whoever does or is written down stays, unless commits would wait.
+    /// Selects the semi-sync replicas. Current and persisted ones are kept, even while briefly unreachable, unless
+    /// commits would block.
     pub(super) fn choice(&self) -> Choice {
         let kept: BTreeSet<_> = match self.recorded() {
             Some(known) => known.ackers.clone(),
@@ -118,41 +120,42 @@ impl<'a> Scene<'a> {
         choose((self.primary, self.seen), &may, kept, self.policy, self.wish)
     }
 
-    /// Whether any of `ackers` that a commit waits for are in enough zones.
+    /// Checks whether the primary and any W of `ackers` span the required number of zones.
     pub(super) fn covered(&self, ackers: &BTreeSet<ServerAddr>) -> bool {
         let zone = |addr: &ServerAddr| candidate::facts_of(addr, self.snapshot.last(addr), self.policy).zone;
         let zones: Vec<_> = ackers.iter().map(zone).collect();
         cover(zones.iter().map(Option::as_deref), zone(self.primary).as_deref(), self.wish)
     }
 
-    /// Replicas that acknowledge, or would with their next connection, and are not to.
+    /// Returns the replicas outside `wanted` that send ACKs, or would after reconnecting.
     pub(super) fn strays(&self, wanted: &BTreeSet<ServerAddr>) -> Vec<(&'a ServerAddr, &'a Observation)> {
         let acks = |seen: &Observation| seen.semi_sync.replica_active || seen.semi_sync.replica_enabled == Some(true);
         let stray = |(addr, seen): &(&ServerAddr, &Observation)| !wanted.contains(*addr) && acks(seen);
         self.answering().filter(stray).collect()
     }
 
-    /// Why a stray is one.
+    /// Returns why a replica should not be sending ACKs.
     pub(super) fn why_stray(&self, addr: &ServerAddr, seen: &Observation) -> &'static str {
         let errant = self.errant(addr).then_some("it has transactions that the primary lacks");
         exclusion(addr, seen, self.policy).or(errant).unwrap_or("enough others do")
     }
 
-    /// Whether a server replicates from the primary, or did when it was last seen.
+    /// Checks whether a server replicated directly from the primary at its last probe.
     pub(super) fn is_direct(&self, server: &ServerAddr) -> bool {
         self.replicas().any(|(addr, _)| addr == server)
     }
 
-    /// Whether a server that acknowledged can do so no more, though it is switched on: it answers, and replicates from
-    /// nobody or from another replica.
+    /// Checks whether a server can no longer send ACKs to the primary, even with semi-sync enabled: it is reachable,
+    /// and has no source or replicates from another replica of the primary.
     pub(super) fn has_left(&self, state: &ServerState) -> bool {
-        // One that follows somebody else may be brought back at any moment, switched on as it is.
+        // Any other source does not qualify: the server may be repointed to the primary at any moment, with semi-sync
+        // still enabled.
         let below = |source: &ServerAddr| source != self.primary && self.snapshot.leads_to(source, self.primary);
         let elsewhere = |channel: &Channel| self.snapshot.source_of(channel).is_some_and(below);
         state.answering().is_some_and(|seen| seen.channels.iter().all(elsewhere))
     }
 
-    /// Whether as many of `ackers` as a commit waits for have all that a server has.
+    /// Checks whether at least W of `ackers` have all of a server's transactions, except its errant ones.
     pub(super) fn copied(&self, state: &ServerState, ackers: &BTreeSet<ServerAddr>) -> bool {
         let Some(seen) = state.answering().filter(|_| state.forgot.is_none()) else { return false };
         let all = seen.total().subtract(&self.strays_on(state));
@@ -160,12 +163,13 @@ impl<'a> Scene<'a> {
         self.enough(ackers.iter().filter(has).count())
     }
 
-    /// Whether a replica has transactions of its own: it could not be promoted, so what it acknowledges must not count.
+    /// Checks whether a replica has errant transactions. It could not be promoted then, so its ACKs must not count.
     fn errant(&self, addr: &ServerAddr) -> bool {
         self.snapshot.servers.get(addr).is_some_and(|state| !self.strays_on(state).is_empty())
     }
 
-    /// Transactions that the primary lacks; its own are left out, for it may be committing them.
+    /// Returns the transactions of a replica that the primary lacks. Those that originate on the primary are ignored,
+    /// because it may still be committing them.
     fn strays_on(&self, state: &ServerState) -> GtidSet {
         self.seen.not_originated(&state.errant)
     }

@@ -1,4 +1,4 @@
-//! What the wish guarantees now, or why it does not.
+//! The `Durable` condition for managed semi-sync: the guarantee in force, or the reason why it is not.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ use crate::{
     status::Answer,
 };
 
-/// Whether the owner's wish holds; `None`: there is none, or the primary does not answer.
+/// Reports whether the semi-sync settings in the spec are in force. Returns `None` if Baton does not manage semi-sync
+/// or the primary is unreachable.
 #[must_use]
 pub fn durable(snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
     let scene = Scene::of(snapshot, policy)?;
@@ -41,7 +42,7 @@ fn plugins(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Broken {
     })
 }
 
-/// The primary's settings. Those that let commits pass unacknowledged come first.
+/// Checks the primary's semi-sync settings. Those that let commits through without an ACK are reported first.
 fn settings(scene: &Scene<'_>) -> Broken {
     let found = scene.seen.semi_sync.source.as_ref()?;
     let SemiSyncSource { timeout_ms, wait_count, .. } = found;
@@ -73,7 +74,7 @@ fn settings(scene: &Scene<'_>) -> Broken {
     }
 }
 
-/// Commits would wait.
+/// Reports that too few semi-sync replicas are connected, so that commits would block.
 fn few(scene: &Scene<'_>, choice: &Choice) -> Broken {
     let attached = scene.attached(&choice.ackers);
     if let Some(unmet) = &choice.unmet {
@@ -86,13 +87,13 @@ fn few(scene: &Scene<'_>, choice: &Choice) -> Broken {
     })
 }
 
-/// What a stray acknowledged may be nowhere else.
+/// Reports unwanted or unknown semi-sync replicas. A commit that one of them acknowledged may be on no other replica.
 fn strays(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Broken {
     if let Some((addr, seen)) = scene.strays(wanted).first() {
         return Some(("StrayAcker", format!("{addr} acknowledges and must not: {}", scene.why_stray(addr, seen))));
     }
     let unknown = Durability::strangers(scene.snapshot, scene.primary);
-    // Whom the primary counts before Baton has found it may be one of the cluster's.
+    // An unknown replica may be a member of the cluster that discovery has not found yet.
     (unknown > 0).then(|| ("StrayAcker", format!("{} counts {unknown} ackers that are not known", scene.primary)))
 }
 

@@ -1,4 +1,4 @@
-//! What speaks for and against a switchover.
+//! Tests of the switchover pre-checks.
 
 use super::*;
 use crate::{
@@ -181,7 +181,7 @@ fn a_reason_that_has_a_check_of_its_own_is_told_once() {
     assert_eq!(why, "r1:3306: most replicas have an older version and could not follow it");
 }
 
-/// All have both plugins.
+/// Builds a semi-sync cluster in which the replicas also have the source plugin loaded.
 fn with_semi_sync() -> Cluster {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
@@ -201,7 +201,7 @@ fn one_that_could_not_wait_for_acknowledgements_is_not_made_the_primary() {
     assert_eq!(objections(&mut cluster, Some("r2")), "");
 }
 
-/// Both have the plugin, and only some are let acknowledge.
+/// Both replicas have the plugin, but only those that the policy selects may send ACKs.
 #[test]
 fn who_is_not_to_acknowledge_for_the_new_primary_does_not_count() {
     let mut cluster = with_semi_sync();

@@ -1,4 +1,4 @@
-//! Every small layout of zones by trying all, and the order of preference.
+//! Tests of semi-sync replica selection: all small zone layouts, and the order of preference.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::{
     testing::snapshot::{Cluster, addr, policy},
 };
 
-/// Zones by number; 0 is the primary's.
+/// Selects among replicas in the given numbered zones. The primary is in zone 0.
 fn choose_in(zones: &[usize], kept: &[&str], wish: SemiSync, policy: &mut Policy) -> Choice {
     choose_of(&cluster(zones, policy), kept, wish, policy)
 }
@@ -35,13 +35,13 @@ fn names(choice: &Choice) -> Vec<&str> {
     choice.ackers.iter().map(ServerAddr::host).collect()
 }
 
-/// Every selection of `size` of `all`.
+/// Returns every combination of `size` elements of `all`.
 fn selections(all: &[usize], size: usize) -> Vec<Vec<usize>> {
     let of_mask = |mask: u32| all.iter().zip(0..).filter(move |(_, bit)| mask >> bit & 1 == 1).map(|(zone, _)| *zone);
     (0..1_u32 << all.len()).map(|mask| of_mask(mask).collect()).filter(|some: &Vec<_>| some.len() == size).collect()
 }
 
-/// Whether the primary and any `acks` of `ackers` are in enough zones, by trying all.
+/// Checks by brute force whether the primary and any `acks` of `ackers` span enough zones.
 fn covered(ackers: &[usize], wish: SemiSync) -> bool {
     selections(ackers, usize::try_from(wish.acks).unwrap()).into_iter().all(|some| {
         let zones: BTreeSet<_> = some.into_iter().chain([0]).collect();
@@ -49,8 +49,8 @@ fn covered(ackers: &[usize], wish: SemiSync) -> bool {
     })
 }
 
-/// All layouts of up to five replicas in four zones: what is chosen keeps the promise, and where nothing
-/// is chosen nothing could be.
+/// Covers all layouts of up to five replicas in four zones. Every selection meets the zone requirement, and the spec is
+/// reported as unmet only if no valid selection exists.
 #[test]
 fn any_ackers_that_a_commit_waits_for_are_in_enough_zones() {
     let mut seen = 0_u32;

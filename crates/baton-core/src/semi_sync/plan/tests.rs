@@ -1,4 +1,5 @@
-//! A small world in which what is due is done, one thing at a time, and looked at again.
+//! Tests of the semi-sync plan on a simulated cluster, which applies one planned change at a time and is then probed
+//! again.
 
 mod away;
 mod mariadb;
@@ -13,7 +14,7 @@ use crate::{
 struct World {
     cluster: Cluster,
     policy: Policy,
-    /// Everything that was done, in order.
+    /// Log of the applied changes, in order.
     done: Vec<String>,
 }
 
@@ -75,7 +76,7 @@ impl World {
         self.cluster.look();
     }
 
-    /// Does the first thing that is due; whether there was one.
+    /// Applies the first planned change. Returns false if the plan is empty.
     fn step(&mut self) -> bool {
         let Plan { record, duties } = plan(&self.cluster.snapshot, &self.policy);
         let known = self.cluster.snapshot.ledger.newest().cloned();
@@ -127,7 +128,7 @@ impl World {
         true
     }
 
-    /// Until nothing is due; what was done for that.
+    /// Applies changes until the plan is empty, and returns their log.
     fn settle(&mut self) -> Vec<String> {
         self.look();
         for _ in 0..30 {
@@ -251,7 +252,7 @@ fn an_acker_is_left_alone_until_it_is_missed() {
     let done = world.settle();
     assert!(done.starts_with(&["on r1".to_owned()]), "{done:?}");
     assert_eq!(world.durable(), KEPT);
-    // The switch alone, by somebody; the receiver that runs acknowledges on.
+    // A user disables only the variable. The running receiver keeps sending ACKs.
     world.seen("r2").semi_sync.replica_enabled = Some(false);
     assert!(world.settle().contains(&"on r2".to_owned()));
 }
@@ -270,7 +271,8 @@ fn another_replica_takes_the_place_of_an_acker_that_is_missed() {
     assert_eq!(world.settle(), ["off r3", "record 1 of r1,r2"]);
 }
 
-/// What a replica in quarantine acknowledges could not be promoted; but commits are not left without anybody.
+/// A quarantined replica cannot be promoted, so its ACKs are worthless. It stays a semi-sync replica only if commits
+/// would otherwise block.
 #[test]
 fn a_replica_with_transactions_of_its_own_makes_room_for_another() {
     let mut world = World::new(3, 1);
@@ -358,7 +360,7 @@ fn a_replica_does_not_wait_and_nobody_is_touched_under_maintenance() {
     assert!(done.iter().all(|what| !what.contains(" r1") || what.starts_with("record")), "{done:?}");
 }
 
-/// Between the first word to it and the next look it shows itself as it was before.
+/// Between the start of the action and the next probe, the replica still appears in its previous state.
 #[test]
 fn who_is_being_made_to_acknowledge_stays_written_down() {
     let mut world = World::new(3, 1);

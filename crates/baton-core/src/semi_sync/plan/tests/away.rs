@@ -1,8 +1,8 @@
-//! Ackers that do not answer, or are below the primary no more.
+//! Tests of semi-sync replicas that are unreachable or no longer replicate from the primary.
 
 use super::*;
 
-/// The next leader would not ask it, and it may be the only one that has what was acknowledged last.
+/// Otherwise the next leader would not consult this replica, which may be the only one with the last confirmed commits.
 #[test]
 fn who_acknowledged_and_is_away_before_anything_was_written_down_is_written_down() {
     for (away_ms, done) in [(0, &["record 1 of r1,r2"][..]), (60_000, &["record 1 of r1,r2,r3", "on r3"])] {
@@ -16,7 +16,7 @@ fn who_acknowledged_and_is_away_before_anything_was_written_down_is_written_down
     }
 }
 
-/// It may have come back with less than they have.
+/// The primary may have restarted without transactions that the unreachable replicas have.
 #[test]
 fn a_closed_primary_gets_no_others_for_ackers_that_do_not_answer() {
     let mut world = World::new(3, 1);
@@ -46,7 +46,7 @@ fn a_closed_primary_whose_ackers_are_all_elsewhere_gets_others_and_keeps_those()
     }
 }
 
-/// It follows another replica, or nobody, and is still switched on.
+/// `r1` replicates from another replica or has no source, and still has semi-sync enabled.
 #[test]
 fn who_was_moved_away_is_written_down_until_others_have_what_it_acknowledged() {
     for source in [Some("r3"), None] {

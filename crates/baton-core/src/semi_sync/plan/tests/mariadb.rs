@@ -1,9 +1,10 @@
-//! The position of a MariaDB primary has what still waits to be acknowledged, so it does not tell what was.
+//! Tests on MariaDB, where the primary's position includes commits that wait for an ACK, and so does not show which
+//! were confirmed.
 
 use super::*;
 use crate::version::Version;
 
-/// Else a failover without it would not notice that something is lost.
+/// Otherwise a failover without this replica would not detect the data loss.
 #[test]
 fn who_does_not_acknowledge_any_more_is_written_down_until_others_have_what_it_did() {
     let mut world = World::new(3, 1);

@@ -1,4 +1,4 @@
-//! The first moments of an operator, before it has looked at every server.
+//! Tests of a starting operator that has not probed every server yet.
 
 use super::*;
 use crate::snapshot::ServerState;
