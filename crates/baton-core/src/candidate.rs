@@ -245,7 +245,7 @@ fn unfit(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>, wanted:
 }
 
 /// Returns the server with the largest GTID set, preferring an eligible server among equal sets. Fails with a suspected
-/// split brain if two servers each have transactions that the other lacks.
+/// split brain if a server and the most advanced one so far each have transactions that the other lacks.
 fn most_advanced<'a>(
     all: &'a BTreeMap<&'a ServerAddr, GtidSet>,
     eligible: &BTreeSet<&'a ServerAddr>,

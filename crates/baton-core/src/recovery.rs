@@ -371,7 +371,8 @@ impl Recovery {
         }
     }
 
-    /// Appends a step, unless the step limit is reached. A `ForgetSource` step is exempt from the limit.
+    /// Appends a step, unless the step limit is reached. A `ForgetSource` step is exempt, because housekeeping reads
+    /// it.
     pub fn note(&mut self, step: StepRecord) {
         let same = |other: &&mut StepRecord| other.step == step.step && other.outcome.is_like(&step.outcome);
         let mut of_server = self.steps.iter_mut().rev().filter(|other| other.server == step.server);

@@ -1,4 +1,4 @@
-//! Appliers that do not get on: with an error, or with threads that run and wait for ever, as on a full disk.
+//! Failovers with stuck appliers: stopped with an error, or running without progress, as on a full disk.
 
 use baton_core::{
     policy::{Policy, PromotionRule},
@@ -23,7 +23,7 @@ fn a_stuck_applier_is_not_chosen_when_another_has_the_same() {
     assert_eq!(record.pending_replicas, vec![addr(1)]);
 }
 
-/// It is the only one that can acknowledge: clients do not wait until it has applied everything.
+/// The delayed replica is the only one that can send ACKs. Clients must not wait until it has applied its relay log.
 #[test]
 fn a_delayed_replica_acknowledges_for_the_new_primary_at_once() {
     let mut replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 1, 10)];
@@ -38,7 +38,8 @@ fn a_delayed_replica_acknowledges_for_the_new_primary_at_once() {
     assert!(delayed.source == Some(1) && !delayed.executed.contains(&delayed.received), "{delayed:?}");
 }
 
-/// Those that received all 10 transactions, the last of which were acknowledged, have appliers with an error.
+/// Runs a failover in which both replicas that received all 10 confirmed transactions have applier errors, and returns
+/// the refusal message. `sound` adds a healthy replica.
 fn nobody_can(sound: Option<Server>) -> String {
     let mut replicas = vec![Server::replica(1, 5, 10), Server::replica(2, 4, 10)];
     replicas.iter_mut().for_each(|server| (server.applier, server.applier_error) = (false, true));
@@ -64,7 +65,8 @@ fn what_only_servers_with_a_broken_applier_have_is_named() {
     assert!(told.ends_with(&format!("on no server that can be promoted: {}", named(8))), "{told}");
 }
 
-/// The owner prefers 1, whose applier's threads run and apply nothing; 2 and 3 have received so much.
+/// Builds a cluster in which the applier of the preferred replica 1 runs without progress. Replicas 2 and 3 have
+/// `received` transactions.
 fn hanging(received: u64) -> (World, Policy) {
     let others = [2, 3].map(|index| Server::replica(index, 8, received));
     let mut policy = policy(4);
@@ -95,7 +97,7 @@ fn an_applier_that_runs_and_applies_nothing_gives_way_to_another_that_has_the_sa
     assert!(world.servers[&addr(2)].executed.contains(&world.acknowledged) && world.acknowledged == trx(0, 10));
 }
 
-/// The others were led to it, and stay there.
+/// The leader fails after it has repointed the other replicas to the stuck one.
 #[test]
 fn it_gives_way_too_when_the_leader_dies_meanwhile() {
     let (start, policy) = hanging(10);

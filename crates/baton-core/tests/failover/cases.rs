@@ -1,4 +1,4 @@
-//! Single failovers, told as examples.
+//! Example-based tests of single failovers.
 
 use baton_core::{
     policy::{DataLoss, PromotionRule},
@@ -18,7 +18,7 @@ fn run(world: &mut World, policy: &baton_core::policy::Policy) -> baton_core::re
 
 #[test]
 fn the_most_advanced_replica_wins_though_another_executed_more() {
-    // The case of orchestrator #1312: 1 executed more, 2 received more.
+    // Replica 1 has executed more, but replica 2 has received more.
     let replicas = vec![Server::replica(1, 8, 8), Server::replica(2, 5, 10), Server::replica(3, 3, 7)];
     let mut world = World::new(replicas, 1, 10);
     let record = run(&mut world, &policy(4));
@@ -45,14 +45,14 @@ fn rules_decide_among_equals_only() {
     assert_eq!(record.new_primary, Some(addr(2)));
 }
 
-/// 2 may not become primary and has more than 1, which gets it from there.
+/// Replica 2 is ahead but must not be promoted, so replica 1 catches up from it.
 #[test]
 fn who_may_become_primary_gets_what_it_lacks_from_who_may_not() {
     for wait_count in [0, 1] {
         let mut policy = policy(4);
         policy.servers.get_mut(&addr(2)).unwrap().promotion = Some(PromotionRule::MustNot);
         policy.servers.get_mut(&addr(3)).unwrap().promotion = Some(PromotionRule::MustNot);
-        // What is to be got is in a relay log still.
+        // The missing transaction is still in the relay log of replica 2.
         let replicas = vec![Server::replica(1, 7, 9), Server::replica(2, 8, 10), Server::replica(3, 9, 9)];
         let mut world = World::new(replicas, wait_count, 10);
         let record = run(&mut world, &policy);
@@ -73,7 +73,8 @@ fn a_preferred_server_catches_up_when_that_is_quick() {
     let record = run(&mut world, &policy);
     assert_eq!((record.phase, &record.new_primary), (Phase::Succeeded, &Some(addr(1))), "{record:?}");
     assert!(world.servers[&addr(1)].executed.contains(&trx(0, 10)));
-    // One that cannot apply what it gets is not waited for: 2 has everything.
+    // A preferred replica with a stuck applier is dropped after the time limit, because replica 2 has every
+    // transaction.
     let mut world = World::new(replicas(), 0, 10);
     world.hangs = Some(1);
     let mut machine = world.machine(&policy);
@@ -84,7 +85,7 @@ fn a_preferred_server_catches_up_when_that_is_quick() {
     assert!((3000..5000).contains(&writable), "{writable} ms");
 }
 
-/// Nobody else has everything: to refuse the failover would cost the pause before the next one.
+/// No other replica has every transaction. Refusing the failover would start a cooldown before the next attempt.
 #[test]
 fn who_dies_while_it_is_promoted_is_promoted_when_it_is_back() {
     let mut chosen = Server::replica(1, 10, 10);
@@ -100,7 +101,8 @@ fn who_dies_while_it_is_promoted_is_promoted_when_it_is_back() {
     assert!(record.phase.promoted() && record.new_primary == Some(addr(1)), "{record:?}");
 }
 
-/// Nobody else has what it had: the owner decides whether that is lost.
+/// Only the failed catch-up source had the last transaction. `failover.dataLoss` decides whether to continue without
+/// it.
 #[test]
 fn who_dies_while_another_one_catches_up_from_it_is_not_waited_for_by_an_owner_who_accepts_loss() {
     for accepts in [true, false] {
@@ -108,7 +110,7 @@ fn who_dies_while_another_one_catches_up_from_it_is_not_waited_for_by_an_owner_w
         policy.servers.get_mut(&addr(2)).unwrap().promotion = Some(PromotionRule::MustNot);
         policy.failover.data_loss = Some(if accepts { DataLoss::Accept } else { DataLoss::Refuse });
         let mut source = Server::replica(2, 8, 10);
-        // It is fenced, and then dies with what it only received.
+        // Its receiver is stopped, and then it dies with transactions that it has not applied.
         source.dies_after = Some(1);
         let mut world = World::new(vec![Server::replica(1, 9, 9), source], if accepts { 0 } else { 1 }, 10);
         let mut machine = world.machine(&policy);
@@ -132,7 +134,7 @@ fn a_server_that_is_asked_for_and_is_behind_catches_up() {
 
 #[test]
 fn a_must_not_replica_that_alone_has_everything_is_no_reason_to_lose_data() {
-    // What it has cannot be got from it.
+    // Replica 2 has an applier error, so it cannot be a catch-up source.
     let mut replicas = vec![Server::replica(1, 9, 9), Server::replica(2, 9, 10)];
     (replicas[1].applier, replicas[1].applier_error) = (false, true);
     let mut policy = policy(3);
@@ -204,7 +206,7 @@ fn nobody_becomes_writable_before_the_record_names_them() {
         let policy = policy(4);
         let mut world = World::new(replicas, 2, 10);
         let mut machine = world.machine(&policy);
-        // The API server takes the intent and then nothing more, or does not say so.
+        // The record is created. All later writes to it fail, or their responses are lost.
         world.drive(&mut machine, 400, |effect| if *effect == Effect::Save { fate } else { Fate::Fine });
         (1..4).for_each(|index| world.write(index));
         assert_eq!(world.acknowledged, trx(0, 10), "a client was served by a server that no record names");
@@ -217,7 +219,8 @@ fn nobody_becomes_writable_before_the_record_names_them() {
 
 #[test]
 fn clients_of_a_writable_replica_are_cut_off_and_told_nothing() {
-    // Its semi-sync waits for ackers that it does not have; switching that off would tell them "done" (M2).
+    // A commit on the writable replica waits for an ACK that never comes. Disabling semi-sync would confirm it to the
+    // client (M2).
     let mut replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 4, 9)];
     (replicas[1].read_only, replicas[1].source_side) = (false, true);
     let mut world = World::new(replicas, 1, 10);
@@ -238,7 +241,7 @@ fn receivers_are_started_again_though_their_stop_was_still_under_way() {
     let begin = machine.step(gate(&world), Event::Start).remove(0);
     let begun = world.perform(begin, &machine, Fate::Fine, gate(&world).leader_until).unwrap();
     let stops = machine.step(gate(&world), begun);
-    // The primary answers before any of the stops does.
+    // The old primary responds before any `StopReceiver` has completed.
     world.servers.get_mut(&addr(0)).unwrap().alive = true;
     let seen = Box::new(world.servers[&addr(0)].observe(world.now, 2, 1, true));
     assert!(machine.step(gate(&world), Event::OldAnswers(seen)).is_empty());
@@ -255,8 +258,8 @@ fn receivers_are_started_again_though_their_stop_was_still_under_way() {
     assert!(world.servers.values().all(|server| server.index == 0 || server.receiver), "{}", world.log.join("\n"));
 }
 
-/// A replica that an earlier attempt moved has the lost primary's transactions and points elsewhere:
-/// they are no strays, also for a leader who does not rely on what the old primary shows now.
+/// An earlier attempt repointed replica 3, so its channel no longer names the old primary. The old primary's
+/// transactions on it are not errant, even for a leader that ignores the old primary's current state.
 #[test]
 fn a_replica_that_was_moved_already_keeps_what_was_acknowledged() {
     let mut chosen_before = Server::replica(1, 10, 10);
@@ -276,8 +279,8 @@ fn a_replica_that_was_moved_already_keeps_what_was_acknowledged() {
     assert_eq!(machine.record().new_primary, Some(addr(3)), "{:?}", machine.record().candidates);
 }
 
-/// A leader died after it had moved a replica under the server it had chosen; the old primary was never
-/// gone. It needs its acker back.
+/// The leader failed after repointing a replica to the chosen server. The old primary was alive all along, and needs
+/// that semi-sync replica back.
 #[test]
 fn a_replica_that_was_moved_is_moved_back_when_nobody_is_promoted() {
     let (mut world, policy) =
@@ -293,7 +296,7 @@ fn a_replica_that_was_moved_is_moved_back_when_nobody_is_promoted() {
     assert_eq!(world.attached(0), [1, 2], "{}", world.log.join("\n"));
 }
 
-/// A record that is left open by the last write of it would be carried on once it is read.
+/// If the final write were lost, the next executor to read the record would resume the recovery.
 #[test]
 fn a_record_is_closed_though_its_last_write_is_not_answered() {
     let mut world = World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 1, 10);
@@ -307,8 +310,8 @@ fn a_record_is_closed_though_its_last_write_is_not_answered() {
     assert_eq!(world.journal.unwrap().phase, Phase::Succeeded);
 }
 
-/// A winner whose process was started again while its promotion went on, receiver running, has received
-/// more, and its source has acknowledged that: clients are let in after it is applied.
+/// The chosen server restarts during its promotion with its receiver running, and acknowledges one more commit of the
+/// old primary. It must apply that commit before it becomes writable.
 #[test]
 fn what_a_restarted_winner_received_is_applied_before_clients_come() {
     let mut world = World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 5, 5)], 1, 10);
@@ -346,8 +349,8 @@ fn what_a_restarted_winner_received_is_applied_before_clients_come() {
     assert!(world.servers[&addr(1)].writable() && world.servers[&addr(1)].executed.contains(received));
 }
 
-/// Clients wrote to the chosen server before it was cut off, and nobody else may become primary: that is no
-/// reason to give the old primary its ackers back.
+/// Clients wrote to the chosen server before it became unreachable, and no other server may be promoted. The replicas
+/// must still not be reconnected to the old primary.
 #[test]
 fn a_recovery_that_let_clients_in_does_not_give_up() {
     let replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10), Server::replica(3, 10, 10)];
@@ -355,7 +358,7 @@ fn a_recovery_that_let_clients_in_does_not_give_up() {
     for index in [2, 3] {
         policy.servers.get_mut(&addr(index)).unwrap().promotion = Some(PromotionRule::MustNot);
     }
-    // Up to the moment in which clients are let in.
+    // Run until the chosen server is writable.
     let start = World::new(replicas, 2, 10);
     let until = |effects: usize| {
         let mut world = start.clone();

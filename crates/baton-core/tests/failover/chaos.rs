@@ -1,11 +1,18 @@
-//! Failovers under everything at once: clients that write meanwhile, lost answers of servers, journal
-//! and route, leaders that die or freeze and wake late beside the next one, an old primary that lives on
-//! out of reach and comes back, replicas that restart, fall silent or die, an acker nobody knows.
+//! Randomized failovers with all faults combined:
 //!
-//! What nothing can hold back stays out: an acker that starts replicating by itself once clients write
-//! to the new primary (it has to boot with `skip_replica_start`), and one that nobody knows and that the
-//! old primary did not have when it was last seen, or counted in place of a known one that had died; and a
-//! primary that a person has replaced, and that boots writable while an acker of it could not be stopped.
+//! - Clients write throughout.
+//! - Responses to actions, record writes and routing changes are lost.
+//! - Leaders crash, or freeze and resume after the next leader has started.
+//! - The old primary is partitioned from the operator, and comes back.
+//! - Replicas restart, become unreachable or die, and one semi-sync replica may be unknown to the operator.
+//!
+//! These faults are left out, because no operator can handle them:
+//!
+//! - A semi-sync replica restarts its replication by itself after the new primary is writable (`skip_replica_start`
+//!   prevents this).
+//! - An unknown semi-sync replica was not connected at the old primary's last probe, or is masked in the client count
+//!   by a known one that had died.
+//! - After a forced failover, the old primary boots writable while one of its semi-sync replicas could not be stopped.
 
 use std::collections::VecDeque;
 
@@ -24,28 +31,28 @@ use proptest::prelude::*;
 
 use super::fleet::{Fate, Server, World, addr, policy};
 
-/// Events with faults among them, and events after the last fault.
+/// Number of rounds with faults, followed by the number of rounds without.
 const FAULTY: u32 = 250;
 const QUIET: u32 = 3000;
 
-/// An executor: its machine, what it has still to do, until when it leads.
+/// An executor: its state machine, its pending effects, and the end of its lease.
 struct Executor {
     machine: Machine,
     queue: VecDeque<Effect>,
     lease: Mono,
 }
 
-/// Whether clients are let in by it.
+/// Checks whether an effect makes a server writable.
 fn unfences(effect: &Effect) -> bool {
     matches!(effect, Effect::Act(_, Action::Unfence, _))
 }
 
-/// Whether an executor is about to let clients in.
+/// Checks whether an executor is about to make a server writable.
 fn opening(executor: &Executor) -> bool {
     executor.queue.iter().any(unfences)
 }
 
-/// A recovery as its first leader begins it.
+/// Creates the machine of a recovery's first leader.
 fn begun(world: &World, policy: &Policy, forced: bool) -> Machine {
     if !forced {
         return world.machine(policy);
@@ -62,16 +69,16 @@ fn begun(world: &World, policy: &Policy, forced: bool) -> Machine {
 struct Chaos {
     world: World,
     policy: Policy,
-    /// A person forces it.
+    /// The failover is forced by the user.
     forced: bool,
     leader: Executor,
     frozen: Vec<Executor>,
     random: u64,
-    /// There are no more faults.
+    /// Fault injection has ended.
     quiet: bool,
-    /// Somebody said to a server that clients may write to it: it may have heard.
+    /// An `Unfence` was sent, so a server may be writable.
     opened: bool,
-    /// How often a recovery was left to a Job.
+    /// Number of handoffs to a Job.
     left: u32,
 }
 
@@ -95,7 +102,7 @@ impl Chaos {
         chaos
     }
 
-    /// The leader may have a Job, for all of it or for the rest.
+    /// Randomly gives the leader a Job for the whole recovery, a Job for its completion, or no Job.
     fn employ(&mut self) {
         match self.pick(4) {
             0 => self.leader.machine.leave_to("job".to_owned(), When::AtOnce),
@@ -104,8 +111,8 @@ impl Chaos {
         }
     }
 
-    /// The record was left: a Job claims it at once, or the leader when none came. Nothing that whoever left it
-    /// still had to do may do harm.
+    /// Replaces the executor after a handoff, as the Job does, or the leader if no Job starts. The old executor's
+    /// pending effects may still run later, and must do no harm.
     fn hand_over(&mut self) {
         self.world.log.push("left to the Job".to_owned());
         self.left += 1;
@@ -136,7 +143,7 @@ impl Chaos {
         self.world.servers.get_mut(&addr(index)).unwrap()
     }
 
-    /// The leader's machine takes an event.
+    /// Passes an event to the leader's machine.
     fn tell(&mut self, event: Event) {
         self.leader.lease = self.world.now.plus_ms(2000);
         let gate = Gate { now: self.world.now, leader_until: self.leader.lease };
@@ -145,7 +152,7 @@ impl Chaos {
         self.world.check(&self.leader.machine);
     }
 
-    /// One effect of the leader, in any order, or time passes.
+    /// Performs one of the leader's pending effects at random, or advances time if there is none.
     fn work(&mut self) {
         let length = self.leader.queue.len();
         let chosen = self.pick(length);
@@ -166,7 +173,7 @@ impl Chaos {
         self.world.check(&self.leader.machine);
     }
 
-    /// The leader dies, or freezes and sleeps until somebody else leads.
+    /// Replaces the leader. The old one crashes or, if `freezes` is set, may resume later.
     fn replace_leader(&mut self, freezes: bool) {
         self.world.now = self.world.now.max(self.leader.lease);
         self.world.log.push(format!("leader replaced, frozen: {freezes}"));
@@ -182,8 +189,11 @@ impl Chaos {
         self.tell(Event::Start);
     }
 
-    /// A frozen leader wakes and does one thing more. What it has still to say to a server it says only
-    /// while it surely led, except where the server itself decides; the journal knows who executes.
+    /// Lets a frozen leader resume and perform one pending effect.
+    ///
+    /// Routing and ordinary actions are dropped, because an executor sends them only while its leadership is certain.
+    /// The statements that the server itself guards do arrive, and so do record writes, which are conditional on the
+    /// executor.
     fn wake(&mut self) {
         let count = self.frozen.len();
         let sleeper = self.pick(count);
@@ -201,7 +211,7 @@ impl Chaos {
         }
     }
 
-    /// Something happens to a server.
+    /// Injects a random server fault.
     fn trouble(&mut self) {
         let index = self.some_replica();
         let opens = self.opened || opening(&self.leader) || self.frozen.iter().any(opening);
@@ -231,14 +241,15 @@ impl Chaos {
         }
     }
 
-    /// A crash makes durable what waited, and tells nobody (M6).
+    /// Crashes a server. Commits that waited for an ACK become durable, but are not confirmed to the client (M6).
     fn crash(&mut self, index: usize) {
         let server = self.server(index);
         server.alive = false;
         server.executed = server.executed.union(&std::mem::take(&mut server.stuck));
     }
 
-    /// A process starts: fenced, without a claim, its threads as the configuration says.
+    /// Restarts a server: read-only, without a promotion lock, and with its receiver running only if `replicates` is
+    /// set.
     fn boot(&mut self, index: usize, replicates: bool) {
         self.crash(index);
         let server = self.server(index);
@@ -251,7 +262,7 @@ impl Chaos {
         }
     }
 
-    /// The observing session looks at a server.
+    /// Delivers a periodic probe of a server to the leader.
     fn look(&mut self, index: usize) {
         self.world.now = self.world.now.plus_ms(2);
         let (now, wait_count) = (self.world.now, self.world.wait_count);
@@ -263,7 +274,7 @@ impl Chaos {
         }
     }
 
-    /// Appliers apply, clients write, looks are made.
+    /// Simulates background activity: appliers, client writes and probes.
     fn life(&mut self) {
         let index = self.some_replica();
         let server = self.server(index);
@@ -281,7 +292,7 @@ impl Chaos {
         self.world.check(&self.leader.machine);
     }
 
-    /// Runs through the faults and then to an end, if there is one.
+    /// Runs the rounds with faults and then those without. Returns whether the recovery finished.
     fn run(&mut self) -> bool {
         for round in 0..FAULTY + QUIET {
             if round == FAULTY {
@@ -301,14 +312,14 @@ impl Chaos {
                 if self.leader.machine.record().phase.finished() {
                     return true;
                 }
-                // The intent could not be written: it is tried again.
+                // The record could not be created, so start again.
                 self.replace_leader(false);
             }
         }
         false
     }
 
-    /// No more faults; whoever is away comes back.
+    /// Ends fault injection and brings all replicas back.
     fn heal(&mut self) {
         self.quiet = true;
         self.world.log.push("healed".to_owned());
@@ -320,13 +331,13 @@ impl Chaos {
                 self.boot(index, false);
             }
         }
-        // Whoever leads then may have given up on what did not answer.
+        // The current leader may have given up on the unreachable replicas, so replace it.
         self.replace_leader(false);
     }
 
-    /// The recovery came to nothing: the operator looks again and, if the primary is lost, begins another.
+    /// Crashes the primary and runs a new failover, after the first one ended without a promotion.
     fn again(&mut self) {
-        // As its configuration has it, in case it was fenced.
+        // Restore the configured semi-sync setting, in case the primary was fenced.
         self.server(0).source_side = self.world.wait_count > 0;
         self.crash(0);
         self.world.journal = None;
@@ -341,7 +352,8 @@ impl Chaos {
     }
 }
 
-/// A replica: executed, further received, acker, stopped by somebody beforehand.
+/// Initial state of a replica: executed transactions, further received ones, semi-sync enabled, receiver already
+/// stopped.
 type Shape = (u64, u64, bool, bool);
 
 fn shapes() -> impl Strategy<Value = Vec<Shape>> {

@@ -1,4 +1,4 @@
-//! Feeds a machine's effects to the fleet one at a time, and what comes of them back.
+//! Drivers that apply a machine's effects to the fake cluster one at a time, and pass the results back.
 
 use std::collections::VecDeque;
 
@@ -9,16 +9,17 @@ use baton_core::{
 
 use super::fleet::{Fate, World};
 
-/// How long leadership is sure from the start of a driver's step, in milliseconds.
+/// Remaining leadership at the start of each driver step, in milliseconds.
 const LEASE_MS: u64 = 2000;
 
 impl World {
-    /// Runs the machine for at most `effects_max` effects, in the order `pick` says. True: it ended.
+    /// Runs the machine for at most `effects_max` steps, with `pick` selecting the next pending effect. Returns whether
+    /// it finished.
     pub fn run(&mut self, machine: &mut Machine, effects_max: usize, pick: impl FnMut(usize) -> usize) -> bool {
         self.run_while(machine, effects_max, pick, |_, _| {})
     }
 
-    /// The same while `happens` changes the world after each.
+    /// Like `run`, and calls `happens` after each step so that it can change the cluster.
     pub fn run_while(
         &mut self,
         machine: &mut Machine,
@@ -58,7 +59,7 @@ impl World {
         machine.finished() && queue.is_empty()
     }
 
-    /// Runs the machine in the order of its effects, each with the fate that `fate` gives it.
+    /// Runs the machine's effects in order. `fate` decides whether each one succeeds, is lost, or loses its response.
     pub fn drive(&mut self, machine: &mut Machine, effects_max: usize, mut fate: impl FnMut(&Effect) -> Fate) {
         let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(LEASE_MS) };
         let mut queue: VecDeque<_> = machine.step(gate(self.now), Event::Start).into();
@@ -79,7 +80,7 @@ impl World {
     }
 }
 
-/// Which of the effects that are due is next, from a seed: xorshift (Marsaglia, "Xorshift RNGs", 2003).
+/// Returns a seeded picker of the next pending effect, using xorshift (Marsaglia, "Xorshift RNGs", 2003).
 pub fn order(seed: u64) -> impl FnMut(usize) -> usize {
     let mut random = seed | 1;
     move |_| {

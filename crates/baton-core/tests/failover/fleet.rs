@@ -1,4 +1,4 @@
-//! A fleet of fake servers with clients that write, a journal and a route.
+//! A fake cluster: servers, writing clients, the persisted record and routing.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +18,17 @@ use baton_core::{
 
 pub use super::servers::{Server, addr, one, policy, trx};
 
-/// What becomes of one effect.
+/// Injected outcome of one effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     Fine,
-    /// It happens, but the answer is lost.
+    /// The effect is applied, but its response is lost.
     AnswerLost,
-    /// It does not happen, and no answer says so.
+    /// The effect is not applied, and no response arrives.
     NotDone,
 }
 
-/// A cluster whose primary (server 0) is lost, and what the journal and the routing know.
+/// A cluster whose primary (server 0) has failed, with its persisted record and routing.
 #[derive(Debug, Clone)]
 pub struct World {
     pub servers: BTreeMap<ServerAddr, Server>,
@@ -36,26 +36,28 @@ pub struct World {
     pub acknowledged: GtidSet,
     pub journal: Option<Recovery>,
     pub routed: Option<ServerAddr>,
-    /// Transactions that are an epoch's, by server and number.
+    /// Epoch rows, by server index and transaction number.
     pub epochs: BTreeMap<(usize, u64), Epoch>,
-    /// Servers change by nobody's doing but the machine's: it must know what it asks for.
+    /// Whether only the machine changes the servers. If so, repointing a replica with an unapplied relay log fails the
+    /// test instead of returning an error.
     pub tidy: bool,
-    /// A source that lives sends what it has while replicas are waited for.
+    /// Whether a live source sends its transactions to a replica during `WaitApplied`.
     pub sends: bool,
-    /// Looks show what the primary has.
+    /// Whether snapshots show the primary's current executed set instead of `old_seen`.
     pub open_book: bool,
     pub now: Mono,
-    /// Whose applier makes no progress.
+    /// Server whose applier makes no progress.
     pub hangs: Option<usize>,
-    /// Servers that the operator reaches no more once it has let clients in somewhere.
+    /// Servers that become unreachable for the operator as soon as any server is made writable.
     pub cut_once_open: Vec<usize>,
-    /// What the newest look at the old primary showed; it was before the last writes.
+    /// Executed set at the last probe of the old primary, which preceded its last writes.
     pub old_seen: GtidSet,
     pub log: Vec<String>,
 }
 
 impl World {
-    /// The primary wrote `written` transactions and got the acknowledgement that its replicas allowed.
+    /// Creates a cluster whose dead primary wrote `written` transactions. Those that reached `wait_count` semi-sync
+    /// replicas count as confirmed.
     pub fn new(replicas: Vec<Server>, wait_count: u32, written: u64) -> Self {
         let mut primary = Server::replica(0, written, 0);
         primary.source = None;
@@ -70,7 +72,7 @@ impl World {
         let acked = (1..=written).filter(|number| wait_count == 0 || copies(*number) >= wait_count as usize);
         let acknowledged = acked.fold(GtidSet::default(), |set, number| set.union(&one(0, number)));
         if wait_count > 0 {
-            // What was not acknowledged waits.
+            // The unconfirmed transactions still wait for ACKs.
             primary.stuck = primary.executed.subtract(&acknowledged);
             primary.executed = acknowledged.clone();
         }
@@ -93,9 +95,9 @@ impl World {
         }
     }
 
-    /// What the operator saw: every server well before, then the primary no more.
+    /// Returns the operator's snapshot: a successful probe of every server 500 ms ago, followed by a current probe.
     pub fn snapshot(&self) -> Snapshot {
-        // Who is dead by now was there when the primary was last looked at.
+        // Replicas that are dead now were still connected at the primary's last probe.
         let counts = |server: &&Server| server.acker && server.receiver && server.source == Some(0);
         let clients = u32::try_from(self.servers.values().filter(counts).count()).unwrap();
         let mut snapshot = Snapshot { at: self.now, primary: Some(addr(0)), ..Snapshot::default() };
@@ -127,27 +129,27 @@ impl World {
         Machine::new(&self.snapshot(), policy, cause, Epoch(7), &executor, self.now)
     }
 
-    /// Running ackers connected to a server.
+    /// Returns the running semi-sync replicas of a server.
     pub fn attached(&self, index: usize) -> Vec<usize> {
         let follows =
             |server: &&Server| server.alive && server.acker && server.receiver && server.source == Some(index);
         self.servers.values().filter(follows).map(|server| server.index).collect()
     }
 
-    /// Whether a commit on this server would be acknowledged to its client now.
+    /// Checks whether a commit on this server would be confirmed to the client now.
     pub fn acknowledges(&self, server: &Server) -> bool {
         let enough = !server.source_side || self.attached(server.index).len() >= self.wait_count as usize;
         server.writable() && enough
     }
 
-    /// A client writes to a server; what it is told of is noted.
+    /// Lets a client write to a server, and tracks the commit if it is confirmed.
     pub fn write(&mut self, index: usize) {
         if self.servers[&addr(index)].writable() {
             self.commit(index);
         }
     }
 
-    /// One more transaction on a server.
+    /// Starts a commit on a server, and returns its transaction number.
     fn commit(&mut self, index: usize) -> u64 {
         let server = self.servers.get_mut(&addr(index)).unwrap();
         let number = server.executed.union(&server.stuck).of_source(&super::servers::uuid(index)).count() + 1;
@@ -156,7 +158,7 @@ impl World {
         number
     }
 
-    /// What waits on a server goes to the ackers connected to it, and commits when they are enough.
+    /// Sends a server's waiting transactions to its semi-sync replicas, and commits them if there are enough replicas.
     pub fn flow(&mut self, index: usize) {
         let key = addr(index);
         let server = self.servers[&key].clone();
@@ -164,7 +166,7 @@ impl World {
             return;
         }
         let attached = self.attached(index);
-        // A replica receives in order: all that came before, then what is new.
+        // Replication is ordered, so a replica also receives all earlier transactions.
         let all = server.executed.union(&server.stuck);
         for other in &attached {
             let follower = self.servers.get_mut(&addr(*other)).unwrap();
@@ -175,7 +177,7 @@ impl World {
         }
     }
 
-    /// Commits what waits: its clients are told, unless it is an epoch, which has none.
+    /// Commits the waiting transactions and counts them as confirmed, except epoch rows, which have no client.
     fn release(&mut self, key: &ServerAddr) {
         let server = self.servers.get_mut(key).unwrap();
         let stuck = std::mem::take(&mut server.stuck);
@@ -185,7 +187,7 @@ impl World {
         self.acknowledged = self.acknowledged.union(&stuck.subtract(&epochs));
     }
 
-    /// Carries out one effect. `lease` is until when its machine surely led.
+    /// Performs one effect. `lease` is the time until which the executor's leadership is certain.
     pub fn perform(&mut self, effect: Effect, machine: &Machine, fate: Fate, lease: Mono) -> Option<Event> {
         self.now = self.now.plus_ms(3);
         self.log.push(format!("{} {fate:?} {effect:?}", machine.record().executor));
@@ -258,7 +260,7 @@ impl World {
             }
             Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => server.source_side = true,
             Action::SemiSyncSource { .. } => {
-                // Whoever waits is told that it is done (M2).
+                // Disabling semi-sync confirms the waiting commits to their clients (M2).
                 server.source_side = false;
                 self.release(key);
             }
@@ -313,14 +315,15 @@ impl World {
         Err(ActionError::Contact { server: key.clone(), failure: self.silence(&self.servers[key]) })
     }
 
-    /// What a replica's receiver gets from its source now.
+    /// Returns the transactions that a replica's receiver gets from its source now.
     fn sent_to(&self, key: &ServerAddr) -> GtidSet {
         let replica = self.servers.get(key).filter(|replica| replica.receiver && self.sends);
         let source = replica.and_then(|replica| self.servers.get(&addr(replica.source?)));
         source.filter(|it| it.alive && !it.offline).map(|it| it.executed.clone()).unwrap_or_default()
     }
 
-    /// A look at an old primary that lives; one that accepts writes would end the recovery, unless a person forces it.
+    /// Probes a reachable old primary. A writable one is hidden except in a forced failover or a switchover, because
+    /// that probe would abort the recovery.
     pub fn look_at_old(&self, machine: &Machine) -> Option<Observation> {
         let old = self.servers.get(&machine.record().old_primary).filter(|old| old.alive && !old.cut)?;
         let cause = &machine.record().cause;

@@ -1,10 +1,11 @@
-//! A leader dies once replicas follow the server that it had chosen: the next one leaves them there, as long as that one is the choice.
+//! Takeovers after replicas were repointed to the chosen server. The next leader leaves them connected as long as that
+//! server remains the choice.
 
 use baton_core::{policy::Policy, recovery::Phase};
 
 use super::fleet::{Server, World, addr, policy};
 
-/// The moment of a recovery in which something is `so`.
+/// Returns the cluster at the first step of a recovery at which `so` holds.
 pub fn once(start: &World, policy: &Policy, so: impl Fn(&World) -> bool) -> World {
     let until = |effects: usize| {
         let mut world = start.clone();
@@ -15,7 +16,8 @@ pub fn once(start: &World, policy: &Policy, so: impl Fn(&World) -> bool) -> Worl
     (1..200).find_map(until).unwrap()
 }
 
-/// The moment in which the others follow 1, or in which clients can write there, too.
+/// Returns the cluster at the step at which all other replicas replicate from server 1, and its writability equals
+/// `writable`.
 fn moved(policy: &Policy, writable: bool) -> World {
     let replicas = (1..5).map(|index| Server::replica(index, 10, 10)).collect();
     let there = |world: &World| world.attached(1) == [2, 3, 4] && world.servers[&addr(1)].writable() == writable;
@@ -42,7 +44,7 @@ fn who_follows_the_chosen_server_is_not_stopped_again() {
     }
 }
 
-/// What follows it has everything that it could acknowledge.
+/// The replicas of the failed server have every commit that it could have confirmed.
 #[test]
 fn who_follows_a_chosen_server_that_dies_is_stopped_before_another_is_chosen() {
     for cut in [false, true] {
@@ -60,7 +62,7 @@ fn who_follows_a_chosen_server_that_dies_is_stopped_before_another_is_chosen() {
     }
 }
 
-/// It was stopped when the record was written, and somebody has had it replicate from the old primary since.
+/// Replica 3 was stopped when the record was written. A user has since repointed it to the old primary.
 #[test]
 fn who_follows_somebody_else_is_stopped() {
     let policy = policy(5);

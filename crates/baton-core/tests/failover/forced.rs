@@ -1,4 +1,4 @@
-//! Failovers that a person forces: of a primary that lives, that is dead, or that nobody can reach.
+//! Forced failovers of a primary that is alive, dead or unreachable.
 
 use baton_core::{
     id::Epoch,
@@ -19,7 +19,7 @@ use super::{
     fleet::{Fate, Server, World, addr, policy, trx},
 };
 
-/// A world whose primary lives.
+/// Builds a cluster whose primary is alive.
 fn living(replicas: Vec<Server>, wait_count: u32) -> World {
     let mut world = World::new(replicas, wait_count, 10);
     world.sends = true;
@@ -43,7 +43,7 @@ fn run(world: &mut World, policy: &Policy, candidate: Option<usize>, dead: bool)
     machine.record().clone()
 }
 
-/// Nobody promoted anybody, the old primary serves, and its replicas listen to it.
+/// Asserts that no server was promoted, the old primary is writable, and the replicas' receivers are running.
 fn as_before(world: &World, record: &Recovery) {
     assert!(record.new_primary.is_none(), "{record:?}");
     let old = &world.servers[&addr(0)];
@@ -102,7 +102,7 @@ fn one_that_is_behind_and_cannot_catch_up_is_refused_when_the_primary_is_dead() 
     assert!([1, 2].into_iter().all(|index| world.servers[&addr(index)].receiver), "receivers are started again");
 }
 
-/// What it commits is acknowledged by a replica that is cut off, too.
+/// The promoted server and one of its semi-sync replicas become unreachable together, so it can still confirm commits.
 #[test]
 fn nobody_is_opened_beside_one_that_was_and_is_cut_off() {
     for candidate in [None, Some(1)] {
@@ -116,7 +116,7 @@ fn nobody_is_opened_beside_one_that_was_and_is_cut_off() {
     }
 }
 
-/// Another one takes its place only where there is no way back.
+/// Another server replaces the requested one only after the point of no return.
 #[test]
 fn a_server_that_was_asked_for_and_dies_is_not_waited_for() {
     for case in 0..32 {
@@ -127,13 +127,13 @@ fn a_server_that_was_asked_for_and_dies_is_not_waited_for() {
         let mut machine = force(&world, &policy(3), Some(1), dead);
         let ended = world.run(&mut machine, 4000, |_| 0);
         let record = machine.record();
-        // What the primary and an acker had may be nowhere else.
+        // The failover may block, because a confirmed commit may exist only on the dead primary and the dead replica.
         let unsure = dead && wait_count == 1 && record.message.starts_with("blocked: 2 of the 3 replicas");
         assert!(ended || unsure, "{record:?}");
     }
 }
 
-/// Who takes over does not go back to the one that was named.
+/// After a takeover, the executor must not return to the requested server.
 #[test]
 fn whoever_takes_over_keeps_to_the_one_that_was_chosen_instead() {
     for effects in 30..60 {
@@ -150,7 +150,8 @@ fn whoever_takes_over_keeps_to_the_one_that_was_chosen_instead() {
     }
 }
 
-/// The old primary has it all and cannot go on: the new one may have an epoch.
+/// The old primary has every transaction, but the failover cannot be aborted because the chosen server may have an
+/// epoch row.
 #[test]
 fn one_that_died_with_an_epoch_is_awaited_where_the_others_lack_something() {
     for returns in [true, false] {
@@ -201,7 +202,7 @@ fn what_is_refused_after_the_fence_gives_the_old_primary_back() {
         let mut policy = policy(3);
         policy.failover.data_loss = Some(DataLoss::Refuse);
         let mut world = living(replicas, wait_count);
-        // Nothing comes through any more.
+        // Without semi-sync, stop the receivers so that the replicas get no more transactions.
         for index in [1, 2] {
             world.servers.get_mut(&addr(index)).unwrap().receiver = wait_count > 0;
         }
@@ -225,7 +226,7 @@ fn a_fence_is_repeated_when_the_old_primary_comes_back_open() {
         world.servers[&addr(0)].offline.then_some((world, machine))
     };
     let (mut world, mut machine) = (1..200).find_map(fenced_after).unwrap();
-    // It was restarted, and its configuration does not fence it.
+    // The old primary restarts, and its configuration does not make it read-only.
     let old = world.servers.get_mut(&addr(0)).unwrap();
     (old.offline, old.read_only) = (false, false);
     let fences = |machine: &mut Machine, at: Mono| {
@@ -272,7 +273,8 @@ fn who_is_cut_off_after_it_answered_is_not_dead() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// The invariants are checked after every effect; in the end somebody can be written to.
+    /// The invariants are checked after every effect. At the end, exactly one server is writable unless the failover
+    /// failed.
     #[test]
     fn forced_failovers_keep_the_invariants(
         shapes in prop::collection::vec((1u64..11, 0u64..4, prop::bool::weighted(0.8)), 1..4),
@@ -300,13 +302,13 @@ proptest! {
         }
         let ended = world.run(&mut machine, 6000, &mut pick);
         let record = machine.record();
-        // An epoch that waits on a server that was chosen, and that an acker has: it is not given up, and says so
-        // (docs/safety.md, "Known limits").
+        // Known limit (docs/safety.md): if an epoch write waits on a chosen server and a semi-sync replica has it, the
+        // recovery stays blocked and reports that.
         if !ended && record.message.ends_with("a server that was chosen before may have been written to") {
             return Ok(());
         }
         prop_assert!(ended, "I6: did not end: {record:?}\n{}", world.log.join("\n"));
-        // One that nobody can reach and that lost its ackers is as good as fenced.
+        // An unreachable old primary that has lost its semi-sync replicas counts as fenced.
         let cut_off = |server: &Server| server.cut && record.phase == Phase::Succeeded;
         let writable = |server: &&Server| !server.read_only && !server.offline && !cut_off(server);
         let open: Vec<_> = world.servers.values().filter(writable).collect();
@@ -318,13 +320,13 @@ proptest! {
     }
 }
 
-/// When something was first done to the old primary.
+/// Returns the log position of the first `action` on the old primary.
 fn on_old(world: &World, action: &str) -> Option<usize> {
     let done = format!("Act({:?}, {action}", addr(0));
     world.log.iter().position(|line| line.contains(&done))
 }
 
-/// The primary reads and cannot commit.
+/// Runs the failover of a primary that serves reads but cannot commit.
 fn stalled(world: &mut World, policy: &Policy) -> Recovery {
     let cause = Cause { analysis: "StalledPrimary".to_owned(), server: addr(0), reason: String::new() };
     let mut machine = Machine::new(&world.snapshot(), policy, cause, Epoch(7), "a", world.now);
@@ -332,7 +334,7 @@ fn stalled(world: &mut World, policy: &Policy) -> Recovery {
     machine.record().clone()
 }
 
-/// Refusing writes would wait for what hangs, so it is not asked to hand over: it is fenced.
+/// Setting `read_only` would block behind the hung commits, so the primary is fenced without that step.
 #[test]
 fn a_stalled_primary_is_fenced_first_and_asked_for_nothing() {
     for wait_count in [0, 1] {
@@ -347,7 +349,7 @@ fn a_stalled_primary_is_fenced_first_and_asked_for_nothing() {
     }
 }
 
-/// A person forces the failover of a primary whose commits have hung for so long.
+/// Runs a forced failover of a primary whose commits have hung for `hung_ms`.
 fn forced_while_it_hangs(world: &mut World, hung_ms: u64, binlog_writes: Option<u64>) -> Recovery {
     let mut machine = force(world, &policy(3), None, false);
     let mut snapshot = world.snapshot();
@@ -383,7 +385,7 @@ fn commits_that_may_only_be_slow_are_waited_for() {
     }
 }
 
-/// What it committed before it hung was acknowledged: the replicas get it, for as long as a hand-over may take.
+/// Commits from before the hang were confirmed. The replicas get the usual time limit to receive them.
 #[test]
 fn what_was_committed_before_commits_hung_is_waited_for_and_not_for_ever() {
     for sends in [true, false] {

@@ -1,4 +1,4 @@
-//! What searching all orders of events found (crates/baton-core/tests/model), told as examples.
+//! Regression tests for races that the model checker found (crates/baton-core/tests/model).
 
 use baton_core::{
     id::Epoch,
@@ -28,12 +28,13 @@ fn an_acker_that_was_away_for_three_attempts_is_tried_again_when_the_epoch_waits
     assert_eq!((left, machine.record().phase), (0, Phase::Succeeded), "{:?}", machine.record());
 }
 
-/// A leader died while the epoch of 1 waited for its acknowledgement: 1 does not show it yet, and 2 has it.
+/// The leader failed while the epoch write on server 1 waited for its ACK. Server 1 does not show the row yet, but
+/// replica 2 has it.
 #[test]
 fn a_recovery_is_not_given_up_when_an_acker_has_the_epoch_that_waits() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
     let mut machine = world.machine(&policy(3));
-    // Nothing is said to 1 after its receiver was stopped.
+    // No action reaches server 1 after its receiver is stopped.
     world.drive(&mut machine, 12, |effect| match effect {
         Effect::Act(server, Action::StopReceiver, _) if *server == addr(1) => Fate::Fine,
         Effect::Act(server, ..) if *server == addr(1) => Fate::NotDone,
@@ -51,7 +52,7 @@ fn a_recovery_is_not_given_up_when_an_acker_has_the_epoch_that_waits() {
     assert_eq!(next.record().phase, Phase::Succeeded, "{}", next.record().message);
 }
 
-/// 2 was moved, acknowledges for 1, is started again, and does not replicate by itself.
+/// Replica 2 is repointed to server 1 as its semi-sync replica, and then restarts with its receiver stopped.
 #[test]
 fn an_acker_that_was_started_again_is_moved_again() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
@@ -59,7 +60,7 @@ fn an_acker_that_was_started_again_is_moved_again() {
     let mut moved = false;
     world.drive(&mut machine, 200, |effect| {
         moved |= moves(effect, 2);
-        // Nobody gets further before that.
+        // Drop every epoch write, so that the promotion is still in progress at the restart.
         if matches!(effect, Effect::Act(_, Action::WriteEpoch { .. }, _)) { Fate::NotDone } else { Fate::Fine }
     });
     assert!(moved && world.servers[&addr(2)].source == Some(1));
@@ -71,7 +72,7 @@ fn an_acker_that_was_started_again_is_moved_again() {
     assert!(effects.iter().any(|effect| moves(effect, 2)), "{effects:?}");
 }
 
-/// Its data is being replaced: it is not stopped, moved, chosen or counted.
+/// The server's data is being replaced, so it is not stopped, repointed, chosen or counted.
 #[test]
 fn a_server_that_is_being_rebuilt_is_left_alone_by_a_failover() {
     let replicas = || vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9), Server::replica(3, 7, 7)];
@@ -88,7 +89,8 @@ fn a_server_that_is_being_rebuilt_is_left_alone_by_a_failover() {
     assert_eq!(concerned(true), (addr(1), false));
 }
 
-/// The endpoint of the old primary cannot be withdrawn for so long: when clients are let in elsewhere, in milliseconds.
+/// Returns the milliseconds until the new primary is made writable, if removing the old primary's endpoint fails for
+/// `refused_ms`.
 fn opened_after(refused_ms: u64) -> u64 {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
     let mut machine = world.machine(&policy(3));
@@ -117,8 +119,8 @@ fn opened_after(refused_ms: u64) -> u64 {
     panic!("nobody is let in: {:?}", machine.record());
 }
 
-/// The old primary may come back and take what they write; who has no right to change endpoints is not to stay without
-/// a primary for that.
+/// The old primary could come back and accept writes from clients still routed to it. The wait is limited, so that a
+/// missing permission to change endpoints does not leave the cluster without a primary.
 #[test]
 fn nobody_is_let_in_while_others_are_routed_to_the_old_primary_unless_that_lasts() {
     let refused_ms = 1500;
@@ -129,7 +131,7 @@ fn nobody_is_let_in_while_others_are_routed_to_the_old_primary_unless_that_lasts
     assert!((3000..4000).contains(&opened_ms), "{opened_ms}");
 }
 
-/// Who has no right to change the Service never can.
+/// Routing never succeeds if the operator lacks the permission to change the Service.
 #[test]
 fn the_rest_of_a_failover_does_not_wait_for_a_route_that_is_never_made() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 0, 5);
@@ -140,7 +142,8 @@ fn the_rest_of_a_failover_does_not_wait_for_a_route_that_is_never_made() {
     assert_eq!(world.servers[&addr(2)].source, Some(1));
 }
 
-/// A person forced it, and the new primary was lost with its epoch.
+/// In a forced failover, the chosen server fails after the epoch write. The old primary returns after the time limit
+/// for proving its fence.
 #[test]
 fn an_old_primary_that_returns_late_is_fenced_all_the_same() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
@@ -159,12 +162,12 @@ fn an_old_primary_that_returns_late_is_fenced_all_the_same() {
     assert!(ended && world.servers[&addr(0)].read_only, "{:?}\n{}", machine.record(), world.log.join("\n"));
 }
 
-/// Whoever leads next relies on what the record says of the old primary.
+/// The next leader relies on the record's statement that the old primary is fenced.
 #[test]
 fn an_old_primary_is_opened_again_once_nobody_reads_that_it_is_closed() {
     let mut world = World::new(vec![Server::replica(1, 8, 10), Server::replica(2, 10, 10)], 0, 10);
     world.servers.get_mut(&addr(0)).unwrap().alive = true;
-    // It is chosen, and dies while it applies what it has received since the last look at the old one.
+    // Server 1 is chosen, and dies while applying what it received after the old primary's last probe.
     (world.sends, world.open_book) = (true, false);
     world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(2);
     let cause = Cause { analysis: FORCED.to_owned(), server: addr(0), reason: "a drill".to_owned() };
@@ -172,7 +175,7 @@ fn an_old_primary_is_opened_again_once_nobody_reads_that_it_is_closed() {
     machine.record_mut().candidate = Some(addr(1));
     let mut chosen = false;
     world.drive(&mut machine, 200, |effect| {
-        // The choice is written down, and nothing after it.
+        // The choice is persisted. All later writes to the record fail.
         let lost = chosen && matches!(effect, Effect::Save);
         chosen |= matches!(effect, Effect::Save);
         if lost { Fate::NotDone } else { Fate::Fine }

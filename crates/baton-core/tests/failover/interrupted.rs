@@ -1,5 +1,5 @@
-//! A switchover whose leader dies after each of its effects in turn, while the server that is to take over is well, makes no progress
-//! from then on, or dies as well.
+//! Switchovers whose leader fails after each effect in turn. At that point the target stays healthy, stops making
+//! progress, or fails too.
 
 use baton_core::recovery::Phase;
 
@@ -8,7 +8,7 @@ use super::{
     switchover::{machine, world},
 };
 
-/// Steps in which a recovery ends, with all its waiting.
+/// Number of driver steps within which a recovery must finish, including all its waits.
 const STEPS: usize = 8000;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -18,7 +18,8 @@ enum Target {
     Dies,
 }
 
-/// The world once the next leader is done; `None`: the first one was, within so many effects.
+/// Fails the first leader after `effects` steps, and returns the cluster after the next leader has finished. Returns
+/// `None` if the first leader had already finished.
 fn interrupted(start: &World, effects: usize, target: Target) -> Option<World> {
     let mut world = start.clone();
     if world.run(&mut machine(start, 1), effects, |_| 0) || world.journal.as_ref()?.phase.finished() {
@@ -28,7 +29,7 @@ fn interrupted(start: &World, effects: usize, target: Target) -> Option<World> {
     world.servers.get_mut(&addr(1)).unwrap().alive = target != Target::Dies;
     let mut next = world.resume(&policy(4));
     if !world.run(&mut next, STEPS, |_| 0) {
-        // Nobody else may know what was written there.
+        // The recovery may wait for the target, because only the target may know what was written to it.
         assert!(target != Target::Well && !next.record().message.is_empty(), "it waits, and does not say why");
         (world.hangs, world.servers.get_mut(&addr(1)).unwrap().alive) = (None, true);
         assert!(world.run(&mut next, STEPS, |_| 0), "{:?}\n{}", next.record(), world.log.join("\n"));
@@ -39,7 +40,7 @@ fn interrupted(start: &World, effects: usize, target: Target) -> Option<World> {
 #[test]
 fn one_server_accepts_writes_in_the_end_and_has_everything() {
     for wait_count in [0, 1] {
-        // The one that is to take over still has something to apply.
+        // The target still has transactions to apply.
         let replicas = vec![Server::replica(1, 8, 10), Server::replica(2, 10, 10), Server::replica(3, 10, 10)];
         let start = world(replicas, wait_count);
         for target in [Target::Well, Target::Stalls, Target::Dies] {
@@ -51,7 +52,7 @@ fn one_server_accepts_writes_in_the_end_and_has_everything() {
                 let primary = record.new_primary.clone().filter(|_| record.phase == Phase::Succeeded);
                 let primary = &world.servers[&primary.unwrap_or_else(|| addr(0))];
                 let open = world.servers.values().filter(|server| server.writable()).map(|server| server.index);
-                // One that died when it had become the primary is the next failover's.
+                // A target that died after becoming the primary is left to the next failover.
                 let wanted: Vec<_> = primary.alive.then_some(primary.index).into_iter().collect();
                 assert_eq!(open.collect::<Vec<_>>(), wanted, "{told}");
                 assert!(record.phase.finished() && primary.executed.contains(&trx(0, 10)), "{told}");

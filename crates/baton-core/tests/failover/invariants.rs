@@ -1,4 +1,4 @@
-//! What holds at every moment of every run.
+//! Invariants that are checked after every step of every run.
 
 use baton_core::{
     gtid::GtidSet,
@@ -8,10 +8,11 @@ use baton_core::{
 use super::fleet::{Server, World};
 
 impl World {
-    /// Two that acknowledge (I3), a route beside the primary (I9), loss (I1), a step without a record.
+    /// Asserts that at most one server can confirm commits (I3), routing points to the primary (I9), no confirmed
+    /// commit is lost (I1), and no step runs without a record.
     pub fn check(&self, machine: &Machine) {
         let log = || self.log.join("\n");
-        // Asynchronous replication cannot keep a lost primary that lives on from acknowledging.
+        // With asynchronous replication, nothing can keep a partitioned old primary from confirming commits.
         let counts = |server: &&Server| self.acknowledges(server) && (self.wait_count > 0 || server.index > 0);
         let acknowledging: Vec<_> = self.servers.values().filter(counts).map(|server| server.index).collect();
         assert!(acknowledging.len() <= 1, "I3: {acknowledging:?} acknowledge together\n{}", log());

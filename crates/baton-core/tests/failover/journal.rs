@@ -1,4 +1,4 @@
-//! The journal of the fleet, and recoveries that are left to a Job in it.
+//! Tests of the handoff of a recovery to a Job.
 
 use baton_core::{
     policy::DataLoss,
@@ -15,7 +15,7 @@ fn world() -> World {
     World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10), Server::replica(3, 8, 8)], 1, 10)
 }
 
-/// Runs a leader that has a Job until it has left the record, or has done all by itself.
+/// Runs a leader that has a Job, until it has handed off the record or finished the recovery itself.
 fn led(world: &mut World, when: When, fate: impl FnMut(&str) -> Fate) -> Machine {
     let mut fate = fate;
     let mut machine = world.machine(&policy(4));
@@ -34,7 +34,8 @@ fn a_recovery_is_left_before_anything_is_done_to_a_server_or_when_clients_can_wr
         assert_eq!((journal.phase, journal.executor.as_str()), (phase, ""));
         let acted = world.log.iter().any(|line| line.contains("Act(") && !line.contains("Finish"));
         assert_eq!(acted, done, "{}", world.log.join("\n"));
-        // Whoever starts again with a source looks like a replica of it.
+        // The new primary's channel must be removed before the handoff. After a restart it would otherwise appear to be
+        // a replica.
         assert_eq!(world.servers[&addr(1)].source.is_none(), done);
         // The Job has only the record.
         let mut job = world.employ(&policy(4));
@@ -122,7 +123,7 @@ fn an_old_primary_that_returns_while_it_is_not_known_whether_the_record_is_left_
     assert!(done.contains(&Effect::Leave) && done.iter().all(|effect| *effect == Effect::Leave), "{done:?}");
 }
 
-/// It was chosen, wrote its epoch and died; the others have that.
+/// Server 1 was chosen, wrote its epoch row and died. The other replicas have that row.
 #[test]
 fn a_job_knows_what_a_server_wrote_that_it_has_never_seen() {
     let start = World::new([1, 2, 3, 4].map(|index| Server::replica(index, 10, 10)).to_vec(), 2, 10);

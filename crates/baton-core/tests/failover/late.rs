@@ -1,4 +1,4 @@
-//! Answers that come after the choice was made anew.
+//! Results of actions that arrive after candidate selection was repeated.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ use super::{
     servers::without,
 };
 
-/// A machine with what it has asked for.
+/// A machine, its cluster and its pending effects.
 struct Run {
     world: World,
     machine: Machine,
@@ -31,7 +31,7 @@ impl Run {
         self.due.extend(self.machine.step(self.gate(), event));
     }
 
-    /// Goes on until something is done for which `last` holds, and keeps its answer back.
+    /// Runs until an effect matching `last` has been performed, and returns its result without delivering it.
     fn until(&mut self, last: impl Fn(&Effect, &Machine) -> bool) -> Event {
         for _ in 0..1000 {
             let Some(effect) = self.due.pop_front() else {
@@ -49,7 +49,8 @@ impl Run {
     }
 }
 
-/// Its semi-sync may have been switched off since, for it to catch up: clients would be let into a primary that waits for nobody.
+/// Semi-sync may have been disabled on the chosen server in between, for a catch-up. Trusting the late result would
+/// make it writable without semi-sync.
 #[test]
 fn an_epoch_that_is_answered_after_the_choice_was_made_anew_lets_nobody_in() {
     let replicas = [1, 2, 3].map(|index| Server { acker: index < 3, ..Server::replica(index, 10, 10) });

@@ -1,8 +1,8 @@
-//! The failover state machine over a fleet of fake servers, driven step by step: dead primaries, lagging
-//! and dead replicas, crashes of the executor at every point.
+//! Step-by-step tests of the failover state machine on a fake cluster, with dead primaries, lagging and dead replicas,
+//! and executor crashes at every point.
 //!
-//! Checked in every run: nothing acknowledged is lost under semi-sync (I1), two servers never accept
-//! acknowledged writes at the same time (I3), the machine ends (I6).
+//! The tests check that no confirmed commit is lost with semi-sync (I1), that two servers never confirm commits at the
+//! same time (I3), and that the machine finishes (I6).
 #![allow(missing_docs, unreachable_pub, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 mod appliers;

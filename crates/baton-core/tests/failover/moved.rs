@@ -1,4 +1,4 @@
-//! Servers that are pods: made anew, they have another address, and others may have theirs.
+//! Failovers of servers that run as pods. A recreated pod has a new address, and another pod may get its old one.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ use super::{
 };
 
 impl World {
-    /// A server is made anew with its data, at the address of another index. Nobody is left at the old one.
+    /// Recreates server `from` with its data at the address of index `to`. Nothing responds at the old address.
     pub fn make_anew(&mut self, from: usize, to: usize) {
         let old = self.servers.get_mut(&addr(from)).unwrap();
         let new = Server { index: to, was: Some(from), alive: true, ..old.clone() };
@@ -32,7 +32,7 @@ fn two() -> Vec<Server> {
     vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)]
 }
 
-/// A failover that waits for 2, which is dead.
+/// Starts a failover that is blocked on the dead semi-sync replica 2.
 fn without_an_acker() -> (World, Machine) {
     let mut world = World::new(two(), 1, 10);
     world.servers.get_mut(&addr(2)).unwrap().alive = false;
@@ -52,7 +52,7 @@ fn an_acker_that_is_back_at_another_address_is_enough() {
     assert_eq!((&record.ackers, world.attached(1)), (&vec![addr(1), addr(8)], vec![8]));
 }
 
-/// Whoever takes over has never seen it at the old one.
+/// The next leader has never probed the replica at its old address.
 #[test]
 fn the_next_leader_knows_an_acker_at_its_new_address() {
     let (mut world, _) = without_an_acker();
@@ -63,7 +63,7 @@ fn the_next_leader_knows_an_acker_at_its_new_address() {
     assert_eq!(next.record().phase, Phase::Succeeded, "{:?}", next.record());
 }
 
-/// The acker that was there is dead, and comes back at a third one.
+/// The semi-sync replica that had the address is dead, and later comes back at a third address.
 #[test]
 fn an_old_primary_at_the_address_of_a_replica_does_not_stand_in_for_it() {
     let (mut world, mut machine) = without_an_acker();
@@ -78,7 +78,8 @@ fn an_old_primary_at_the_address_of_a_replica_does_not_stand_in_for_it() {
     assert_eq!(machine.record().ackers, [addr(1), addr(8)], "{:?}", machine.record());
 }
 
-/// MariaDB's are numbers, and those of servers that do not replicate from each other may be the same.
+/// MariaDB identifies servers by numeric ID, and two servers that do not replicate from each other may have the same
+/// one.
 #[test]
 fn another_server_with_the_uuid_of_the_old_primary_is_not_taken_for_it() {
     for (known, policy) in [(true, without(0)), (false, policy(9))] {
@@ -92,8 +93,8 @@ fn another_server_with_the_uuid_of_the_old_primary_is_not_taken_for_it() {
     }
 }
 
-/// The fourth server, which has no part in this, is made anew where the old primary was, which is back at a third address. The machine
-/// is told after either.
+/// Recreates server 3, which takes no part in the failover, at the old primary's address, and brings the old primary
+/// back at a third address. The machine is updated after each change.
 fn displaced(world: &mut World, machine: &mut Machine) {
     let old = world.servers[&addr(0)].clone();
     world.make_anew(3, 0);
@@ -116,7 +117,7 @@ fn the_old_primary_is_not_mixed_up_with_who_has_its_address() {
     assert_eq!((&record.old_primary, &record.server_uuids[&addr(0)]), (&addr(8), &uuid(3)));
 }
 
-/// It would never end.
+/// Without a limit on address changes, this test would not terminate.
 #[test]
 fn two_servers_that_are_written_down_at_one_address_do_not_change_places_for_ever() {
     let mut world = four();
@@ -130,7 +131,7 @@ fn two_servers_that_are_written_down_at_one_address_do_not_change_places_for_eve
     assert_eq!(next.record().old_primary_uuid, Some(uuid(0)));
 }
 
-/// What only the acker had that was there before would be lost.
+/// Otherwise the commits that only the original semi-sync replica had would be lost.
 #[test]
 fn who_has_the_address_of_an_acker_by_now_does_not_stand_in_for_it() {
     let mut world = World::new(vec![Server::replica(1, 9, 9), Server::replica(2, 10, 10)], 1, 10);
@@ -156,7 +157,7 @@ fn who_has_the_address_of_the_old_primary_by_now_is_left_alone() {
     assert!(!world.servers[&addr(0)].offline, "{}", world.log.join("\n"));
 }
 
-/// All were made anew, and refuse writes.
+/// All pods were recreated and are read-only.
 #[test]
 fn replicas_find_a_primary_that_is_opened_again_at_its_new_address() {
     for receives in [true, false] {
@@ -180,8 +181,8 @@ fn replicas_find_a_primary_that_is_opened_again_at_its_new_address() {
     }
 }
 
-/// Runs a machine while a server is made anew in the middle of it, as `change` has it. `watched`: it is the old primary, and looked
-/// at after that.
+/// Runs a machine, and halfway through recreates server `from` at a new address and applies `change` to it. If
+/// `watched` is set, that server is the old primary and is probed from then on.
 fn made_anew_meanwhile(
     world: &mut World,
     machine: &mut Machine,
@@ -209,7 +210,7 @@ fn made_anew_meanwhile(
     }
 }
 
-/// It replicates by itself when it boots: the old primary may be acknowledged again.
+/// The replica starts its receiver at boot, so it could send ACKs to the old primary again.
 #[test]
 fn a_replica_that_is_made_anew_after_it_was_stopped_is_stopped_again() {
     let mut world = World::new(two(), 1, 10);
@@ -219,7 +220,7 @@ fn a_replica_that_is_made_anew_after_it_was_stopped_is_stopped_again() {
     assert!(!world.servers[&addr(8)].receiver, "{}", world.log.join("\n"));
 }
 
-/// The epoch is not written yet.
+/// The epoch row has not been written yet.
 #[test]
 fn a_replica_that_is_made_anew_while_another_one_is_promoted_is_stopped_first() {
     let mut world = World::new(two(), 1, 10);
@@ -232,7 +233,7 @@ fn a_replica_that_is_made_anew_while_another_one_is_promoted_is_stopped_first() 
     assert_eq!(machine.record().phase, Phase::Fencing);
 }
 
-/// It boots writable, and nobody can take its place yet.
+/// The old primary boots writable while no replica is available to replace it.
 #[test]
 fn an_old_primary_that_is_made_anew_after_it_was_fenced_is_fenced_again() {
     let mut world = World::new(two(), 0, 10);
@@ -247,7 +248,7 @@ fn an_old_primary_that_is_made_anew_after_it_was_fenced_is_fenced_again() {
     assert!(world.servers[&addr(8)].offline, "{}", world.log.join("\n"));
 }
 
-/// It is made from a backup and boots writable, while an acker is missing.
+/// The old primary is restored from a backup and boots writable, while a semi-sync replica is down.
 #[test]
 fn an_old_primary_that_is_back_with_less_than_it_had_is_not_the_primary_again() {
     let mut world = World::new(two(), 1, 10);

@@ -1,5 +1,5 @@
-//! Random clusters, random orders, a crash of the executor after any number of effects, replicas that
-//! die on the way: the invariants hold in each.
+//! Property test of the invariants, over random clusters, random effect orders, executor crashes after any number of
+//! effects, and replicas that die during the failover.
 
 use baton_core::recovery::Phase;
 use proptest::prelude::*;
@@ -9,7 +9,8 @@ use super::{
     fleet::{Server, World, addr, policy},
 };
 
-/// A replica: executed, further received, acker, applier running, source side left on, dies after.
+/// Initial state of a replica: executed transactions, further received ones, semi-sync enabled, applier running,
+/// semi-sync source side left on, number of actions until it dies.
 type Shape = (u64, u64, bool, bool, bool, Option<u32>);
 
 fn shapes() -> impl Strategy<Value = Vec<Shape>> {

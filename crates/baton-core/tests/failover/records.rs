@@ -1,4 +1,4 @@
-//! The record of a recovery in the fake world: how it is saved, and how another executor resumes from it.
+//! The record in the fake cluster: how it is persisted, and how another executor resumes from it.
 
 use baton_core::{
     policy::Policy,
@@ -10,19 +10,19 @@ use baton_core::{
 use super::fleet::{Fate, World, addr};
 
 impl World {
-    /// The next leader claims the record and continues.
+    /// Lets the next leader take over the record and resume the recovery.
     pub fn resume(&mut self, policy: &Policy) -> Machine {
         let snapshot = self.snapshot();
         self.take(&snapshot, policy, Mono::default())
     }
 
-    /// The same, when all looks are from before the claim.
+    /// Like `resume`, but every probe in the snapshot predates the takeover.
     pub fn resume_late(&mut self, policy: &Policy) -> Machine {
         let snapshot = self.snapshot();
         self.take(&snapshot, policy, self.now.plus_ms(1))
     }
 
-    /// A Job claims the record and continues.
+    /// Lets a Job claim the record and resume the recovery.
     pub fn employ(&mut self, policy: &Policy) -> Machine {
         let snapshot = self.first_look();
         self.take(&snapshot, policy, Mono::default())
@@ -35,7 +35,7 @@ impl World {
         Machine::resume(record.clone(), snapshot, policy, &executor, (since, 0))
     }
 
-    /// What a Job sees, which looks for the first time.
+    /// Returns the snapshot of a Job, which has one probe of each server and no history.
     fn first_look(&self) -> Snapshot {
         let mut snapshot = Snapshot { at: self.now, primary: Some(addr(0)), ..Snapshot::default() };
         for (key, server) in self.servers.iter().filter(|(_, server)| !server.hidden) {
@@ -59,7 +59,7 @@ impl World {
         if fate == Fate::Fine { Ok(()) } else { Err("unavailable".to_owned()) }
     }
 
-    /// Leaves the record to its Job; that it is left already is as good.
+    /// Hands the record off to its Job. Succeeds if it was already handed off.
     pub fn leave(&mut self, machine: &Machine, fate: Fate) -> Result<(), String> {
         if self.journal.as_ref().is_some_and(|journal| !journal.executor.is_empty()) {
             let saved = self.save(machine, fate);

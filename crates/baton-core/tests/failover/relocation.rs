@@ -1,6 +1,8 @@
-//! Recoveries of intermediate primaries in random trees, with executors that die after any action: every
-//! replica that can follow somebody does in the end, nobody gets a source that lacks its transactions or
-//! that no longer has those it lacks, nobody follows in a circle, the primary stays as it is.
+//! Property test of the recovery of an intermediate primary, in random replication trees, with executors that crash
+//! after any action.
+//!
+//! Every replica that has a possible source ends up replicating. No replica gets a source that lacks its transactions,
+//! or has purged those it needs. No replication cycle forms, and the primary is unchanged.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +25,8 @@ use baton_core::{
 };
 use proptest::prelude::*;
 
-/// A server of a tree: its source (one before it), how much of the primary's writes it has applied and
-/// received beyond, its zone, and what is odd about it.
+/// A server in the tree: its source (an earlier server), the numbers of the primary's transactions that it has applied
+/// and further received, its zone, and its defect.
 #[derive(Debug, Clone)]
 struct Shape {
     source: usize,
@@ -65,7 +67,7 @@ fn name(index: usize) -> String {
     if index == 0 { "p".to_owned() } else { format!("s{index}") }
 }
 
-/// The servers, whom their looks show, and what an executor does to them.
+/// The fake servers, with their probes and the effects of the executor's actions.
 struct World {
     fleet: Cluster,
     policy: Policy,
@@ -122,7 +124,7 @@ impl World {
         self.fleet.server(name).observation.channels.first()?.source.clone()
     }
 
-    /// Whoever is connected gets and applies what its source has.
+    /// Lets every connected replica receive and apply its source's transactions.
     fn replicate(&mut self) {
         for _ in 0..3 {
             for name in self.fleet.names().to_vec() {
@@ -146,7 +148,7 @@ impl World {
         self.fleet.look()
     }
 
-    /// Does it, or refuses as a server would.
+    /// Performs an action, or fails as a real server would.
     fn act(&mut self, server: &ServerAddr, action: &Action) -> Result<(), ActionError> {
         let refuse = |reason: &str| ActionError::Precondition { server: server.clone(), reason: reason.to_owned() };
         let primary = self.fleet.server("p").observation.clone();
@@ -181,7 +183,8 @@ impl World {
         Ok(())
     }
 
-    /// What a replica has its new source or the primary has, and what it lacks the source still has.
+    /// Asserts that the new source or the primary has all of the replica's transactions, and that the source can send
+    /// those that the replica lacks.
     fn assert_fed(&self, seen: &Observation, source: &Observation, primary: &Observation) {
         let own = seen.total();
         assert!(source.total().union(&primary.executed).contains(&own));
@@ -227,7 +230,7 @@ impl World {
         Some(course)
     }
 
-    /// The next executor goes on.
+    /// Resumes the recovery with a new executor.
     fn resume(&mut self) -> Course {
         let at = self.look().at;
         let mut course = Course::resume(self.journal.clone().unwrap(), at, 0);
@@ -235,7 +238,8 @@ impl World {
         course
     }
 
-    /// Until it is over, or until the executor dies after so many actions; whether it is over.
+    /// Runs until the recovery finishes, or until the executor crashes after more than `dies_after` actions. Returns
+    /// whether it finished.
     fn run(&mut self, course: &mut Course, dies_after: usize) -> bool {
         let mut acts = 0;
         for _ in 0..200 {
@@ -304,7 +308,7 @@ proptest! {
         prop_assert!(record.new_primary.is_some());
         world.assert_no_circle();
         prop_assert_eq!(&before, &world.fleet.server("p").observation.settings);
-        // Who was moved replicates from the primary's writes on.
+        // Every repointed replica receives the primary's writes.
         for addr in world.journal.clone().unwrap().pending_replicas {
             let seen = world.fleet.server(addr.host()).clone();
             let works = seen.failure.is_none() && seen.observation.channels[0].applier_running;

@@ -1,4 +1,4 @@
-//! The primary came back and refuses writes: it is opened again, whoever executes that and wherever it dies.
+//! Making a primary writable again after it came back read-only, with executor crashes at any point.
 
 use std::collections::VecDeque;
 
@@ -26,7 +26,7 @@ fn policy(servers: usize) -> Policy {
     policy
 }
 
-/// All servers came back; the primary has everything and takes no writes, and some receivers did not start.
+/// Builds a cluster whose primary has restarted read-only with every transaction.
 fn closed(replicas: Vec<Server>, wait_count: u32) -> World {
     let mut world = World::new(replicas, wait_count, 10);
     (world.tidy, world.open_book) = (false, true);
@@ -81,7 +81,7 @@ fn one_that_dies_meanwhile_is_given_up_at_once_and_nobody_else_is_opened() {
     assert!(world.servers[&addr(1)].read_only);
 }
 
-/// What was proven when it began is proven again by whoever carries it on.
+/// An executor that resumes the recovery must check its preconditions again.
 #[test]
 fn what_has_changed_meanwhile_ends_it_and_nothing_is_opened() {
     type Change = fn(&mut World, &mut Policy);
@@ -108,7 +108,8 @@ fn what_has_changed_meanwhile_ends_it_and_nothing_is_opened() {
     }
 }
 
-/// Its commits may have waited, and who acknowledged them is written down for another address: it may be the one it had.
+/// The membership is persisted for another address, which may be the primary's former one. Its commits may therefore
+/// have waited for ACKs.
 #[test]
 fn one_that_would_wait_for_nobody_is_not_opened_where_semi_sync_is_kept() {
     for source in [0, 5] {
@@ -123,7 +124,7 @@ fn one_that_would_wait_for_nobody_is_not_opened_where_semi_sync_is_kept() {
     }
 }
 
-/// That it is stopped fences the one that it would acknowledge for.
+/// The replica's stopped receiver may be what keeps its source from confirming commits.
 #[test]
 fn an_acker_that_is_stopped_below_another_server_stays_so_and_does_not_count() {
     for acks in [1, 2] {
@@ -143,7 +144,7 @@ fn an_acker_that_is_stopped_below_another_server_stays_so_and_does_not_count() {
     }
 }
 
-/// It was presumed dead, woke up when another one had been chosen, and that one died.
+/// The old primary was presumed dead and resumes after another server was chosen. The chosen server then dies.
 #[test]
 fn one_that_woke_and_was_fenced_in_vain_accepts_writes_again() {
     for (replicas, wait_count) in [(2, 0), (2, 1), (3, 2)] {
@@ -185,7 +186,7 @@ fn one_that_woke_and_was_fenced_in_vain_accepts_writes_again() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// The invariants are checked after every effect; in the end the primary is open and nobody else.
+    /// The invariants are checked after every effect. At the end, only the primary is writable.
     #[test]
     fn it_is_opened_whoever_dies_in_between(
         shapes in prop::collection::vec((1u64..11, prop::bool::ANY), 1..4),

@@ -1,4 +1,4 @@
-//! A replica that somebody has stopped, and put under maintenance for that.
+//! Recoveries with a replica that a user has stopped and put under maintenance.
 
 use baton_core::{policy::Policy, recovery::Phase};
 
@@ -7,7 +7,7 @@ use super::{
     switchover::{machine_by, world},
 };
 
-/// The last of so many replicas is stopped.
+/// Builds `replicas` replicas, of which the last is stopped and under maintenance.
 fn resting(replicas: usize) -> (Vec<Server>, Policy) {
     let mut servers: Vec<_> = (1..=replicas).map(|index| Server::replica(index, 10, 10)).collect();
     servers[replicas - 1].receiver = false;
@@ -45,7 +45,7 @@ fn it_is_started_where_the_new_primary_could_commit_nothing_without_it() {
     }
 }
 
-/// Somebody resets or restores it.
+/// The replica has no GTIDs because a user is resetting or restoring it.
 #[test]
 fn it_is_not_started_without_gtids() {
     let (mut servers, policy) = resting(2);
@@ -56,7 +56,7 @@ fn it_is_not_started_without_gtids() {
     assert!(!world.servers[&addr(2)].receiver, "{}", world.log.join("\n"));
 }
 
-/// The leader before has stopped all of them, and the primary is back.
+/// The previous leader stopped all receivers, and the old primary has come back.
 #[test]
 fn whoever_takes_over_knows_whether_it_was_stopped_before() {
     for replicates in [true, false] {

@@ -1,4 +1,5 @@
-//! What is left of a switchover that was rolled back: nothing, whoever ends it and whatever was under way.
+//! Rollback of a switchover. It must restore the previous state, whichever executor finishes it and whatever was in
+//! flight.
 
 use std::collections::VecDeque;
 
@@ -17,7 +18,7 @@ fn three(wait_count: u32) -> World {
     world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), wait_count)
 }
 
-/// Once all have left it may take a second until the old primary hears those that come back.
+/// If all replicas disconnected, the old primary could take a second to process their ACKs after they return.
 #[test]
 fn nobody_leaves_a_primary_for_one_that_is_gone() {
     let mut world = three(1);
@@ -28,8 +29,8 @@ fn nobody_leaves_a_primary_for_one_that_is_gone() {
     assert!(!record.steps.iter().any(|step| leaves(&step.step)), "{record:?}");
 }
 
-/// They are being moved when the new primary dies. On MariaDB nothing tells who wrote what, and clients have written since the
-/// last look.
+/// The target dies while replicas are being repointed to it. In the MariaDB case, the old primary's identity is unknown
+/// and clients have written since its last probe.
 #[test]
 fn whoever_is_on_its_way_to_the_new_primary_comes_back() {
     for version in [Version::mysql(8, 0, 40), Version::mariadb(10, 11, 6)] {
@@ -41,7 +42,7 @@ fn whoever_is_on_its_way_to_the_new_primary_comes_back() {
             let record = machine.record_mut();
             (record.old_primary_uuid, record.old_primary_set) = (None, Some(trx(0, 8)));
         }
-        // What is asked for first ends last.
+        // Complete the effects in reverse order.
         let ended = world.run(&mut machine, 4000, |due| due - 1);
         assert!(ended, "did not end: {:?}\n{}", machine.record(), world.log.join("\n"));
         assert!(world.log.iter().any(|line| line.contains("Repoint")), "{:#?}", world.log);
@@ -49,7 +50,7 @@ fn whoever_is_on_its_way_to_the_new_primary_comes_back() {
     }
 }
 
-/// That it was chosen cannot be written down, and until then it writes no epoch.
+/// The choice cannot be persisted, so the chosen server gets semi-sync enabled but no epoch row.
 #[test]
 fn a_server_that_did_not_become_the_primary_waits_for_nobody() {
     let mut world = three(1);
@@ -61,7 +62,7 @@ fn a_server_that_did_not_become_the_primary_waits_for_nobody() {
     as_before(&world, machine.record());
 }
 
-/// The old primary was given back when 2 had gone ahead, and nobody could write that down.
+/// The old primary was made writable again after replica 2 had been repointed, and the abort could not be persisted.
 #[test]
 fn what_was_given_up_is_not_begun_again_by_whoever_takes_over() {
     let mut world = three(1);
@@ -77,7 +78,7 @@ fn what_was_given_up_is_not_begun_again_by_whoever_takes_over() {
     assert_eq!(world.routed, Some(addr(0)), "{}", world.log.join("\n"));
 }
 
-/// Server 3 never answers, and the first attempt to route clients fails.
+/// Server 3 never responds, and the first attempt to route clients back fails.
 #[test]
 fn clients_are_led_back_though_a_replica_hangs() {
     let mut world = three(0);

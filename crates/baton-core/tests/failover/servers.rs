@@ -1,5 +1,4 @@
-//! One fake server with the parts of MySQL's behaviour that a failover depends on, and a policy for
-//! clusters of them.
+//! A fake server with the MySQL behavior that a failover depends on, and a policy for clusters of such servers.
 
 use baton_core::{
     gtid::GtidSet,
@@ -21,7 +20,7 @@ pub fn uuid(index: usize) -> String {
     format!("{index:08}-0000-0000-0000-000000000000")
 }
 
-/// Transactions 1..=n of the server with this index.
+/// Returns transactions 1 to `count` of the server with this index.
 pub fn trx(index: usize, count: u64) -> GtidSet {
     if count == 0 { GtidSet::default() } else { format!("{}:1-{count}", uuid(index)).parse().unwrap() }
 }
@@ -29,7 +28,7 @@ pub fn trx(index: usize, count: u64) -> GtidSet {
 #[derive(Debug, Clone)]
 pub struct Server {
     pub index: usize,
-    /// It was at the address of this one before, and has its UUID.
+    /// Former index of a recreated server, which determines its UUID.
     pub was: Option<usize>,
     pub alive: bool,
     pub executed: GtidSet,
@@ -41,31 +40,31 @@ pub struct Server {
     pub read_only: bool,
     pub acker: bool,
     pub source_side: bool,
-    /// The newest epoch that claimed it, who did, and until when that may unfence.
+    /// Promotion lock: its epoch, its executor, and the deadline for `Unfence`.
     pub claimed: Option<(Epoch, String, Mono)>,
-    /// It runs, but the operator does not reach it.
+    /// The server runs, but the operator cannot reach it.
     pub cut: bool,
-    /// The operator does not know it.
+    /// The server is unknown to the operator.
     pub hidden: bool,
-    /// Written here, waiting for acknowledgements.
+    /// Transactions written here that wait for semi-sync ACKs.
     pub stuck: GtidSet,
-    /// It was started again and is fenced by its configuration.
+    /// The server has restarted, so its configuration, not Baton, determines whether it is read-only.
     pub restarted: bool,
-    /// Clients are refused.
+    /// `offline_mode` is on.
     pub offline: bool,
-    /// It applies nothing for long, on purpose.
+    /// Configured replication delay, in seconds.
     pub delay_s: u64,
-    /// Actions answered until it dies.
+    /// Number of actions that the server handles before it dies.
     pub dies_after: Option<u32>,
-    /// Its channel has replication filters.
+    /// The server's channel has replication filters.
     pub filtered: bool,
     pub version: Version,
 }
 
 impl Server {
-    /// Replicates from `source`, whose index this gives back.
+    /// Repoints the server to `source`, and returns the source's index.
     pub fn follow(&mut self, source: &ServerAddr) -> usize {
-        // Relay logs stay while the applier runs.
+        // The relay log is kept as long as the applier runs.
         let keeps = self.delay_s > 0 && self.applier;
         assert!(keeps || self.executed.contains(&self.received), "{}: relay log thrown away", self.index);
         let index = (0..10).find(|index| addr(*index) == *source).unwrap();
@@ -77,7 +76,7 @@ impl Server {
         index
     }
 
-    /// Refuses everybody; who waits is cut off without an answer (M3).
+    /// Fences the server. Waiting transactions commit, but their clients are disconnected without a confirmation (M3).
     pub fn fence(&mut self) {
         self.executed = self.executed.union(&std::mem::take(&mut self.stuck));
         (self.offline, self.source_side, self.read_only) = (true, false, true);
@@ -141,17 +140,17 @@ impl Server {
         })
     }
 
-    /// Whether ordinary clients can write.
+    /// Checks whether ordinary clients can write.
     pub fn writable(&self) -> bool {
         self.alive && !self.read_only && !self.offline
     }
 
-    /// All it has received or executed.
+    /// Returns all received or executed transactions.
     pub fn total(&self) -> GtidSet {
         self.executed.union(&self.received)
     }
 
-    /// What a look shows; `connected`: receivers that run have their source.
+    /// Returns a probe of the server. `connected` is whether a running receiver is connected to its source.
     pub fn observe(&self, at: Mono, clients: u32, wait_count: u32, connected: bool) -> Observation {
         Observation {
             at,
@@ -219,7 +218,7 @@ pub fn policy(count: usize) -> Policy {
     }
 }
 
-/// The same where servers are pods, and `gone` is no address of any more.
+/// Returns a policy in which all servers are pods, and no pod has the address of index `gone`.
 pub fn without(gone: usize) -> Policy {
     let mut policy = policy(9);
     policy.servers.remove(&addr(gone));
@@ -227,7 +226,7 @@ pub fn without(gone: usize) -> Policy {
     policy
 }
 
-/// One transaction of a server.
+/// Returns a set with one transaction of a server.
 pub fn one(index: usize, number: u64) -> GtidSet {
     format!("{}:{number}", uuid(index)).parse().unwrap()
 }

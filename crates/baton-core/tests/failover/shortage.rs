@@ -1,4 +1,4 @@
-//! Too few replicas are left to acknowledge for a new primary, or would be without need.
+//! Failovers in which too few semi-sync replicas remain for a new primary, or would remain after a careless choice.
 
 use std::collections::VecDeque;
 
@@ -20,7 +20,8 @@ use super::{
 
 const REASON: &str = "blocked: too few replicas are left to acknowledge what a new primary commits";
 
-/// The only acker is left: it is stopped, and neither claimed nor given a transaction of its own.
+/// Starts a failover that blocks because its only candidate is the only semi-sync replica. That replica is stopped, and
+/// gets neither a promotion lock nor an epoch row.
 fn waiting(read_only: Mode) -> (World, Machine) {
     let mut other = Server::replica(2, 5, 5);
     other.acker = false;
@@ -52,7 +53,7 @@ fn an_old_primary_that_is_back_with_everything_stays_the_primary() {
     assert!([1, 2].iter().all(|index| world.servers[&addr(*index)].receiver), "{}", world.log.join("\n"));
 }
 
-/// Its pod was made anew.
+/// The old primary's pod was recreated.
 #[test]
 fn an_old_primary_that_is_back_at_another_address_stays_the_primary_too() {
     let (mut world, mut machine) = waiting(Mode::Automatic);
@@ -66,7 +67,7 @@ fn an_old_primary_that_is_back_at_another_address_stays_the_primary_too() {
     assert!(machine.record().message.starts_with("the old primary is back"), "{}", machine.record().message);
 }
 
-/// The hosts of the primary and of the other acker have burnt.
+/// The hosts of the primary and of one of the two semi-sync replicas are destroyed.
 #[test]
 fn nobody_waits_for_who_is_gone_for_good_if_the_owner_accepts_what_that_costs() {
     for accepts in [true, false] {
@@ -86,7 +87,8 @@ fn nobody_waits_for_who_is_gone_for_good_if_the_owner_accepts_what_that_costs() 
     }
 }
 
-/// Nobody opens it: the replica that is missing may be back sooner than a person.
+/// The old primary will not be made writable automatically. The failover keeps waiting, because the missing replica may
+/// return before a user acts.
 #[test]
 fn an_old_primary_that_waits_for_a_person_is_told_of() {
     let (mut world, mut machine) = waiting(Mode::DetectOnly);
@@ -104,7 +106,7 @@ fn an_old_primary_that_lost_something_does_not() {
     assert!(!world.servers[&addr(1)].receiver, "it would get back less than was acknowledged");
 }
 
-/// Commits wait for two of three, one of them is away: the choice is made when it is back.
+/// Commits need two ACKs from three replicas, and one replica is down. The choice is made when it returns.
 #[test]
 fn a_replica_that_is_back_is_enough() {
     let mut world = World::new((1..=3).map(|index| Server::replica(index, 10, 10)).collect(), 2, 10);
@@ -118,8 +120,8 @@ fn a_replica_that_is_back_is_enough() {
     assert!(world.servers[&addr(1)].executed.contains(&world.acknowledged));
 }
 
-/// The leader promoted a server and died; whoever goes on knows the others by looks from before, and does not take
-/// those that acknowledge away while clients write.
+/// The leader promoted a server and failed. The next leader has only probes from before the takeover. It must not stop
+/// the semi-sync replicas while clients are writing.
 #[test]
 fn who_goes_on_leaves_replicas_that_follow_alone() {
     let start = World::new((1..=3).map(|index| Server::replica(index, 10, 10)).collect(), 1, 10);
@@ -135,7 +137,7 @@ fn who_goes_on_leaves_replicas_that_follow_alone() {
     let mut next = world.resume_late(&policy);
     let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(2000) };
     let (mut effects, before) = (VecDeque::from(next.step(gate(world.now), Event::Start)), world.log.len());
-    // Looks from after the claim show the same, some later than all else.
+    // Deliver probes from after the takeover late. They confirm that the replicas are connected.
     for round in 0..40 {
         let event = match effects.pop_front() {
             Some(effect) => world.perform(effect, &next, Fate::Fine, gate(world.now).leader_until),
@@ -154,7 +156,7 @@ fn who_goes_on_leaves_replicas_that_follow_alone() {
     assert_eq!(next.record().pending_replicas, []);
 }
 
-/// Were it chosen itself, nobody would be left to acknowledge.
+/// If the only semi-sync replica were promoted, no replica would be left to send ACKs.
 #[test]
 fn the_only_acker_leaves_the_place_to_another_one() {
     let mut other = Server::replica(2, 10, 10);
@@ -166,7 +168,8 @@ fn the_only_acker_leaves_the_place_to_another_one() {
     assert_eq!(world.attached(2), [1], "{}", world.log.join("\n"));
 }
 
-/// Runs a machine while this replica takes long to stop: MySQL 9.7 needs a second or two for it now and then.
+/// Runs a machine while stopping the receiver of replica `index` takes 1.5 s. MySQL 9.7 occasionally needs a second or
+/// two for that.
 fn run_with_a_slow_one(world: &mut World, machine: &mut Machine, index: usize) {
     let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(2000) };
     let (mut effects, mut late) = (VecDeque::from(machine.step(gate(world.now), Event::Start)), None);
@@ -192,7 +195,7 @@ fn run_with_a_slow_one(world: &mut World, machine: &mut Machine, index: usize) {
     }
 }
 
-/// The primary answers, so its fence needs nobody.
+/// The primary responds, so it is fenced directly and the quorum does not force a wait for the slow replica.
 #[test]
 fn a_replica_that_is_slow_to_stop_is_no_shortage() {
     let mut world = World::new([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1, 10);
@@ -204,7 +207,8 @@ fn a_replica_that_is_slow_to_stop_is_no_shortage() {
     assert_eq!(record.phase, Phase::Succeeded, "{record:?}\n{}", world.log.join("\n"));
 }
 
-/// The primary is gone for good, and with it the only one that acknowledged: 3 alone has all that they had.
+/// The primary and its only semi-sync replica are permanently gone. Only replica 3, which is slow to stop, has all
+/// their transactions.
 #[test]
 fn where_all_that_acknowledged_are_gone_every_replica_is_waited_for() {
     let replicas = [(1, 10), (2, 9), (3, 10)].map(|(index, has)| Server::replica(index, has, has));

@@ -1,4 +1,4 @@
-//! Switchovers: a healthy primary hands over, or goes on as if nothing had been asked of it.
+//! Switchover tests. Either the target is promoted, or the old primary continues as before.
 
 use std::collections::VecDeque;
 
@@ -23,7 +23,7 @@ pub fn world(replicas: Vec<Server>, wait_count: u32) -> World {
     (world.sends, world.open_book) = (true, true);
     let primary = world.servers.get_mut(&addr(0)).unwrap();
     primary.alive = true;
-    // It is healthy: nothing waits.
+    // The primary is healthy, so no commit waits for an ACK.
     let waiting = std::mem::take(&mut primary.stuck);
     assert!(waiting.is_empty(), "{waiting}");
     world
@@ -57,7 +57,8 @@ fn position(world: &World, what: &str) -> usize {
     world.log.iter().position(|line| line.contains(what)).unwrap_or_else(|| panic!("no {what}: {:#?}", world.log))
 }
 
-/// The old primary serves, its replicas listen to it, and nobody else accepts writes.
+/// Asserts that the switchover was rolled back: only the old primary is writable, and all live replicas replicate from
+/// it.
 pub fn as_before(world: &World, record: &Recovery) {
     let log = world.log.join("\n");
     assert!(
@@ -79,7 +80,8 @@ fn a_healthy_primary_hands_over_all_it_has_to_the_one_that_was_named() {
         assert_eq!(record.lost, Some(Loss::None));
         assert!(world.servers[&addr(1)].executed.contains(&trx(0, 10)));
         assert!(world.servers[&addr(0)].read_only && world.routed == Some(addr(1)));
-        // Clients stay routed to it while it may say no, and are led away before it is taken from them.
+        // Clients stay routed to the old primary while blocking writes may still fail. They are removed from it before
+        // the target becomes writable.
         assert!(position(&world, "BlockWrites") < position(&world, "Route(None)"));
         assert!(position(&world, "Route(None)") < position(&world, "Unfence"));
     }
@@ -101,7 +103,7 @@ fn a_primary_that_says_no_is_left_as_it_is() {
 #[test]
 fn one_that_does_not_get_everything_in_time_gives_the_primary_back() {
     let mut world = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
-    // What it lacks was written after the last look at the old one.
+    // The transactions that the target lacks were written after the old primary's last probe.
     (world.sends, world.open_book) = (false, false);
     let record = run(&mut world);
     as_before(&world, &record);
@@ -133,8 +135,8 @@ fn one_that_dies_before_it_has_an_epoch_gives_the_primary_back() {
     }
 }
 
-/// There is no way back once it may have an epoch. Who takes over knows less: not why the old primary said no, nor that the
-/// new one is gone.
+/// A switchover cannot be aborted once the target may have an epoch row. The next executor must finish it without
+/// knowing why the old primary refused to block writes, or that the target has died.
 #[test]
 fn whoever_takes_over_comes_to_an_end() {
     for (dead, wait_count) in [(false, 1), (true, 1), (false, 0)] {
@@ -143,14 +145,14 @@ fn whoever_takes_over_comes_to_an_end() {
             let mut world = start.clone();
             world.run(&mut machine(&start, 1), effects, |_| 0);
             let begun = world.log.iter().any(|line| line.contains("WriteEpoch"));
-            // That the old primary is closed is written down then.
+            // Without semi-sync, also wait until the record states that the old primary is fenced.
             (begun && (wait_count > 0 || world.journal.as_ref().unwrap().stored().closed)).then_some(world)
         };
         let mut world = (1..200).find_map(begun).unwrap();
         match (dead, wait_count) {
             (true, _) => world.servers.get_mut(&addr(1)).unwrap().alive = false,
             (false, 1) => world.servers.get_mut(&addr(0)).unwrap().stuck = trx(0, 11),
-            // That the old one was closed shows at the new one alone.
+            // The old primary is unreachable, so the next executor cannot see for itself that it is read-only.
             _ => world.servers.get_mut(&addr(0)).unwrap().cut = true,
         }
         let mut next = world.resume(&policy(4));
@@ -160,8 +162,8 @@ fn whoever_takes_over_comes_to_an_end() {
     }
 }
 
-/// The API server is gone when writes have stopped: leadership is renewed no more, and ends before `maxWriteBlock`,
-/// whether all went well until then or the new primary still lacks something.
+/// The API server becomes unreachable after writes are blocked, so leadership ends before `maxWriteBlock`. The cases
+/// are a target that is behind and one that is up to date.
 #[test]
 fn a_leader_that_cannot_renew_its_lease_gives_the_primary_back_in_time() {
     let mut behind = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
@@ -170,7 +172,8 @@ fn a_leader_that_cannot_renew_its_lease_gives_the_primary_back_in_time() {
     gives_back(world([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1));
 }
 
-/// Nothing can be written down from the moment on in which nobody can write.
+/// Runs a switchover in which all API writes fail once writes are blocked, and asserts that the old primary ends up
+/// writable.
 fn gives_back(mut world: World) {
     let mut machine = machine(&world, 1);
     let mut effects = VecDeque::from(machine.step(Gate { now: world.now, leader_until: Mono(u64::MAX) }, Event::Start));
@@ -193,7 +196,7 @@ fn gives_back(mut world: World) {
     assert!(world.servers[&addr(0)].writable(), "{:?}\n{}", machine.record(), world.log.join("\n"));
 }
 
-/// To connect takes longer than all else for which clients wait.
+/// Connecting the replicas is the slowest part of the write outage.
 #[test]
 fn who_has_to_acknowledge_goes_to_the_new_primary_before_that_is_chosen() {
     let replicas = || [1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec();
@@ -211,7 +214,7 @@ fn who_has_to_acknowledge_goes_to_the_new_primary_before_that_is_chosen() {
     }
 }
 
-/// It was moved before, and the record does not say so.
+/// Replica 2 was repointed before the choice, and the record does not show it.
 #[test]
 fn whoever_takes_over_moves_back_what_went_ahead() {
     let mut world = world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
@@ -248,7 +251,7 @@ fn a_primary_that_dies_meanwhile_is_left_to_its_failover_or_was_done_with() {
     }
 }
 
-/// That the old primary refuses writes is written down by nobody before the choice.
+/// Before the choice, the record does not show that writes on the old primary are blocked.
 #[test]
 fn whoever_takes_over_opens_a_primary_that_was_asked_to_refuse_writes() {
     let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
@@ -267,8 +270,8 @@ fn whoever_takes_over_opens_a_primary_that_was_asked_to_refuse_writes() {
     assert_eq!(open(&world), 1, "{:?}\n{}", next.record(), world.log.join("\n"));
 }
 
-/// Server 1 is chosen, and dies while it applies what it has received; nothing is written down after the choice, and the old
-/// primary is given back.
+/// Returns a cluster after an unrecorded rollback. Server 1 was chosen and died while applying its relay log, all
+/// record writes after the choice failed, and the old primary is writable again.
 fn given_back() -> World {
     let mut world = world(vec![Server::replica(1, 8, 10), Server::replica(2, 10, 10)], 0);
     (world.open_book, world.hangs) = (false, Some(1));
@@ -298,7 +301,7 @@ fn whoever_cannot_reach_a_primary_that_was_given_back_replaces_it_by_nobody() {
     assert_eq!(world.servers.values().filter(|server| server.writable()).count(), 1, "{}", world.log.join("\n"));
 }
 
-/// Its clients have written since, and what was checked before may not hold any more.
+/// Clients have written to the old primary since the rollback, so the pre-checks may no longer hold.
 #[test]
 fn a_primary_that_was_given_back_is_asked_for_nothing_by_whoever_takes_over() {
     let mut world = given_back();
@@ -311,14 +314,14 @@ fn a_primary_that_was_given_back_is_asked_for_nothing_by_whoever_takes_over() {
 }
 
 proptest! {
-    /// Whatever is lost of answers and effects, and whoever dies: one server accepts writes in the end, with all that was
-    /// acknowledged, or the record says what is the matter.
+    /// Whichever effects and responses are lost, the switchover finishes. At most one server is then writable, and it
+    /// has every confirmed commit.
     #[test]
     fn nothing_is_lost_whatever_goes_wrong(
         fates in prop::collection::vec(0..12u8, 60), wait_count in 0..2u32, target in 1..3usize, last in 2..4usize,
     ) {
         let mut world = world((1..=last).map(|index| Server::replica(index, 10, 10)).collect(), wait_count);
-        // What the machine asked for may have happened without an answer.
+        // An action may have been applied although its response was lost.
         world.tidy = false;
         let mut machine = machine(&world, target);
         let mut fates = fates.into_iter();

@@ -1,8 +1,8 @@
-//! Model checking of the election: no two leaders, ever; somebody, soon.
+//! Model checking of the election: there are never two leaders, and a leader is elected soon.
 //!
-//! The first is checked in worlds where anything may be lost, late or stopped, the second in worlds where
-//! everyone is prompt. Each world is small and searched completely. That the search can find two leaders
-//! at all is shown by worlds in which one rule is broken on purpose.
+//! Safety is checked in models with arbitrary losses, delays and pauses. Liveness is checked in "prompt" models, in
+//! which no process is delayed. Each model is small and is searched exhaustively. Models with one rule deliberately
+//! broken show that the search can find two leaders.
 
 mod forget;
 mod world;
@@ -23,7 +23,7 @@ impl Model for Setup {
     type State = World;
     type Action = Action;
 
-    /// The Lease is there and released, as between two leaders.
+    /// Initially the Lease exists and is released, as it is between two leaders.
     fn init_states(&self) -> Vec<World> {
         vec![self.begin()]
     }
@@ -73,12 +73,12 @@ fn leads_beside(setup: &Setup, world: &World, wire: &Wire) -> bool {
     setup.leaders(world) == 1 && world.contenders.iter().any(|contender| contender.wire == *wire)
 }
 
-/// A lease of 3 ticks, a renew deadline of 2, a retry period of 1.
+/// Returns a lease duration of 3 ticks, a renew deadline of 2, and a retry period of 1.
 fn timing() -> Timing {
     Timing::new(3_000, 2_000, 1_000).unwrap()
 }
 
-/// A world in which nothing happens but pauses, of any length and of anybody.
+/// Returns a model whose only faults are pauses, of any process and any length.
 fn pauses(contenders: usize) -> Setup {
     Setup {
         contenders: vec![(1_000, timing()); contenders],
@@ -93,13 +93,13 @@ fn pauses(contenders: usize) -> Setup {
     }
 }
 
-/// Two contenders of which the first has a clock that advances by `slow_ms` while the second's advances
-/// by 1000.
+/// Returns a model of two contenders. The first one's clock advances by `slow_ms` per tick, and the second one's by
+/// 1000 ms.
 fn drifting(slow_ms: u64) -> Setup {
     Setup { contenders: vec![(slow_ms, timing()), (1_000, timing())], ..pauses(2) }
 }
 
-/// Searches a world to its end and tells how large it was.
+/// Searches a model and prints its size.
 fn search(name: &str, setup: Setup) -> impl Checker<Setup> {
     let started = std::time::Instant::now();
     let checker = setup.checker().spawn_dfs().join();
@@ -114,7 +114,7 @@ fn holds(name: &str, setup: Setup) {
     checker.assert_properties();
 }
 
-/// A history in which two lead must be found.
+/// Asserts that the search finds a state with two leaders.
 fn two_leaders(name: &str, setup: Setup) {
     let checker = search(name, setup);
     let path = checker.assert_any_discovery(ONE_LEADER);
@@ -144,14 +144,15 @@ fn three_contenders_that_lose_messages_until_one_lease_has_expired() {
     holds("three, losses, 3 ticks", Setup { losses: true, horizon: Some(3), ..pauses(3) });
 }
 
-/// The bound is `lease / deadline`, 1.5 here: 1000 / 670 is just below it, 1000 / 660 just above.
+/// The bound on the clock ratio is `lease / deadline`, here 1.5. 1000 / 670 is just below it, and 1000 / 660 just
+/// above.
 #[test]
 fn clocks_may_differ_by_less_than_lease_over_deadline() {
     holds("two, drift 1.49, losses", Setup { losses: true, ..drifting(670) });
     two_leaders("two, drift 1.52", drifting(660));
 }
 
-/// While settings are rolled out, contenders of the old and the new meet.
+/// During a rollout of new settings, processes with the old and the new timing compete.
 #[test]
 fn contenders_of_different_timing_understand_each_other() {
     let short = Timing::new(2_000, 1_500, 1_000).unwrap();

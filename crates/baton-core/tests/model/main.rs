@@ -1,4 +1,5 @@
-//! Exhaustive checks: every order of events of a small world, over the very code that runs in production.
+//! Model checking: exhaustive searches over every order of events in small models, running the production state
+//! machines.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,

@@ -1,8 +1,8 @@
-//! Model checking of the recovery of a lost primary: two executors or more, one after the other, and three servers.
+//! Model checking of the failover of a primary, with three servers and a succession of executors.
 //!
-//! The real state machine is explored (`core::recovery::machine`), over small servers and a small API server:
-//! everything that can happen between any two steps does. Every world is searched completely. That a search
-//! would find what a rule prevents is shown by worlds in which one rule is off (feature `mutations`).
+//! The production state machine (`core::recovery::machine`) runs against simplified servers and a simplified API
+//! server. Every possible event is tried between any two steps, and each model is searched exhaustively. Models with
+//! one safety rule disabled (feature `mutations`) show that the search finds the failure that the rule prevents.
 
 mod api;
 #[path = "../failover/servers.rs"]
@@ -26,7 +26,7 @@ use mind::Mind;
 use stateright::{Checker, HasDiscoveries, Model, Property};
 use world::{Action, Limits, Setup, World};
 
-/// Rules are switched off for the whole process: searches take turns.
+/// Serializes the searches, because disabling a rule affects the whole process.
 static TURN: Mutex<()> = Mutex::new(());
 
 impl Model for Setup {
@@ -52,21 +52,21 @@ impl Model for Setup {
     }
 }
 
-/// Nothing happens besides.
+/// No faults or client writes beyond the failure of the primary.
 const NOTHING: Limits =
     Limits { crashes: 0, freezes: 0, stops: 0, losses: 0, deaths: 0, cuts: 0, returns: 0, writes: 0, longs: 0 };
 
-/// The primary has died.
+/// Returns a model in which the primary is dead.
 fn dead(limits: Limits) -> Setup {
     Setup { mind: Mind::new(), limits, dead: true, cut: false, reigns: 1 }
 }
 
-/// The primary lives on, out of the operators' reach, and its replicas still receive.
+/// Returns a model in which the primary is alive and still feeds its replicas, but the operator cannot reach it.
 fn cut(limits: Limits) -> Setup {
     Setup { dead: false, cut: true, ..dead(limits) }
 }
 
-/// Searches a world and tells how large it was.
+/// Searches a model and prints its size.
 fn search(name: &str, setup: Setup, until: HasDiscoveries) -> impl Checker<Setup> {
     let started = Instant::now();
     let checker = setup.checker().finish_when(until).spawn_bfs().join();
@@ -84,7 +84,7 @@ fn holds(name: &str, setup: Setup) {
     checker.assert_properties();
 }
 
-/// From every state a recovery can end by what goes on by itself and by servers that come back.
+/// Asserts that the recovery can finish from every state, given no further faults and the return of failed servers.
 fn ends(name: &str, setup: &Setup) {
     let _turn = TURN.lock();
     let started = Instant::now();
@@ -153,8 +153,8 @@ fn executors_that_die_one_after_the_other() {
     holds("dead, a crash, a freeze", dead(Limits { crashes: 1, freezes: 1, ..NOTHING }));
 }
 
-/// Who was told to go leaves a claim that is valid still, beside the one of who leads next, and what it said may come
-/// late.
+/// After a graceful shutdown, the next leader starts while its predecessor's promotion lock is still valid. The
+/// predecessor's statements may also arrive late.
 #[test]
 #[ignore = "seconds when optimised: dev/README.md"]
 fn claims_that_overlap() {

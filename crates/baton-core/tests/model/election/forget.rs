@@ -1,6 +1,7 @@
-//! Drops differences between states of the world that nothing depends on, so that few states stand for all.
+//! State canonicalization: removes differences that cannot affect future behavior, to keep the state space small.
 //!
-//! Each of these is an argument that two states have the same future; a wrong one would hide histories.
+//! Each simplification assumes that two states behave identically from then on. A wrong assumption would hide
+//! executions from the search.
 
 use baton_core::{
     election::{Call, Claim, Effect, Input, Lost, Outcome, Record, Stage, Version},
@@ -9,7 +10,7 @@ use baton_core::{
 
 use super::world::{Contender, Mutation, NOW, Setup, Wire, World};
 
-/// Brings the world into the form that stands for all states with its future.
+/// Converts a state to its canonical form.
 pub(super) fn forget(setup: &Setup, world: &mut World) {
     let lease_ms = setup.contenders.iter().map(|(_, timing)| timing.lease_ms()).max().unwrap_or(0);
     let current = world.lease.as_ref().map(|record| record.version.clone());
@@ -32,7 +33,7 @@ pub(super) fn forget(setup: &Setup, world: &mut World) {
     forget_versions(world);
 }
 
-/// Versions are only compared for being equal: number them in the order in which they are met.
+/// Renumbers resource versions in order of appearance. They are only compared for equality.
 fn forget_versions(world: &mut World) {
     let mut known: Vec<String> = Vec::new();
     for version in versions(world) {
@@ -44,8 +45,8 @@ fn forget_versions(world: &mut World) {
     }
 }
 
-/// Contenders with the same clock and timing are interchangeable: put them into an order of their own and
-/// name them after their place.
+/// Sorts the contenders and renames them by position. Contenders with the same clock rate and timing are
+/// interchangeable.
 fn forget_order(world: &mut World) {
     world.contenders.sort_by_cached_key(look);
     let order: Vec<String> = world.contenders.iter().map(|contender| contender.machine.me.clone()).collect();
@@ -56,8 +57,8 @@ fn forget_order(world: &mut World) {
     }
 }
 
-/// How a contender looks without names and versions. Two that look alike stay in the order in which they
-/// were, which may keep two states apart that are one: that costs time and nothing else.
+/// Returns a contender's sort key, which ignores names and versions. Ties keep their order. That may leave two
+/// equivalent states distinct, which only costs search time.
 fn look(contender: &Contender) -> impl Ord + use<> {
     let machine = &contender.machine;
     let wire = match &contender.wire {
@@ -82,14 +83,14 @@ fn look(contender: &Contender) -> impl Ord + use<> {
     (wire, machine.leader_until, call, seen, machine.unsure, contender.stray.is_some(), releasing)
 }
 
-/// Every identity that anybody knows.
+/// Returns every holder identity stored in the state.
 pub(super) fn names(world: &mut World) -> Vec<&mut String> {
     let mut names: Vec<&mut String> = world.lease.iter_mut().filter_map(|record| record.holder.as_mut()).collect();
     names.extend(world.contenders.iter_mut().flat_map(Contender::names));
     names
 }
 
-/// Every version that anybody knows, always in the same order.
+/// Returns every Lease version stored in the state, in a fixed order.
 fn versions(world: &mut World) -> Vec<&mut Version> {
     let mut versions: Vec<&mut Version> = world.lease.iter_mut().map(|record| &mut record.version).collect();
     versions.extend(world.contenders.iter_mut().flat_map(Contender::versions));
@@ -134,7 +135,7 @@ impl Contender {
         versions
     }
 
-    /// What is older than any rule looks back is all the same, and so is what is past.
+    /// Clamps timestamps. All ages beyond the longest relevant duration are equivalent, and so are all past deadlines.
     fn forget_ages(&mut self, oldest: Mono) {
         let machine = &mut self.machine;
         let ago = |ms: u64| Mono(NOW.0.saturating_sub(ms));
@@ -156,7 +157,7 @@ impl Contender {
         }
     }
 
-    /// Fields that are overwritten before they are read, and those that people read.
+    /// Clears the fields that are overwritten before they are read, and those that are only informational.
     fn forget_fields(&mut self) {
         let machine = &mut self.machine;
         match self.wire {
@@ -182,8 +183,9 @@ impl Contender {
         }
     }
 
-    /// A foreign Lease that is not the `current` one, nor in an answer that is to come, will not be seen
-    /// again: knowing it is like knowing nothing. So is an absence, which nobody measures.
+    /// Forgets another holder's Lease if it is neither the `current` version nor in a pending response. That version
+    /// will never be seen again, so knowing it has no effect. An absent Lease is forgotten too, because its age is
+    /// never used.
     fn forget_outdated(&mut self, current: Option<&Version>) {
         let coming = match &self.wire {
             Wire::Answered(Input::Observed(Some(record))) => Some(&record.version),
@@ -199,7 +201,7 @@ impl Contender {
         }
     }
 
-    /// Where anybody may wake at any time, the time of the next attempt and its being the second mean nothing.
+    /// Clears the retry state, which has no effect in models where a process may wake at any time.
     fn forget_pace(&mut self) {
         (self.machine.round, self.machine.reread) = (NOW, false);
         if let Wire::Asleep(until) = &mut self.wire {

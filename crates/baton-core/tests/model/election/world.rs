@@ -1,14 +1,13 @@
-//! A small world in which contenders fight for one Lease: an API server, a network that loses and delays,
-//! clocks of different rates, processes that stop for any time, restart, or end in good order.
+//! Model of contenders for one Lease: an API server, a network that loses and delays messages, clocks with different
+//! rates, and processes that pause, restart or shut down.
 //!
-//! There is no end of time: everyone's clock always shows [`NOW`], and when time passes, everything that is
-//! remembered becomes older. With what `forget` drops, the world has finitely many states, and searching
-//! them all covers histories of every length.
+//! Every clock always shows [`NOW`], and time passes by moving all stored timestamps into the past. Together with
+//! `forget`, this makes the state space finite, so an exhaustive search covers executions of any length.
 //!
-//! Nobody is ever forced to run: a pause of any length is just a schedule in which others act. Except in a
-//! prompt world anybody may also wake at any time, however long it meant to sleep: that allows more than
-//! can happen, and saves remembering when. A read is served as soon as it is sent, because it could as well
-//! have been sent later; its answer may take any time.
+//! No process is ever forced to run, so a pause is just a schedule in which others act. Except in a prompt model, a
+//! process may also wake before its sleep ends. That allows more than can really happen, and avoids storing wake times.
+//! A read is served as soon as it is sent, because a delay is equivalent to sending it later. Its response may take any
+//! time.
 
 use super::forget::{forget, names};
 use baton_core::{
@@ -16,65 +15,65 @@ use baton_core::{
     time::Mono,
 };
 
-/// What everyone's clock shows, in milliseconds; more than any lease in these worlds lasts.
+/// Constant reading of every clock, in milliseconds. It exceeds every lease duration in these models.
 pub(super) const NOW: Mono = Mono(10_000);
 
-/// What is wrong on purpose, to show that the checker would notice.
+/// A deliberate bug, to show that the checker detects it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mutation {
-    /// Nothing.
+    /// No bug.
     None,
-    /// Contenders count their validity from the end of the renewal.
+    /// Validity is counted from the response to a renewal instead of from its start.
     CountFromEnd,
-    /// The server does not compare versions.
+    /// The API server does not compare resource versions.
     NoVersion,
-    /// Writes do not carry the uid, so that an update of a deleted Lease creates it.
+    /// Updates omit the UID, so an update of a deleted Lease recreates it.
     NoUid,
-    /// An unanswered write is taken for a successful one.
+    /// A write without a response is treated as successful.
     TrustLostWrites,
-    /// Two processes have the same identity, as pods of a StatefulSet can.
+    /// Two processes have the same identity, as successive pods of a StatefulSet can.
     SameIdentity,
 }
 
-/// How large the world is and what may happen in it.
+/// Size of a model and the faults that it allows.
 #[derive(Debug, Clone)]
 pub(super) struct Setup {
-    /// Milliseconds by which each contender's clock advances in a tick, and its timing.
+    /// For each contender, its clock's advance per tick in milliseconds, and its timing.
     pub contenders: Vec<(u64, Timing)>,
-    /// Requests and answers are lost, or arrive after their sender gave them up.
+    /// Requests and responses may be lost, or arrive after the sender has timed out.
     pub losses: bool,
-    /// Processes stop in good order.
+    /// Processes may shut down gracefully.
     pub stops: bool,
-    /// Processes crash.
+    /// Processes may crash.
     pub crashes: bool,
-    /// A process that ended is followed by a new one.
+    /// A process that has ended may be replaced by a new one.
     pub restarts: bool,
-    /// Somebody deletes the Lease, again and again.
+    /// The Lease may be deleted, any number of times.
     pub deletions: bool,
-    /// Ticks until the world ends; `None`: never.
+    /// Maximum number of ticks; `None` for no limit.
     pub horizon: Option<u8>,
-    /// Time passes only when nobody has anything to do: what a healthy system does.
+    /// Time advances only when no process has anything to do, as in a healthy system.
     pub prompt: bool,
     pub mutation: Mutation,
 }
 
-/// One state of the world.
+/// One state of the model.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct World {
     pub lease: Option<Record>,
     pub contenders: Vec<Contender>,
-    /// In a world that ends: ticks so far.
+    /// Ticks so far. Counted only in a model with a horizon.
     ticks: u8,
-    /// In a prompt world: ticks since there was last a leader, an orderly stop or a crash.
+    /// Ticks since there was last a leader, a shutdown or a crash. Counted only in a prompt model.
     pub vacant: u8,
 }
 
-/// A process and its connection.
+/// A process and the state of its connection to the API server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Contender {
     pub machine: Election,
     pub wire: Wire,
-    /// A write that its sender gave up and that may still arrive.
+    /// An abandoned write that may still reach the API server.
     pub stray: Option<Effect>,
 }
 
@@ -87,7 +86,7 @@ pub(super) enum Wire {
     Crashed,
 }
 
-/// What can happen next; the number is the contender.
+/// A transition of the model. The number is the contender's index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Action {
     TimePasses,
@@ -211,7 +210,7 @@ impl Setup {
         forget(self, world);
     }
 
-    /// Lets a contender take in `input` and begin what it then wants.
+    /// Passes `input` to a contender and starts the resulting effect.
     fn step(&self, world: &mut World, index: usize, input: Input) {
         let machine = &mut world.contenders[index].machine;
         let wrote = matches!(input, Input::Wrote(_));
@@ -227,7 +226,7 @@ impl Setup {
         };
     }
 
-    /// The API server: reads are of the newest state, writes compare and swap.
+    /// Serves a request as the API server does: reads return the latest state, and writes are compare-and-swap.
     fn serve(&self, world: &mut World, call: &Effect) -> Input {
         let claim = match (call, &world.lease) {
             (Effect::Get, lease) => return Input::Observed(lease.clone()),
@@ -246,7 +245,7 @@ impl Setup {
         Input::Wrote(version)
     }
 
-    /// Everything remembered gets older by what the clock of its owner made of the tick.
+    /// Advances time by one tick, which ages each contender's timestamps at its own clock rate.
     fn time_passes(&self, world: &mut World) {
         world.ticks += u8::from(self.horizon.is_some());
         if self.prompt {
@@ -257,7 +256,7 @@ impl Setup {
         }
     }
 
-    /// A process is gone; what it sent may still arrive, under a name nobody has.
+    /// Ends a process. Its writes in flight may still arrive, under an identity that no process has.
     fn bury(&self, world: &mut World, index: usize, wire: Wire) {
         let new = self.newcomer(index);
         let old = std::mem::replace(&mut world.contenders[index], Contender { wire, ..new });
@@ -274,14 +273,15 @@ impl Setup {
     }
 }
 
-/// The watch tells standbys at once that the Lease was released.
+/// Checks whether a standby has yet to see that the Lease was released. Its watch then wakes it immediately.
 fn released_unseen(world: &World, contender: &Contender) -> bool {
     let released = world.lease.as_ref().is_some_and(Record::is_released);
     let follows = contender.machine.leader_until().is_none();
     released && follows && contender.machine.lease().is_none_or(|seen| !seen.is_released())
 }
 
-/// Stops waiting for an answer; whether that was a write. One that was not served yet may arrive later.
+/// Abandons the request in flight, and returns whether it was a write. A write that was not served yet may still arrive
+/// later.
 fn abandon(contender: &mut Contender) -> bool {
     if let Wire::Sent(call @ (Effect::Create(_) | Effect::Replace { .. })) = &contender.wire {
         contender.stray = Some(call.clone());
@@ -290,7 +290,7 @@ fn abandon(contender: &mut Contender) -> bool {
 }
 
 impl Contender {
-    /// Every time in it.
+    /// Returns all of the contender's timestamps.
     fn times(&mut self) -> Vec<&mut Mono> {
         let machine = &mut self.machine;
         let mut times = vec![&mut machine.round];

@@ -1,5 +1,5 @@
-//! What the API server has: records, each written by compare-and-swap on who executes it; the epoch, won by
-//! compare-and-swap; where clients are routed to. The semantics are those of src/k8s/records.rs.
+//! Model of the API server, with the semantics of src/k8s/records.rs. It stores the records (writable only by their
+//! executor), the epoch (acquired by compare-and-swap), and the routing target.
 
 use baton_core::{
     recovery::Phase,
@@ -8,21 +8,21 @@ use baton_core::{
 
 use super::mind::Note;
 
-/// The cluster's resources.
+/// The cluster's state in the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Api {
-    /// Records by reign.
+    /// Records, indexed by epoch.
     pub records: [Option<Note>; 3],
-    /// `status.epoch`; a record's name says which it begins, so that there is one for each.
+    /// `status.epoch`. A record's name contains its epoch, so there is at most one record per epoch.
     pub epoch: u8,
     pub routed: Option<u8>,
 }
 
-/// How an attempt at the epoch ended.
+/// Result of an attempt to acquire an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Won {
     Now,
-    /// By the same record, before.
+    /// Already acquired by the same record.
     Already,
     Lost,
 }
@@ -36,23 +36,24 @@ impl Api {
         self.records[usize::from(epoch)]
     }
 
-    /// The newest record.
+    /// Returns the latest record.
     pub(super) fn newest(&self) -> Option<Note> {
         self.records.iter().rev().flatten().next().copied()
     }
 
-    /// The newest record that is not finished.
+    /// Returns the latest unfinished record.
     pub(super) fn unfinished(&self) -> Option<Note> {
         self.records.iter().rev().flatten().find(|note| !note.phase.finished()).copied()
     }
 
-    /// The primary by the newest word.
+    /// Returns the primary according to the latest record.
     pub(super) fn primary(&self) -> u8 {
         let newest = self.newest();
         newest.map_or(0, |note| note.new_primary.filter(|_| note.phase.promoted()).unwrap_or(note.old_primary))
     }
 
-    /// Creates a record, unless somebody has begun it. True: it is this executor's.
+    /// Creates a record, unless its recovery has already started or belongs to another executor. Returns whether this
+    /// executor owns it.
     pub(super) fn create(&mut self, note: Note) -> bool {
         let found = self.record(note.epoch);
         let free = found.is_none_or(|found| found.phase == Phase::Pending && found.executor == note.executor);
@@ -62,7 +63,7 @@ impl Api {
         free && self.epoch <= note.epoch
     }
 
-    /// Writes a record that is this executor's.
+    /// Updates a record if this executor owns it. Returns whether it was updated.
     pub(super) fn save(&mut self, note: Note) -> bool {
         let own = self.record(note.epoch).is_some_and(|found| found.executor == note.executor);
         if own {

@@ -1,4 +1,4 @@
-//! All worlds of a setup as a graph: that nothing is ever stuck.
+//! The state graph of a model, used to check that a recovery can always finish.
 
 use std::collections::HashMap;
 
@@ -6,14 +6,14 @@ use stateright::Model;
 
 use super::world::{Action, Setup, World};
 
-/// All worlds of a setup, and from which of them no recovery can end any more.
+/// All reachable states of a model, each marked with whether the recovery can finish from it.
 #[derive(Default)]
 pub(super) struct Graph {
     numbers: HashMap<World, u32>,
     worlds: Vec<World>,
-    /// How each was met first.
+    /// For each state, the predecessor and transition by which it was first reached.
     first: Vec<Option<(u32, Action)>>,
-    /// From where what goes on by itself leads there.
+    /// For each state, its predecessors by transitions that are not faults.
     before: Vec<Vec<u32>>,
     ends: Vec<bool>,
 }
@@ -49,7 +49,7 @@ impl Graph {
         number
     }
 
-    /// From where an end can be reached without a fault.
+    /// Marks the states from which the recovery can finish without a further fault.
     fn mark(&mut self) {
         self.ends = self.worlds.iter().map(World::ended).collect();
         let mut open: Vec<u32> = (0..).zip(&self.ends).filter(|(_, ends)| **ends).map(|(number, _)| number).collect();
@@ -66,8 +66,9 @@ impl Graph {
         self.worlds.len()
     }
 
-    /// How the first world is reached from which no recovery can end, by what goes on by itself and by servers that
-    /// come back. Without a notion of fairness that is the strongest that can be said of an end.
+    /// Returns the first state from which the recovery cannot finish, even if failed servers return and no further
+    /// fault occurs, with the path to it. Without a fairness assumption, this is the strongest liveness check
+    /// available.
     pub(super) fn stuck(&self) -> Option<(Vec<Action>, &World)> {
         let mut number = self.ends.iter().position(|ends| !ends)?;
         let (world, mut path) = (&self.worlds[number], Vec::new());

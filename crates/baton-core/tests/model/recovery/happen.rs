@@ -1,4 +1,4 @@
-//! What comes of it when something happens in a world.
+//! Transitions of the recovery model.
 
 use super::{
     api::Won,
@@ -64,12 +64,13 @@ impl Setup {
         self.tidy(world);
     }
 
-    /// Drops order that nobody sees, and what would change nothing.
+    /// Canonicalizes the state: sorts requests whose order is irrelevant, and drops those that have no effect.
     fn tidy(&self, world: &mut World) {
         world.strays.retain(|stray| !matches!(stray, Stray::Act(_, _, act) if act.say == Say::WaitApplied));
         let leads = world.leader.as_ref().map(|leader| leader.who);
         for server in 0..SERVERS {
-            // In one reign a session that says nothing more is like none.
+            // With only one epoch, the promotion lock of a session that will send nothing more is equivalent to no
+            // lock.
             let speaks = |by: u8| {
                 let says =
                     |stray: &Stray| matches!(stray, Stray::Act(who, _, act) if (*who, act.server) == (by, server));
@@ -125,7 +126,7 @@ impl Setup {
         self.tell(world, Told::Acted(act.server, Answer::Silent));
     }
 
-    /// `done`: it takes effect; `answered`: the machine learns how it ended.
+    /// Completes an API call. `done` is whether it is applied, and `answered` is whether the machine gets the response.
     fn call(&self, world: &mut World, index: usize, done: bool, answered: bool) {
         let Some(leader) = &mut world.leader else { return };
         let call = leader.calls.remove(index);
@@ -154,7 +155,7 @@ impl Setup {
                 if it.up && !it.cut {
                     world.say(who, act);
                 } else if it.up {
-                    // On its way until the network is back.
+                    // The statement stays in flight until the partition heals.
                     world.strays.push(stray);
                 }
             }
@@ -165,7 +166,7 @@ impl Setup {
         }
     }
 
-    /// The leader's machine takes in `told`, and what it then wants is under way.
+    /// Passes `told` to the leader's machine, and starts the resulting effects.
     fn tell(&self, world: &mut World, told: Told) {
         let Some(machine) = world.leader.as_ref().and_then(|leader| leader.machine) else { return };
         self.follow(world, self.mind.tell(machine, told));
@@ -196,7 +197,7 @@ impl Setup {
         }
     }
 
-    /// Goes on with what is not finished, or begins.
+    /// Resumes the unfinished recovery, or starts a new one.
     fn decide(&self, world: &mut World) {
         let Some(who) = world.leader.as_ref().map(|leader| leader.who) else { return };
         let stepped = match world.api.unfinished() {
@@ -216,7 +217,7 @@ impl Setup {
         self.follow(world, stepped);
     }
 
-    /// Another process leads: the validity of the one before has ended, or it gave the Lease up.
+    /// Starts a new leader, after the previous one's Lease has expired or was released.
     fn take_over(&self, world: &mut World) {
         world.leader = Some(Leader::new(world.started));
         world.started += 1;

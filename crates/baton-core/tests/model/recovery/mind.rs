@@ -1,5 +1,5 @@
-//! The real state machine, remembered: machines and records are numbered, and what a machine answers to what it
-//! is told is worked out once. A state of the world names them by number.
+//! Memoization of the production state machine. Machines and records are interned, and the model's states refer to them
+//! by number. Each transition of a machine is computed only once.
 
 use std::{
     collections::HashMap,
@@ -24,10 +24,10 @@ use super::{
     words::{NOW, Told, View, Wish, event, failure, index_of, wish},
 };
 
-/// For how long leadership is sure, in milliseconds.
+/// Remaining leadership at every event, in milliseconds.
 const LEADS_MS: u64 = 2000;
 
-/// What matters of a record; all of it follows from its number.
+/// Summary of an interned record. The record's number determines all other fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Note {
     pub record: u32,
@@ -36,7 +36,7 @@ pub(super) struct Note {
     pub phase: Phase,
     pub old_primary: u8,
     pub new_primary: Option<u8>,
-    /// It says why it waits or ended as it did.
+    /// Whether the record has a message that explains why it waits or how it ended.
     pub reason: bool,
 }
 
@@ -46,13 +46,13 @@ impl Hash for Note {
     }
 }
 
-/// What came of telling a machine something: the machine, and what it wants.
+/// Result of one step: the number of the new machine, and its effects.
 pub(super) type Stepped = (u32, Vec<Wish>);
 
-/// How a machine begins.
+/// Inputs from which a machine is created, used as a cache key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Begins {
-    /// The record that is continued.
+    /// Record to resume, if any.
     record: Option<u32>,
     known: [View; 3],
     answers: [Option<View>; 3],
@@ -72,7 +72,7 @@ struct Memory {
     told: HashMap<(u32, Told), Stepped>,
 }
 
-/// All machines and records that were met.
+/// All machines and records reached so far.
 pub(super) struct Mind {
     policy: Policy,
     memory: Mutex<Memory>,
@@ -83,13 +83,13 @@ impl Mind {
         Self { policy: fake::policy(usize::from(SERVERS)), memory: Mutex::default() }
     }
 
-    /// Machines and records that were met.
+    /// Returns the numbers of distinct machines and records.
     pub(super) fn size(&self) -> (usize, usize) {
         let memory = self.memory.lock().unwrap();
         (memory.machines.len(), memory.records.len())
     }
 
-    /// The record as a machine would write it now.
+    /// Returns the record that a machine would persist now.
     pub(super) fn note(&self, machine: u32) -> Note {
         self.memory.lock().unwrap().machines[machine as usize].1
     }
@@ -102,7 +102,7 @@ impl Mind {
         self.memory.lock().unwrap().machines[machine as usize].0.finished()
     }
 
-    /// The record with another executor.
+    /// Returns the record with `who` as its executor.
     pub(super) fn taken_over(&self, record: u32, who: u8) -> Note {
         let mut memory = self.memory.lock().unwrap();
         let mut recovery = memory.records[record as usize].clone();
@@ -110,12 +110,12 @@ impl Mind {
         memory.record(recovery)
     }
 
-    /// A new recovery of `old_primary`, of which, as of the other servers, `known` was last seen.
+    /// Starts a new recovery of `old_primary`. `known` holds the last probe of each server before the failure.
     pub(super) fn begin(&self, fleet: &Fleet, known: &[View; 3], old_primary: u8, epoch: u8, who: u8) -> Stepped {
         self.start(fleet, Begins { record: None, ..begins(fleet, known, old_primary, epoch, who) })
     }
 
-    /// Goes on with a recovery.
+    /// Resumes a recovery from its record.
     pub(super) fn resume(&self, fleet: &Fleet, known: &[View; 3], note: Note, who: u8) -> Stepped {
         let begins = begins(fleet, known, note.old_primary, note.epoch, who);
         self.start(fleet, Begins { record: Some(note.record), ..begins })
@@ -220,7 +220,7 @@ fn digest(text: &str) -> u128 {
     half(0) << 64 | half(1)
 }
 
-/// What the watch knew before the failure, and what it sees now.
+/// Builds a snapshot from the probes before the failure and the current ones.
 fn snapshot(begins: &Begins) -> Snapshot {
     let primary = addr(usize::from(begins.old_primary));
     let mut snapshot = Snapshot { at: NOW, primary: Some(primary), ..Snapshot::default() };

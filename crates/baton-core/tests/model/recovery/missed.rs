@@ -1,5 +1,5 @@
-//! What is checked of every state, and which rule that is off breaks it: for the searches, and for the page that
-//! `make mutations` writes.
+//! Names of the checked invariants, and the invariant that each disabled rule breaks. Used by the searches and by the
+//! page that `make mutations` generates.
 
 use baton_core::rules::Rule;
 
@@ -15,8 +15,10 @@ pub const ROUTED_IS_OPEN: &str = "I9: clients are routed to a server that was op
 pub const INTENT_FIRST: &str = "nothing is done to a server before the record is written";
 pub const RESTORED: &str = "who gave up has started the receivers that it stopped, or says which it did not";
 
-/// Rules that a search misses when they are off, with what is broken then. Not the quorum: of two ackers both are to
-/// be stopped all the same, because the new primary needs the other one.
+/// Rules whose absence a search detects, each with the invariant that then breaks.
+///
+/// `Quorum` is not listed. With two semi-sync replicas both are stopped anyway, because the new primary needs ACKs from
+/// the other one.
 pub const MISSED: &[(Rule, &str)] = &[
     (Rule::IntentFirst, INTENT_FIRST),
     (Rule::EpochSwap, EPOCHS_GROW),

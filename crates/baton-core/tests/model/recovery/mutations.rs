@@ -1,11 +1,11 @@
-//! The searches find what the rules prevent: each rule that is switched off has a counterexample here.
+//! Mutation tests of the model: disabling each listed safety rule must produce a counterexample.
 
 use baton_core::rules::{Rule, switch_off};
 use stateright::{Checker, HasDiscoveries};
 
 use super::{NOTHING, Setup, TURN, cut, dead, missed::MISSED, search, world::Limits};
 
-/// A world in which the absence of a rule shows.
+/// Returns a model in which disabling `rule` breaks an invariant.
 fn world(rule: Rule) -> Setup {
     match rule {
         Rule::EpochSwap => dead(Limits { crashes: 1, ..NOTHING }),
@@ -27,7 +27,7 @@ fn a_rule_that_is_off_is_missed() {
     for (rule, broken) in MISSED {
         switch_off(Some(*rule));
         let checker = search(rule.name(), world(*rule), HasDiscoveries::AnyOf([*broken].into()));
-        // A path is found again by taking its steps.
+        // The checker rebuilds the path by replaying its steps, so the rule must still be disabled here.
         let path = checker.discovery(broken);
         switch_off(None);
         match path {

@@ -1,4 +1,5 @@
-//! What holds in every state, what is to be reached at all, and that nothing is ever stuck.
+//! Properties of the recovery model: invariants, states that must be reachable, and the definition of a finished
+//! recovery.
 
 use baton_core::recovery::Phase;
 use stateright::Property;
@@ -18,7 +19,7 @@ const TAKEN_OVER: &str = "a recovery that another process began is ended";
 const WOKEN: &str = "a late word of an earlier leader arrives beside the next one, which succeeds";
 const GIVEN_UP: &str = "a recovery is given up";
 
-/// Everything that is checked of the worlds of a setup.
+/// Returns all properties to check for a model.
 pub(super) fn all(setup: &Setup) -> Vec<Property<Setup>> {
     let mut list = vec![
         Property::always(NOTHING_LOST, |_, world: &World| world.loses_nothing()),
@@ -60,7 +61,7 @@ impl World {
         self.api.newest().is_some_and(|record| record.phase == Phase::Succeeded)
     }
 
-    /// The server that the newest record made the primary, and the one that clients are routed to.
+    /// Checks that the promoted server, and any new primary that clients are routed to, has every confirmed commit.
     fn loses_nothing(&self) -> bool {
         let made = self.api.newest().filter(|record| record.phase.promoted()).and_then(|record| record.new_primary);
         let routed = self.api.routed.filter(|routed| *routed != 0 && self.fleet.at(*routed).opened);
@@ -71,32 +72,34 @@ impl World {
         (0..SERVERS).filter(|server| self.fleet.can_acknowledge(*server)).count()
     }
 
-    /// While somebody is promoted the old primary acknowledges nothing.
+    /// Checks that the old primary can confirm no commit while another server is being promoted.
     fn fenced(&self, setup: &Setup) -> bool {
         let machine = self.leader.as_ref().and_then(|leader| leader.machine);
         let promoting = machine.map(|machine| setup.mind.note(machine)).filter(|note| note.phase == Phase::Promoting);
         promoting.is_none_or(|note| !self.fleet.can_acknowledge(note.old_primary))
     }
 
-    /// Nothing is under way: no recovery, and nobody's late words.
+    /// Checks that no recovery is running and no delayed request is in flight.
     fn rests(&self) -> bool {
         self.strays.is_empty() && self.leader.as_ref().is_some_and(|leader| leader.machine.is_none())
     }
 
     fn restored(&self, setup: &Setup) -> bool {
         let gave_up = |phase| matches!(phase, Phase::Failed | Phase::Refused);
-        // The first word of a late one stops threads, and housekeeping starts them again.
+        // Skip states in which a previous leader's request arrived late. Its first statement may stop threads, which
+        // housekeeping restarts later.
         let rests = self.rests() && !self.late;
         let Some(record) = self.api.newest().filter(|record| gave_up(record.phase) && rests) else { return true };
         let stopped = |it: &&Server| it.up && !it.cut && !it.booted && it.source.is_some();
-        // Where nothing keeps a replica from answering, nothing excuses it.
+        // A message about receivers that may still be stopped is acceptable only in a model with faults that could
+        // explain it.
         let limits = &setup.limits;
         let excused = limits.losses + limits.deaths + limits.cuts + limits.crashes + limits.freezes + limits.stops > 0
             && setup.mind.message(record.record).contains("may still be stopped");
         excused || self.fleet.servers.iter().filter(stopped).all(|it| it.receiver)
     }
 
-    /// A recovery ended, or there is none to begin.
+    /// Checks whether the recovery has finished, or none is needed.
     pub(super) fn ended(&self) -> bool {
         match self.api.newest() {
             Some(record) => record.phase.finished(),

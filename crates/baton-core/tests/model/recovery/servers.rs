@@ -1,43 +1,43 @@
-//! Three small servers with what a failover depends on: what each executed, received and still waits to
-//! commit, its threads, who may write, who claimed it. Sets of transactions are bits.
+//! Model of three servers, with the state that a failover depends on: executed, received and waiting transactions,
+//! replication threads, read-only settings and the promotion lock.
 
-/// Transactions, [`PER_SERVER`] bits for each server.
+/// A set of transactions as a bit mask, with [`PER_SERVER`] bits for each server.
 pub(super) type Set = u16;
 
-/// Transactions that a server can have of its own.
+/// Maximum number of transactions that can originate on one server.
 pub(super) const PER_SERVER: u8 = 5;
 pub(super) const SERVERS: u8 = 3;
 
-/// The transaction of a server with this number, from 0.
+/// Returns the set with one transaction of a server. Numbers start at 0.
 pub(super) fn one(server: u8, number: u8) -> Set {
     1 << (server * PER_SERVER + number)
 }
 
-/// All transactions that a server can have of its own.
+/// Returns all transactions that can originate on a server.
 pub(super) fn own(server: u8) -> Set {
     (0..PER_SERVER).map(|number| one(server, number)).sum()
 }
 
-/// The right to let clients in.
+/// The promotion lock, which allows its holder to make the server writable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Claim {
     pub epoch: u8,
-    /// The process whose session holds it.
+    /// Process whose session holds the lock.
     pub by: u8,
-    /// The deadline, on the server's clock, has not passed.
+    /// Whether the lock's deadline, on the server's clock, is still in the future.
     pub valid: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Server {
     pub up: bool,
-    /// It runs, but no operator reaches it.
+    /// The server runs, but no operator can reach it.
     pub cut: bool,
     pub executed: Set,
     pub received: Set,
-    /// In the binary log, waiting for acknowledgements.
+    /// Transactions in the binary log that wait for a semi-sync ACK.
     pub waiting: Set,
-    /// Acknowledged by a replica, which the server may not have read yet.
+    /// Transactions for which a replica has sent an ACK that the server may not have processed yet.
     pub acks: Set,
     pub source: Option<u8>,
     pub receiver: bool,
@@ -46,50 +46,50 @@ pub(super) struct Server {
     pub super_read_only: bool,
     pub offline: bool,
     pub source_side: bool,
-    /// It acknowledges what it receives.
+    /// The replica side of semi-sync is enabled.
     pub acker: bool,
     pub claim: Option<Claim>,
-    /// Where `Rule::ClaimEnds` is off: a claim that a later one left standing.
+    /// An earlier promotion lock that survived a later one. Set only when `Rule::ClaimEnds` is disabled.
     pub outlasted: Option<Claim>,
-    /// The highest reign that ever claimed it, and the newest process.
+    /// Highest epoch and latest process that ever took the promotion lock.
     pub claimed: (u8, u8),
-    /// It was started again, and does not replicate by itself.
+    /// The server has restarted, and does not start replication by itself.
     pub booted: bool,
-    /// Baton let clients in, once.
+    /// The server was made writable at some point.
     pub opened: bool,
 }
 
-/// What a step of the world did that must not be.
+/// A safety violation caused by a transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Broken {
-    /// Clients were let in by a process that did not lead any more.
+    /// A process that was no longer the leader made a server writable.
     LateUnfence,
-    /// Clients were let in by a lower reign, or an earlier process, than one that had claimed the server.
+    /// A server was made writable by a lower epoch, or an earlier process, than one that had taken its promotion lock.
     Outdone,
-    /// Clients were let in before the epoch was written.
+    /// A server was made writable before its epoch row was written.
     NoEpoch,
-    /// A relay log with acknowledged transactions was thrown away.
+    /// A relay log with confirmed commits was discarded.
     RelayLost,
-    /// Clients were routed to a server that nobody opened.
+    /// Clients were routed to a server that was never made writable.
     RoutedUnopened,
-    /// A server was touched before the intent was written.
+    /// An action was sent to a server before the record was created.
     NoRecord,
-    /// An epoch was won that does not lie above all before.
+    /// An epoch was acquired that is not higher than all earlier ones.
     EpochAgain,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Fleet {
     pub servers: [Server; 3],
-    /// What clients were told is committed.
+    /// Commits that were confirmed to clients.
     pub acknowledged: Set,
-    /// Rows that are an epoch's, by reign.
+    /// Epoch rows, indexed by epoch.
     pub epochs: [Set; 3],
     pub broken: Option<Broken>,
 }
 
 impl Fleet {
-    /// A primary (0) and two replicas that acknowledge, one of which is behind with applying.
+    /// Creates a primary (server 0) and two semi-sync replicas, all with one confirmed transaction.
     pub(super) fn new() -> Self {
         let first = one(0, 0);
         let primary = Server {
@@ -140,24 +140,24 @@ impl Fleet {
         self.broken.get_or_insert(broken);
     }
 
-    /// Ackers connected to a server.
+    /// Counts the semi-sync replicas connected to a server.
     pub(super) fn attached(&self, server: u8) -> u8 {
         let attached = |it: &&Server| it.up && it.acker && it.receiver && it.source == Some(server);
         u8::try_from(self.servers.iter().filter(attached).count()).unwrap()
     }
 
-    /// Whether clients can write there.
+    /// Checks whether clients can write to a server.
     pub(super) fn open(&self, server: u8) -> bool {
         let it = self.at(server);
         it.up && !it.read_only && !it.super_read_only && !it.offline
     }
 
-    /// Whether a write that a client began now could be acknowledged.
+    /// Checks whether a commit started now could be confirmed.
     pub(super) fn can_acknowledge(&self, server: u8) -> bool {
         self.open(server) && (!self.at(server).source_side || self.attached(server) > 0)
     }
 
-    /// Whether a server's applier would have to wait for acknowledgements (M10).
+    /// Checks whether a server's applier would block waiting for semi-sync ACKs (M10).
     fn stalls(&self, server: u8) -> bool {
         self.at(server).source_side && self.attached(server) == 0
     }
@@ -166,7 +166,7 @@ impl Fleet {
         self.epochs.iter().fold(0, |all, set| all | set)
     }
 
-    /// One more transaction on a server; what it is. With semi-sync it waits.
+    /// Adds a transaction to a server's waiting set, and returns it.
     pub(super) fn commit(&mut self, server: u8) -> Set {
         let it = self.at_mut(server);
         let used = ((it.executed | it.waiting) & own(server)).count_ones();
@@ -175,7 +175,7 @@ impl Fleet {
         next
     }
 
-    /// Whether a client may write one more.
+    /// Checks whether a server is writable and has room in the model for another client transaction.
     pub(super) fn may_write(&self, server: u8) -> bool {
         let it = self.at(server);
         self.open(server) && ((it.executed | it.waiting) & own(server)).count_ones() < u32::from(PER_SERVER) - 2
@@ -186,7 +186,7 @@ impl Fleet {
         self.release(server);
     }
 
-    /// What a server's commits waited for and it has got, or does not wait for.
+    /// Returns the waiting transactions that can commit, because they have their ACK or semi-sync is off.
     pub(super) fn releasable(&self, server: u8) -> Set {
         let it = self.at(server);
         if !it.up {
@@ -195,7 +195,7 @@ impl Fleet {
         if it.source_side { it.waiting & it.acks } else { it.waiting }
     }
 
-    /// Commits what waits no more; clients are told.
+    /// Commits the transactions that no longer have to wait, and confirms them to their clients.
     pub(super) fn release(&mut self, server: u8) {
         let set = self.releasable(server);
         self.acknowledged |= set & !self.all_epochs();
@@ -205,7 +205,7 @@ impl Fleet {
         it.acks = 0;
     }
 
-    /// What a replica would get, and for what it would acknowledge, now.
+    /// Returns a replica's source, the transactions that it would receive now, and those that it would acknowledge.
     fn coming(&self, replica: u8) -> Option<(u8, Set, Set)> {
         let it = self.at(replica);
         let source = it.source.filter(|_| it.up && it.receiver)?;
@@ -241,7 +241,7 @@ impl Fleet {
         }
     }
 
-    /// The process is gone: what waited is durable, and nobody was told (M6).
+    /// Crashes a server. Waiting transactions become durable, but are not confirmed to their clients (M6).
     pub(super) fn crash(&mut self, server: u8) {
         let it = self.at_mut(server);
         it.executed |= it.waiting;
@@ -250,7 +250,7 @@ impl Fleet {
         (it.receiver, it.applier) = (false, false);
     }
 
-    /// It starts as its configuration says: replicas fenced and without replicating.
+    /// Starts a server with replication stopped. It is read-only if `fenced` is set.
     pub(super) fn boot(&mut self, server: u8, fenced: bool) {
         let it = self.at_mut(server);
         (it.up, it.booted, it.offline, it.source_side) = (true, true, false, server == 0);

@@ -1,11 +1,11 @@
-//! What a server does with an action, as crates/baton-mysql/src/execute says it in statements: whoever says it can end, or be too
-//! late, between any two of them.
+//! Model of each action as a sequence of statements, mirroring crates/baton-mysql/src/execute. The executor can fail,
+//! or lose its leadership, between any two statements.
 
 use baton_core::rules::{Rule, holds};
 
 use super::servers::{Broken, Claim, Fleet, own};
 
-/// What a process says to a server: [`baton_core::step::Action`] with sets as bits.
+/// The model's form of [`baton_core::step::Action`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Say {
     Look,
@@ -24,35 +24,36 @@ pub(super) enum Say {
 }
 
 impl Say {
-    /// Whether the server itself decides if it is too late.
+    /// Checks whether the server itself rejects the action if it arrives too late.
     pub(super) fn decided_there(self) -> bool {
         matches!(self, Self::Claim(_) | Self::WriteEpoch(_) | Self::Unfence)
     }
 }
 
-/// What came of a part of an action.
+/// Result of one statement of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
-    /// There is another part.
+    /// The statement succeeded, and another follows.
     More,
-    /// That was the last.
+    /// The last statement succeeded.
     Done,
-    /// A commit waits for acknowledgements.
+    /// The commit is waiting for a semi-sync ACK.
     Waits,
-    /// Something that it needs did not hold.
+    /// A precondition did not hold.
     Precondition,
-    /// The server refused it.
+    /// The server rejected the statement.
     Denied,
 }
 
 impl Fleet {
-    /// The newest reign that is written on a server.
+    /// Returns the highest epoch whose row is committed on a server.
     fn newest_epoch(&self, server: u8) -> u8 {
         let written = |epoch: &u8| self.epochs[usize::from(*epoch)] & self.at(server).executed != 0;
         (1..3).filter(written).max().unwrap_or(0)
     }
 
-    /// Says one part of an action to a server that hears it. `leads`: whoever says it surely leads.
+    /// Executes statement `part` of an action on a reachable server. `leads` is whether the sender `who` is still the
+    /// leader.
     pub(super) fn say(&mut self, server: u8, say: Say, part: u8, who: u8, leads: bool) -> Part {
         match say {
             Say::Claim(epoch) => return self.claim(server, epoch, who, leads),
@@ -70,7 +71,7 @@ impl Fleet {
             Say::WaitApplied => self.apply(server),
             Say::SourceSide(on) => {
                 it.source_side = on;
-                // Whoever waits is told that it is done (M2).
+                // Disabling semi-sync confirms the waiting commits to their clients (M2).
                 self.release(server);
             }
             Say::SetReadOnly => (it.read_only, it.super_read_only, it.offline) = (true, true, false),
@@ -88,7 +89,7 @@ impl Fleet {
         if newest > epoch || higher {
             return Part::Precondition;
         }
-        // One statement that comes late takes the lock and notes no deadline.
+        // A late statement from a former leader takes the lock, but sets no valid deadline.
         let before = it.claim.replace(Claim { epoch, by: who, valid: leads });
         it.outlasted = before.filter(|claim| claim.by != who && !holds(Rule::ClaimEnds));
         it.claimed = (it.claimed.0.max(epoch), it.claimed.1.max(who));
@@ -153,7 +154,8 @@ impl Fleet {
         Part::Done
     }
 
-    /// `offline_mode` cuts off whoever waits without an answer (M3); then nobody is told of anything.
+    /// Executes one statement of a fence. `offline_mode` disconnects the waiting clients without a response (M3), so
+    /// disabling semi-sync afterward confirms nothing.
     fn fence(&mut self, server: u8, part: u8) -> Part {
         let offline_first = holds(Rule::FenceOrder);
         match (part, offline_first) {
@@ -175,7 +177,8 @@ impl Fleet {
         Part::More
     }
 
-    /// With an applier that runs the relay log is kept; else it must have been applied.
+    /// Executes one statement of a repoint. The relay log is kept if the applier is running. Otherwise it must already
+    /// be applied.
     fn repoint(&mut self, server: u8, source: u8, acks: Option<bool>, part: u8) -> Part {
         let it = self.at(server);
         let unapplied = it.received & !it.executed;

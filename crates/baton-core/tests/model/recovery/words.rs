@@ -1,4 +1,4 @@
-//! What is said between the world and the real state machine: small words for the worlds, the real ones for it.
+//! Conversions between the model's compact types and the events and effects of the production state machine.
 
 use baton_core::{
     gtid::GtidSet,
@@ -18,10 +18,10 @@ use super::{
     statements::Say,
 };
 
-/// What everyone's clock shows, in milliseconds; more than any rule looks back.
+/// Constant reading of every clock, in milliseconds. It exceeds every duration that the machine measures.
 pub(super) const NOW: Mono = Mono(100_000);
 
-/// What a look at a server shows.
+/// The model's form of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct View {
     server: u8,
@@ -82,19 +82,19 @@ fn transactions(set: Set) -> GtidSet {
     text.join(",").parse().unwrap()
 }
 
-/// How an action ended.
+/// Result of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Answer {
     Seen(View),
-    /// None came.
+    /// No response arrived.
     Silent,
-    /// No process was there.
+    /// The connection was refused because the server is down.
     Gone,
     Precondition,
     Denied,
 }
 
-/// What a machine is told.
+/// The model's form of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Told {
     Start,
@@ -102,13 +102,13 @@ pub(super) enum Told {
     Saved(Option<u8>, bool),
     Routed(Option<u8>, bool),
     Acted(u8, Answer),
-    /// The watch looked at a server.
+    /// A periodic probe of a server.
     Looked(View),
-    /// Time passed, in milliseconds.
+    /// This many milliseconds have passed.
     Passed(u64),
 }
 
-/// What a machine wants done.
+/// The model's form of an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Wish {
     Begin,
@@ -121,7 +121,7 @@ pub(super) fn index_of(server: &ServerAddr) -> u8 {
     (0..SERVERS).find(|index| addr(usize::from(*index)) == *server).unwrap()
 }
 
-/// A process that runs and is out of reach is silent; where none is, the host says so.
+/// Returns the probe failure for an unreachable server: a timeout if it is running, and a refused connection otherwise.
 pub(super) fn failure(up: bool) -> Failure {
     let kind = if up { FailureKind::Silent } else { FailureKind::Refused };
     Failure { at: NOW, kind, message: kind.reason().to_owned() }
@@ -142,7 +142,7 @@ pub(super) fn event(told: Told, old_primary: &ServerAddr) -> Event {
         }
         Told::Looked(view) => {
             let server = addr(usize::from(view.server));
-            // It began after everything that is known.
+            // Timestamp the probe so that it started after everything that the machine knows.
             let seen = Box::new(view.observation(NOW.plus_ms(2)));
             if server == *old_primary { Event::OldAnswers(seen) } else { Event::Looked(server, seen) }
         }

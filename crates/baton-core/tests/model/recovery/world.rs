@@ -1,8 +1,8 @@
-//! One state of the world and what can happen in it: an executor takes steps of the real machine, what it
-//! says takes effect or is lost, it crashes, freezes or goes, the next one takes over, servers die and come
-//! back, clients write.
+//! State of the recovery model and its enabled transitions. The executor steps the production machine, and its requests
+//! are applied or lost. It may crash, freeze or shut down, and the next executor takes over. Servers fail and return,
+//! and clients write.
 //!
-//! Everyone's clock always shows the same; that time passes makes what a machine remembers older.
+//! Every clock shows a constant time. Time passes by moving the machine's timestamps into the past.
 
 use super::{
     api::{Api, Won},
@@ -12,45 +12,45 @@ use super::{
     words::{Told, View},
 };
 
-/// A pause that is longer than what a machine waits between attempts, and for those it can do without.
+/// A time step longer than the machine's retry delay and its grace period for slow replicas, in milliseconds.
 const SHORT_MS: u64 = 550;
-/// Longer than anything is waited for.
+/// A time step longer than every timeout of the machine, in milliseconds.
 pub(super) const LONG_MS: u64 = 31_000;
 
-/// How often each may happen.
+/// Maximum number of occurrences of each kind of event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) struct Limits {
-    /// An executor dies; what it just said may still take effect before the next one leads.
+    /// An executor crashes. Its requests in flight may still be applied before the next one leads.
     pub crashes: u8,
-    /// An executor freezes, and wakes beside the next one.
+    /// An executor freezes, and resumes after the next one has taken over.
     pub freezes: u8,
-    /// An executor is told to go: the next one leads at once.
+    /// An executor shuts down gracefully, and the next one leads immediately.
     pub stops: u8,
-    /// An answer is lost, or what was asked for.
+    /// A request or its response is lost.
     pub losses: u8,
-    /// A replica dies. It comes back.
+    /// A replica dies, and later restarts.
     pub deaths: u8,
-    /// A replica is out of the operators' reach for a while.
+    /// A replica is temporarily unreachable for the operator.
     pub cuts: u8,
-    /// The lost primary comes back.
+    /// The old primary comes back.
     pub returns: u8,
     pub writes: u8,
-    /// A long time passes.
+    /// A long time step (`LONG_MS`) passes.
     pub longs: u8,
 }
 
-/// What is explored.
+/// Parameters of a model.
 pub(super) struct Setup {
     pub mind: Mind,
     pub limits: Limits,
-    /// Whether the primary may have died, and whether it may live on out of the operators' reach.
+    /// Whether the primary may be dead initially. `cut` is whether it may be alive but unreachable for the operator.
     pub dead: bool,
     pub cut: bool,
-    /// Recoveries that may begin.
+    /// Maximum number of recoveries.
     pub reigns: u8,
 }
 
-/// Something that was said to a server and has not ended.
+/// An action in flight on a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Act {
     pub server: u8,
@@ -58,37 +58,37 @@ pub(super) struct Act {
     pub part: u8,
 }
 
-/// Something that was said to the API server.
+/// A request in flight to the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Call {
-    /// The second part wins the epoch.
+    /// Creates the record if the flag is false. The second request, with the flag true, acquires the epoch.
     Begin(Note, bool),
     Save(Note),
     Route(Option<u8>),
 }
 
-/// The process that leads.
+/// The current leader.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
     pub who: u8,
-    /// The recovery under way.
+    /// Number of the machine of the running recovery.
     pub machine: Option<u32>,
     pub acts: Vec<Act>,
     pub calls: Vec<Call>,
     pub save_again: bool,
 }
 
-/// How a process ended, or gave up waiting.
+/// Reason why a process no longer waits for a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum End {
     Crashed,
     Frozen,
     Stopped,
-    /// It runs, and waits for this answer no more.
+    /// The process is still running, but the request timed out.
     GaveUp,
 }
 
-/// Something whose answer nobody waits for, and that may still take effect.
+/// An abandoned request that may still be applied.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Stray {
     Act(u8, End, Act),
@@ -100,32 +100,32 @@ pub(super) struct World {
     pub fleet: Fleet,
     pub api: Api,
     pub leader: Option<Leader>,
-    /// How the newest leader ended.
+    /// How the most recent former leader ended.
     pub ended: Option<End>,
     pub strays: Vec<Stray>,
-    /// Processes so far.
+    /// Number of processes started so far.
     pub started: u8,
-    /// What the watch saw before the newest failure.
+    /// Probes from before the latest failure.
     pub known: [View; 3],
     pub left: Limits,
-    /// Something of a process that led before took effect beside the next one.
+    /// Whether a former leader's request arrived while a later leader was running.
     pub late: bool,
 }
 
-/// What can happen.
+/// A transition of the model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Action {
-    /// The next part of what was said takes effect; after the last the machine is told.
+    /// The next statement of an action is applied. After the last one, the machine gets the result.
     Act(usize),
     Call(usize),
-    /// No answer comes; it may still take effect.
+    /// An action times out, but may still be applied later.
     Lose(usize),
-    /// The same; whether it took effect.
+    /// An API call gets no response. The flag is whether it was applied.
     LoseCall(usize, bool),
     Stray(usize),
     Wait(u64),
     Look(u8),
-    /// The leader begins or goes on with a recovery.
+    /// The leader starts or resumes a recovery.
     Decide,
     TakeOver,
     End(End),
@@ -141,7 +141,7 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// Whether it is a misfortune, or somebody's free will, rather than what goes on by itself.
+    /// Checks whether the transition is a fault or a client write, as opposed to progress that happens by itself.
     pub(super) fn is_fault(self) -> bool {
         matches!(self, Self::Lose(_) | Self::LoseCall(..) | Self::End(_) | Self::Write(_) | Self::Die(_) | Self::Cut(_))
     }
@@ -168,7 +168,7 @@ impl Setup {
         [(self.dead, dead), (self.cut, cut)].into_iter().filter_map(|(may, world)| may.then_some(world)).collect()
     }
 
-    /// Whether a leader has something to begin or to go on with.
+    /// Checks whether a leader has a recovery to start or resume.
     pub(super) fn due(&self, world: &World) -> bool {
         let primary = world.fleet.at(world.api.primary());
         let lost = !primary.up || primary.cut;
@@ -267,7 +267,7 @@ impl World {
         self.fleet.say(server, say, part, who, leads)
     }
 
-    /// The watch sees whoever it reaches, before anything fails again.
+    /// Updates the known state of every reachable server, before the next failure.
     pub(super) fn look_around(&mut self) {
         for server in 0..SERVERS {
             let it = self.fleet.at(server);
@@ -286,7 +286,7 @@ impl World {
         won
     }
 
-    /// The API server does what it is asked for. True: it was done.
+    /// Applies a request at the API server. Returns whether it succeeded.
     pub(super) fn serve(&mut self, call: Call) -> bool {
         match call {
             Call::Begin(note, false) => self.api.create(note),
@@ -302,7 +302,7 @@ impl World {
         }
     }
 
-    /// The leader leads no more; what it said is on its way.
+    /// Ends the current leader. Its requests stay in flight.
     pub(super) fn end(&mut self, end: End) {
         let left = &mut self.left;
         let count = match end {
@@ -318,7 +318,7 @@ impl World {
         self.ended = Some(end);
     }
 
-    /// Whether a claim is of a process that leads no more, and still valid.
+    /// Checks whether a promotion lock is still valid although its holder is no longer the leader.
     pub(super) fn outlived(&self, claim: Option<Claim>) -> bool {
         let leads = self.leader.as_ref().map(|leader| leader.who);
         claim.is_some_and(|claim| claim.valid && Some(claim.by) != leads)
