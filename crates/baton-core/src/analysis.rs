@@ -1,8 +1,11 @@
-//! What is wrong with a cluster, most urgent first, each diagnosis with the evidence it rests on.
+//! Diagnoses the problems of a cluster, most urgent first, each with its evidence (I11).
 //!
-//! The conditions are orchestrator's, tightened where safety.md demands it: a server is dead only if
-//! our looks say so in a way that only a dead one causes *and* no replica that answers hears it *and*
-//! at least one of them lost it by itself.
+//! The conditions follow orchestrator's, tightened where safety.md requires it. A server counts as dead only if all of
+//! these hold:
+//!
+//! - The operator's probes fail in a way that does not show a running server.
+//! - No responding replica still receives heartbeats or transactions from the server.
+//! - At least one replica lost its connection without anyone stopping its receiver.
 
 mod co_primary;
 pub mod code;
@@ -38,22 +41,23 @@ use super::{
     topology::Topology,
 };
 
-/// One diagnosis.
+/// One diagnosed problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Analysis {
-    /// What.
+    /// The kind of problem.
     pub code: Code,
-    /// The server it is about.
+    /// The affected server.
     pub server: ServerAddr,
-    /// Since when, where it has a beginning.
+    /// Start time of the problem, if known.
     pub since: Option<Mono>,
-    /// What it rests on.
+    /// The observations that support the diagnosis.
     pub evidence: Vec<Evidence>,
-    /// What may be done about it; never more than the code's row allows.
+    /// The automatic action that is allowed. Never more than the code's table row allows.
     pub act: Act,
-    /// A weakness of the structure rather than a failure.
+    /// Whether this is a structural weakness rather than a failure.
     pub structure: bool,
-    /// Not acted upon, because the server, or all who could tell, are under maintenance.
+    /// Whether action is suppressed because the affected server, or every other server in the evidence, is under
+    /// maintenance or being rebuilt.
     pub skipped: bool,
 }
 
@@ -67,20 +71,20 @@ impl Analysis {
         Self { since: Some(finding.since), ..Self::new(code, server, finding.evidence) }
     }
 
-    /// Whether something is to be done about it now.
+    /// Returns whether the diagnosis allows an automatic action now.
     #[must_use]
     pub fn actionable(&self) -> bool {
         !self.skipped && self.act != Act::Nothing
     }
 
-    /// Whether another server is to become the primary.
+    /// Returns whether the diagnosis calls for promoting another server.
     #[must_use]
     pub fn calls_for_failover(&self) -> bool {
         self.actionable() && self.act == Act::Failover
     }
 }
 
-/// What every part of the analysis needs.
+/// Inputs shared by all parts of the analysis.
 #[derive(Debug)]
 struct Context<'a> {
     snapshot: &'a Snapshot,
@@ -97,12 +101,12 @@ impl<'a> Context<'a> {
         self.snapshot.servers.get(addr)?.answering()
     }
 
-    /// The channels by which a server replicates from `source`.
+    /// Returns the channels of the observed server that replicate from `source`.
     fn channels_to<'b>(&'b self, seen: &'b Observation, source: &'b ServerAddr) -> impl Iterator<Item = &'b Channel> {
         seen.channels.iter().filter(move |channel| self.snapshot.source_of(channel) == Some(source))
     }
 
-    /// The direct replicas that answer, with the channel to `source`.
+    /// Returns the responding direct replicas of `source`, each with its channel to `source`.
     fn replicas_answering(&self, source: &ServerAddr) -> Vec<(&ServerAddr, &Observation, &Channel)> {
         let replicas = self.topology.replicas(source);
         let answering = replicas.filter_map(|addr| Some((addr, self.answering(addr)?)));
@@ -113,18 +117,18 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Everything that is wrong, most urgent first, with the cluster's shape worked out on the way.
+/// Derives the topology and returns all problems, most urgent first.
 #[must_use]
 pub fn analyse(snapshot: &Snapshot, policy: &Policy) -> Vec<Analysis> {
     analyse_topology(snapshot, policy, &Topology::of(snapshot))
 }
 
-/// The same for a shape that is known already.
+/// Returns all problems, most urgent first, for a topology that is already derived.
 #[must_use]
 pub fn analyse_topology(snapshot: &Snapshot, policy: &Policy, topology: &Topology) -> Vec<Analysis> {
     let cx = Context { snapshot, policy, topology };
     let missing = life::not_looked_at(snapshot, &policy.detection);
-    // Whoever is looked at first, it is one and the same finding.
+    // Attribute the finding to a fixed server, so that it does not depend on the order of the probes.
     let about = topology.primary.as_ref().or(snapshot.servers.keys().next());
     if let Some(first) = about.filter(|_| !missing.is_empty()) {
         let waits = |addr| Evidence::new(addr, snapshot.at, "was not looked at since Baton began to watch");
@@ -163,8 +167,8 @@ fn server(cx: &Context<'_>, addr: &ServerAddr, state: &ServerState) -> Vec<Analy
     found
 }
 
-/// When we may be the ones who are cut off, nothing is done about anybody; and what concerns servers
-/// under maintenance is shown but left alone.
+/// Disables all actions if the operator itself may be cut off from the network. Marks diagnoses about servers that are
+/// under maintenance or being rebuilt as skipped, so that they are only reported.
 fn hold_back(found: &mut [Analysis], policy: &Policy) {
     let isolated = found.iter().any(|analysis| analysis.code == Code::OperatorIsolated);
     for analysis in found {
@@ -178,7 +182,7 @@ fn hold_back(found: &mut [Analysis], policy: &Policy) {
     }
 }
 
-/// Whether a replica replicates: both threads run.
+/// Returns whether the receiver and the applier of a channel both run.
 fn replicates(channel: &Channel) -> bool {
     channel.receiver == Receiver::Running && channel.applier_running
 }

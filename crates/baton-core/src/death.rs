@@ -1,5 +1,5 @@
-//! A cluster as it would be seen if the process of one of its servers ended now: the looks that would come, folded in as
-//! all looks are. So "what if" is answered by the very rules that the real death would meet.
+//! Simulates the death of one server: builds the snapshot that would result if its process ended now. The simulated
+//! probes are applied like real ones, so a what-if question is answered by the same rules as a real failure.
 
 use super::{
     id::ServerAddr,
@@ -9,12 +9,12 @@ use super::{
     time::Mono,
 };
 
-/// Looks in vain after which nobody doubts it.
+/// Number of failed probes that confirm a death.
 const LOOKS: usize = 2;
-/// A receiver's error when nobody listens at its source.
+/// The error that a receiver reports when nothing listens on its source's port.
 const NO_CONNECTION: u32 = 2003;
 
-/// The snapshot after the death of `dead`. What was on its way to its replicas has arrived.
+/// Returns the snapshot after the death of `dead`. Transactions in transit to its replicas are assumed to have arrived.
 #[must_use]
 pub fn after(snapshot: &Snapshot, dead: &ServerAddr) -> Snapshot {
     let mut after = snapshot.clone();
@@ -24,7 +24,8 @@ pub fn after(snapshot: &Snapshot, dead: &ServerAddr) -> Snapshot {
         after.apply(dead, Err(failure));
     }
     let arrived = readiness::arrived(snapshot, dead);
-    // The primary first: only a later look at it would prove what others have alone, and it shows nothing new here.
+    // Apply the primary's probe first. A later probe of the primary would count as proof of errant transactions,
+    // although the simulated probe has no newer data.
     let primary = snapshot.servers.get_key_value(snapshot.primary.as_ref().unwrap_or(dead));
     let others = snapshot.servers.iter().filter(|(addr, _)| Some(*addr) != snapshot.primary.as_ref());
     for (addr, state) in primary.into_iter().chain(others).filter(|(addr, _)| *addr != dead) {
@@ -35,7 +36,7 @@ pub fn after(snapshot: &Snapshot, dead: &ServerAddr) -> Snapshot {
     }
     for (addr, state) in &mut after.servers {
         let Some(before) = snapshot.servers.get(addr) else { continue };
-        // Nobody writes anything by dying.
+        // A death adds and removes no transactions, so keep the findings about errant and lost ones.
         let ServerState { errant, errant_since, forgot, .. } = before.clone();
         (state.errant, state.errant_since, state.forgot) = (errant, errant_since, forgot);
     }
@@ -47,7 +48,8 @@ fn next(snapshot: &mut Snapshot) -> Mono {
     snapshot.at
 }
 
-/// A server as it is without `dead`: its receivers have lost it, and it acknowledges nothing any more.
+/// Returns the observation of a server after the death of `dead`. Receivers that replicated from `dead` fail to
+/// connect, and `dead` no longer counts as a semi-sync client.
 fn bereaved(snapshot: &Snapshot, addr: &ServerAddr, seen: &Observation, dead: &ServerAddr) -> Observation {
     let mut seen = seen.clone();
     for channel in &mut seen.channels {
@@ -99,7 +101,7 @@ mod tests {
     fn looks_of_different_moments_make_nobody_errant() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
-        // The replica was looked at when it had more than the newest look at the primary showed.
+        // The replica is probed after the primary, and shows transactions that the primary's latest probe did not show.
         cluster.server("r1").observation.executed = transactions(1, 140);
         cluster.advance(10);
         cluster.look_at("r1");

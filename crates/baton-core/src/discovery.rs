@@ -1,7 +1,8 @@
-//! Which servers join a cluster because its servers name them, and which leave it.
+//! Decides which servers join a cluster because its members report them as a source or a replica, and which servers
+//! leave it.
 //!
-//! Names are data: what is no address is left out, nothing is ever resolved, and how many servers a
-//! cluster can grow to is bounded, so that a hostile or broken server cannot flood the operator.
+//! Host names from servers are untrusted. Invalid addresses are dropped, no name is resolved here, and the cluster size
+//! is limited so that a hostile or broken server cannot flood the operator.
 
 #[doc(hidden)]
 pub mod readers;
@@ -17,17 +18,19 @@ use super::{
     topology::Topology,
 };
 
-/// Most servers a cluster grows to by discovery; those the owner names come in any case.
+/// Maximum cluster size that discovery grows to. Servers from the spec are always added.
 pub const SERVERS_MAX: usize = 1000;
 
-/// A server that only other servers named, and that nobody names any more, is looked for this long, in
-/// milliseconds: it may come back, and until then it counts among those that could have acknowledged.
+/// Time for which an unresponsive discovered server is still probed after no member reports it any more, in
+/// milliseconds. It may come back, and until it is dropped it counts among the servers that could have sent semi-sync
+/// ACKs.
 pub const FORGET_MS: u64 = 3_600_000;
 
-/// The same for one that this process has never seen, while the primary, which would name it, answers.
+/// Replaces `FORGET_MS` for a server that this process has never seen, provided that the primary responds and so would
+/// list the server if it were a replica.
 const FORGET_UNSEEN_MS: u64 = 60_000;
 
-/// Addresses to look at from now on: what the owner names, and what the servers name.
+/// Returns the new addresses to probe: those in the spec, and those that members report as sources or replicas.
 #[must_use]
 pub fn found(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     let named = policy.servers.keys().filter(|addr| !snapshot.servers.contains_key(*addr));
@@ -39,8 +42,8 @@ pub fn found(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     add.into_iter().collect()
 }
 
-/// Those of `known`, servers that the cluster had before this process began, to look at from the beginning: nobody may be
-/// left who names them, and one of them may be the primary, or have acknowledged.
+/// Returns the servers to probe at startup, out of the members `known` from before this process started. No remaining
+/// member may report them, yet one of them may be the primary or may have sent semi-sync ACKs.
 pub fn remembered<'a>(
     known: impl IntoIterator<Item = &'a ServerAddr>,
     policy: &Policy,
@@ -73,15 +76,19 @@ fn is_excluded_stranger(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr)
         && snapshot.replicas_of(addr).is_empty()
 }
 
-/// Servers that leave: the owner named them and does so no longer (a pod that is gone), or only other
-/// servers ever did and that was long ago; and nobody mentions them, nobody follows them, they follow
-/// nobody here and none of them is the primary. One that may have acknowledged stays until others have what it did. A second
-/// address of one server leaves, too.
+/// Returns the servers to remove from the cluster.
+///
+/// A server is removed if it has left the spec (for example, a deleted pod), or if it was only discovered and has been
+/// unresponsive for a long time. It stays while it is the primary, has replicas, replicates from a member, or is
+/// reported by a member. A server that may have sent semi-sync ACKs stays until other replicas have those transactions.
+///
+/// A duplicate address of a known server is removed too, as is an address that never responded and that
+/// `discovery.networks` now excludes.
 #[must_use]
 pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     let again = |addr: &ServerAddr| same_server(snapshot, policy, addr).is_some();
     let excluded = |addr: &ServerAddr| is_excluded_stranger(snapshot, policy, addr);
-    // Most that were found stay for good, and the topology is not worked out for them.
+    // Most discovered servers stay, so filter first and derive the topology only if a server might leave.
     let may_leave = |(addr, state): &(&ServerAddr, &ServerState)| {
         let mute = state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
         !policy.servers.contains_key(*addr)
@@ -105,8 +112,9 @@ pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     gone
 }
 
-/// Whether what was acknowledged last may be on a server that is gone alone, besides a primary that does not answer: commits waited
-/// there, and nobody is written down as an acker, because Baton does not keep semi-sync. Not when another server has taken its place.
+/// Returns whether the last confirmed commits may exist only on the unresponsive primary and on a replica that is about
+/// to be removed. This applies if the primary used semi-sync that Baton does not manage, so that no semi-sync
+/// membership is persisted. Returns false if another server has already replaced the primary.
 fn last_words(snapshot: &Snapshot, topology: &Topology) -> bool {
     let answers = |addr: &ServerAddr| snapshot.servers.get(addr).is_some_and(|state| state.answering().is_some());
     let Some(primary) = snapshot.primary.as_ref().filter(|primary| !answers(primary)) else { return false };
@@ -116,14 +124,14 @@ fn last_words(snapshot: &Snapshot, topology: &Topology) -> bool {
     unwritten && !replaced && Durability::found(snapshot, primary).wait_count > 0
 }
 
-/// The address under which the server at `addr` is known better: the owner's, or the first of several
-/// that other servers named. `None`: `addr` is the best.
+/// Returns the preferred address of the server at `addr`, if the server is known under several. An address from the
+/// spec is preferred, then the lowest discovered one. Returns `None` if `addr` is the preferred address.
 #[must_use]
 pub fn same_server<'a>(snapshot: &'a Snapshot, policy: &Policy, addr: &ServerAddr) -> Option<&'a ServerAddr> {
     let own = &snapshot.last(addr).filter(|_| !policy.servers.contains_key(addr))?.identity;
     let same = |state: &ServerState| {
         let other = state.last.as_ref().map(|seen| &seen.identity);
-        // A copied server may have the same UUID, but not the same host.
+        // A server cloned from a disk image may have the same UUID, but has another host name.
         other.is_some_and(|other| other.uuid == own.uuid && other.hostname == own.hostname)
     };
     let better = |other: &ServerAddr| policy.servers.contains_key(other) || other < addr;
@@ -139,7 +147,7 @@ fn vanished(snapshot: &Snapshot, policy: &Policy, topology: &Topology, addr: &Se
     let member = topology.members.get(addr);
     let alone = member.is_none_or(|member| member.replicas.is_empty());
     let is_primary = topology.primary.as_ref() == Some(addr) || snapshot.primary.as_ref() == Some(addr);
-    // Without discovery the owner alone says who belongs to the cluster.
+    // With discovery off, only the spec decides membership.
     let follows = policy.discovery.follow
         && state.answering().is_some()
         && member.is_some_and(|member| !member.sources.is_empty());
@@ -148,7 +156,8 @@ fn vanished(snapshot: &Snapshot, policy: &Policy, topology: &Topology, addr: &Se
     let tells = primary.is_some_and(|primary| primary.answering().is_some());
     let unseen = state.last.is_none();
     let acks = || snapshot.ledger.ackers().contains(addr);
-    // One that may have acknowledged counts until others have what it did, whatever answers at its address by now.
+    // A persisted semi-sync replica stays until other replicas have the transactions that it may have acknowledged,
+    // even if another server now responds at its address.
     let unnamed = state.named && (!acks() || state.reach() != Reach::Unknown && copied(snapshot, addr, state));
     let patience_ms = if unseen && tells && !acks() { FORGET_UNSEEN_MS } else { FORGET_MS };
     let patience_ms = if state.is_binlog_reader() && tells { 0 } else { patience_ms };
@@ -156,7 +165,9 @@ fn vanished(snapshot: &Snapshot, policy: &Policy, topology: &Topology, addr: &Se
     (unnamed || long) && alone && !follows && !is_primary
 }
 
-/// Whether as many ackers besides `gone` as a commit waits for have all that the primary shows since that one is away.
+/// Returns whether enough semi-sync replicas other than `gone` have all of the primary's transactions. Enough means as
+/// many as a commit waits for. The primary's GTID set must come from a probe that began after `gone` stopped
+/// responding.
 fn copied(snapshot: &Snapshot, gone: &ServerAddr, state: &ServerState) -> bool {
     let answering = |addr: &ServerAddr| snapshot.servers.get(addr).and_then(ServerState::answering);
     let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, answering(addr)?)));
@@ -169,7 +180,7 @@ fn copied(snapshot: &Snapshot, gone: &ServerAddr, state: &ServerState) -> bool {
     u32::try_from(copies).unwrap_or(u32::MAX) >= acks
 }
 
-/// Every server that one that answers mentions as its source or its replica.
+/// Returns every member that a responding server reports as its source or as its replica.
 fn mentioned(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     if !policy.discovery.follow {
         return BTreeSet::new();
@@ -185,8 +196,8 @@ fn mentioned(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     snapshot.servers.values().filter_map(|state| state.answering()).flat_map(of).collect()
 }
 
-/// Addresses that the servers name and that Baton does not know yet under any name. Nobody is found
-/// before all that are known were looked at: one of them may be the same server under another name.
+/// Returns the addresses that members report and that Baton does not know under any name. Returns none until every
+/// known server has been probed, because a reported address may be another name of a known server.
 fn neighbours(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     let unseen = |state: &ServerState| state.reach() == Reach::Unknown;
     if !policy.discovery.follow || snapshot.servers.values().any(unseen) {
@@ -215,8 +226,8 @@ fn sources(snapshot: &Snapshot, policy: &Policy, seen: &Observation) -> Vec<Serv
 fn replicas(snapshot: &Snapshot, policy: &Policy, source: &ServerAddr, seen: &Observation) -> Vec<ServerAddr> {
     let registered = policy.discovery.from == DiscoverFrom::ReplicaHosts;
     let listed = seen.downstream.iter().filter(|below| below.port.is_some() == registered);
-    // Without port and UUID (MySQL 5.6, MariaDB) a connection from the host of a known replica is taken for
-    // that one: it may listen on any port.
+    // MySQL 5.6 and MariaDB show neither port nor UUID. A connection from the host of a known replica is then
+    // attributed to that replica, which may listen on any port.
     let unclear = |below: &&Downstream| below.port.is_none() && below.uuid.is_none();
     let is_new = |host: &str| {
         !follower_at(snapshot, source, host) && readers::may_be_new_replica(snapshot, (source, seen), host)
@@ -234,14 +245,15 @@ fn known(snapshot: &Snapshot, below: &Downstream, addr: &ServerAddr) -> bool {
         || snapshot.servers.values().filter_map(|state| state.last.as_ref()).any(same_id)
 }
 
-/// Whether a known server at `host` replicates from `source`.
+/// Returns whether a known server on `host` replicates from `source`.
 fn follower_at(snapshot: &Snapshot, source: &ServerAddr, host: &str) -> bool {
     let follows = |channel: &Channel| snapshot.source_of(channel) == Some(source);
     let mut at_host = snapshot.servers.iter().filter(|(addr, _)| addr.host().eq_ignore_ascii_case(host));
     at_host.any(|(_, state)| state.last.iter().flat_map(|seen| &seen.channels).any(follows))
 }
 
-/// The process list shows the port a replica connects *from*, so there the configured one is taken.
+/// Returns the address of a listed replica. The process list shows only the client port of the connection, so the
+/// configured port is used for its entries.
 fn address(policy: &Policy, downstream: &Downstream) -> Option<ServerAddr> {
     let port = match policy.discovery.from {
         DiscoverFrom::ProcessList => policy.discovery.port,

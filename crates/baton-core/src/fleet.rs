@@ -1,7 +1,7 @@
-//! Clusters as an inventory lists them, and what is to become of those that it does not list any more.
+//! Fleet inventories: the clusters that an inventory lists, and the pruning of clusters that it no longer lists.
 //!
-//! Nothing is removed for an inventory that is empty, has mistakes, or lacks many clusters at once: such a one is more
-//! often broken than right.
+//! Nothing is pruned if the inventory is empty, has errors, or omits many clusters at once. Such an inventory is more
+//! likely broken than correct.
 
 mod reader;
 mod row;
@@ -14,42 +14,42 @@ pub use self::{
 };
 use super::{id::ServerAddr, time::Mono};
 
-/// One line of an inventory, one server of a cluster: values by the name of their column.
+/// One inventory row, which describes one server of a cluster. Maps column names to values.
 pub type Row = BTreeMap<String, String>;
 
-/// Most lines that are read.
+/// Maximum number of rows that are read.
 pub const ROWS_MAX: usize = 10_000;
-/// Most problems that are kept; the rest are counted.
+/// Maximum number of problem messages that are kept. Further problems are only counted.
 pub const PROBLEMS_MAX: usize = 20;
 
-/// One server.
+/// One server listed in an inventory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seed {
-    /// Where it is.
+    /// Server address.
     pub addr: ServerAddr,
-    /// Its zone.
+    /// Zone of the server.
     pub zone: Option<String>,
-    /// Its region.
+    /// Region of the server.
     pub region: Option<String>,
-    /// Its promotion rule, as in `servers[].promotion`.
+    /// Promotion rule, as in `servers[].promotion`.
     pub promotion: Option<String>,
 }
 
-/// One cluster.
+/// One cluster listed in an inventory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listed {
-    /// Its name in the inventory.
+    /// Cluster name as written in the inventory.
     pub name: String,
-    /// Its domain.
+    /// DNS domain of the cluster.
     pub domain: Option<String>,
-    /// Its servers, as far as they are listed.
+    /// The listed servers. Discovery may find more.
     pub servers: Vec<Seed>,
 }
 
-/// What an inventory says.
+/// The parsed content of an inventory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Inventory {
-    /// Clusters by the name of their object.
+    /// Clusters by the name of their `MysqlCluster` object.
     pub clusters: BTreeMap<String, Listed>,
     /// The first rows that cannot be used, each with the reason.
     pub problems: Vec<String>,
@@ -62,7 +62,7 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Reads rows in any order. A cluster with a row that cannot be used is not in `clusters`, and has a problem.
+    /// Parses rows in any order. A cluster with an invalid row is left out of `clusters` and reported in `problems`.
     #[must_use]
     pub fn read(rows: Vec<Row>) -> Self {
         let mut reader = Reader::default();
@@ -118,30 +118,34 @@ impl Problems {
     }
 }
 
-/// When objects are removed.
+/// Settings for pruning the `MysqlCluster` objects that an inventory no longer lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Prune {
-    /// So long after their cluster vanished from the inventory, in milliseconds; `None`: never.
+    /// Delay between a cluster's disappearance from the inventory and its removal, in milliseconds. `None` disables
+    /// pruning.
     pub after_ms: Option<u64>,
-    /// Those of clusters that are not well are kept.
+    /// Whether to keep the objects of clusters that are not ready.
     pub keep_when_down: bool,
-    /// None while more than this part of all has vanished, in percent.
+    /// Maximum share of missing clusters, in percent. Nothing is pruned while more are missing.
     pub max_share: u32,
 }
 
-/// What is to become of the objects whose clusters are not listed.
+/// The pruning decision for the objects whose clusters are not listed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Farewell {
-    /// Since when each has been missing without a break.
+    /// For each missing cluster, the time since which it has been continuously missing.
     pub missing: BTreeMap<String, Mono>,
-    /// They are to be removed.
+    /// Names of the objects to delete.
     pub remove: BTreeSet<String>,
-    /// Why none is removed though some are missing. Their time begins anew after that.
+    /// The reason why pruning is suspended although clusters are missing. A suspension restarts the pruning delay.
     pub held: Option<String>,
 }
 
-/// What is to become of objects. `present`: those of the fleet by name, with whether their cluster is well. `missing`: as it
-/// was the last time. `mistakes`: how much is not as the inventory says.
+/// Decides which objects to prune.
+///
+/// `present` maps the name of each of the fleet's objects to whether its cluster is ready. `missing` is the field of
+/// that name from the previous decision. `mistakes` is the number of problems found while reading and applying the
+/// inventory.
 #[must_use]
 pub fn farewell(
     inventory: &Inventory,

@@ -1,11 +1,12 @@
-//! Sets of transactions, as MySQL writes them (`uuid:1-5:7,uuid:tag:1-3`) and as MariaDB writes
-//! positions (`0-1-100,1-2-7`), with the few operations that elections need.
+//! GTID sets in MySQL's form (`uuid:1-5:7,uuid:tag:1-3`) and MariaDB's GTID positions (`0-1-100,1-2-7`), with the set
+//! operations needed to choose a new primary.
 //!
-//! A MariaDB position says "everything of this domain up to this sequence number"; it is kept as the
-//! interval from 1, so that containment and union mean the same for both. What MariaDB's binary log holds
-//! is told by domain and server (`0-1` for both, [`GtidSet::of_binlog_state`]): only that shows which of
-//! two histories a transaction belongs to.
-//! Grammar of MySQL's sets: MySQL reference manual, "GTID Sets".
+//! A MariaDB position covers every transaction of its domain up to the sequence number. It is stored as an interval
+//! from 1, so that containment and union work alike for both flavors. The content of a MariaDB binary log is keyed by
+//! domain and server ID instead (`0-1`, see [`GtidSet::of_binlog_state`]), because only the server ID distinguishes two
+//! diverged histories.
+//!
+//! MySQL's grammar is defined in the MySQL reference manual, "GTID Sets".
 
 mod mariadb;
 #[cfg(test)]
@@ -20,35 +21,35 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// One run of transaction numbers, both ends included, `first <= last`, `first >= 1`.
+/// An inclusive range of transaction numbers, with `1 <= first <= last`.
 type Interval = (u64, u64);
 
 /// Sorted, disjoint, non-adjacent intervals per source.
 type Sources = BTreeMap<Arc<str>, Vec<Interval>>;
 
-/// A set of transactions. The empty set is the default. A clone shares what it holds: sets are large and
-/// most looks show the same again.
+/// A set of GTIDs. The default is the empty set. Clones share their data, because sets can be large and most probes
+/// return an unchanged set.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct GtidSet {
-    /// By `uuid`, `uuid:tag` or MariaDB domain.
+    /// Keyed by `uuid`, `uuid:tag`, MariaDB domain, or MariaDB `domain-server`.
     sources: Arc<Sources>,
 }
 
-/// How two sets relate.
+/// The result of comparing two GTID sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetOrder {
-    /// The same transactions.
+    /// Both sets have the same transactions.
     Equal,
-    /// The left one has all of the right one and more.
+    /// The left set is a proper superset of the right set.
     Superset,
-    /// The right one has all of the left one and more.
+    /// The left set is a proper subset of the right set.
     Subset,
-    /// Each has something the other lacks.
+    /// Each set has a transaction that the other lacks.
     Incomparable,
 }
 
-/// A text that is no GTID set.
+/// Error for a text that is not a valid GTID set.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a GTID set: {0:?}")]
 pub struct GtidError(String);
@@ -58,33 +59,33 @@ impl GtidSet {
         Self { sources: Arc::new(sources) }
     }
 
-    /// Surely the same set; the reverse need not hold.
+    /// Returns whether both sets share their data. That implies equality, but equal sets need not share data.
     fn same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.sources, &other.sources)
     }
 
-    /// No transaction at all.
+    /// Returns whether the set has no transactions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.sources.is_empty()
     }
 
-    /// All runs of transactions: source, first and last number.
+    /// Returns all intervals as source, first number and last number.
     pub fn runs(&self) -> impl Iterator<Item = (&str, u64, u64)> {
         self.sources.iter().flat_map(|(source, runs)| runs.iter().map(|run| (&**source, run.0, run.1)))
     }
 
-    /// Number of transactions.
+    /// Returns the number of transactions.
     #[must_use]
     pub fn count(&self) -> u64 {
         let len = |&(first, last): &Interval| last - first + 1;
         self.sources.values().flatten().map(len).fold(0, u64::saturating_add)
     }
 
-    /// All transactions of either set.
+    /// Returns the union of both sets.
     #[must_use]
     pub fn union(&self, other: &Self) -> Self {
-        // Mostly one has all of the other.
+        // Fast path: usually one set contains the other.
         if self.contains(other) {
             return self.clone();
         }
@@ -100,7 +101,7 @@ impl GtidSet {
         Self::of(sources)
     }
 
-    /// The transactions of `self` that `other` lacks.
+    /// Returns the transactions of `self` that `other` lacks.
     #[must_use]
     pub fn subtract(&self, other: &Self) -> Self {
         if other.is_empty() || self.is_empty() {
@@ -121,7 +122,8 @@ impl GtidSet {
         Self::of(sources)
     }
 
-    /// The part of `self` that comes from `source`: a server UUID, all its tags included, or `server-id:7`.
+    /// Returns the transactions that originate on `source`. `source` is a server UUID, which covers all its tags, or a
+    /// MariaDB server ID written as `server-id:7`.
     #[must_use]
     pub fn of_source(&self, source: &str) -> Self {
         let id = source.strip_prefix("server-id:");
@@ -150,7 +152,7 @@ impl GtidSet {
         self.sources.keys().any(|name| name.contains(':'))
     }
 
-    /// Whether every transaction of `other` is here.
+    /// Returns whether `self` has every transaction of `other`.
     #[must_use]
     pub fn contains(&self, other: &Self) -> bool {
         let has = |(source, runs): (&Arc<str>, &Vec<Interval>)| {
@@ -160,7 +162,7 @@ impl GtidSet {
         self.same(other) || other.sources.iter().all(has)
     }
 
-    /// How `self` relates to `other`.
+    /// Compares `self` with `other` by containment.
     #[must_use]
     pub fn compare(&self, other: &Self) -> SetOrder {
         match (self.contains(other), other.contains(self)) {
@@ -178,7 +180,7 @@ fn origin(name: &str) -> &str {
     name.split(separator).next().unwrap_or(name)
 }
 
-/// Sorts and merges what overlaps or touches.
+/// Sorts the intervals and merges those that overlap or are adjacent.
 fn normalize(mut intervals: Vec<Interval>) -> Vec<Interval> {
     intervals.sort_unstable();
     let mut merged: Vec<Interval> = Vec::with_capacity(intervals.len());
@@ -191,13 +193,13 @@ fn normalize(mut intervals: Vec<Interval>) -> Vec<Interval> {
     merged
 }
 
-/// Whether one of the `runs`, which do not touch each other, has all of this one.
+/// Returns whether one of the normalized `runs` covers the whole interval.
 fn covers(runs: &[Interval], (first, last): Interval) -> bool {
     let next = runs.partition_point(|run| run.1 < first);
     runs.get(next).is_some_and(|run| run.0 <= first && last <= run.1)
 }
 
-/// Adds what is left of one interval when the sorted `gone` is taken away.
+/// Subtracts the sorted intervals `gone` from one interval, and appends the remainder to `rest`.
 fn cut((mut first, last): Interval, gone: &[Interval], rest: &mut Vec<Interval>) {
     let from = gone.partition_point(|run| run.1 < first);
     for &(gone_first, gone_last) in gone.iter().skip(from).take_while(|run| run.0 <= last) {
@@ -239,14 +241,15 @@ fn parse(text: &str, is_source: fn(&str) -> bool) -> Result<GtidSet, GtidError> 
     Ok(GtidSet::of(sources))
 }
 
-/// `domain-server-sequence`; the server is not part of the position's meaning.
+/// Parses `domain-server-sequence` into domain and sequence number. The server ID does not affect which transactions a
+/// position covers.
 fn mariadb_position(part: &str) -> Option<(String, u64)> {
     let mut numbers = part.split('-').map(str::parse::<u64>);
     let (domain, _server, sequence) = (numbers.next()?.ok()?, numbers.next()?.ok()?, numbers.next()?.ok()?);
     (numbers.next().is_none() && sequence > 0).then(|| (domain.to_string(), sequence))
 }
 
-/// `uuid[:tag]:interval[:interval|:tag:interval...]`.
+/// Parses `uuid[:tag]:interval[:interval|:tag:interval...]` into `sources`.
 fn mysql_part(part: &str, is_source: fn(&str) -> bool, sources: &mut Sources) -> Option<()> {
     let mut pieces = part.split(':').map(str::trim);
     let uuid = pieces.next().filter(|source| is_source(source))?.to_ascii_lowercase();
@@ -273,7 +276,7 @@ fn mysql_part(part: &str, is_source: fn(&str) -> bool, sources: &mut Sources) ->
     Some(())
 }
 
-/// `domain-server` of MariaDB.
+/// Returns whether the text has MariaDB's form `domain-server`.
 fn is_pair(text: &str) -> bool {
     text.split_once('-').is_some_and(|(domain, server)| domain.parse::<u32>().is_ok() && server.parse::<u32>().is_ok())
 }
@@ -302,7 +305,7 @@ impl fmt::Display for GtidSet {
 impl TryFrom<String> for GtidSet {
     type Error = GtidError;
 
-    /// Reads what [`fmt::Display`] writes: MySQL's form, in which a MariaDB domain may stand for the UUID.
+    /// Parses the output of [`fmt::Display`]: MySQL's form, in which a MariaDB domain may take the place of the UUID.
     fn try_from(text: String) -> Result<Self, Self::Error> {
         parse(&text, |source| is_uuid(source) || is_pair(source) || source.parse::<u64>().is_ok())
     }

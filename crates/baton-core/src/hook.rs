@@ -1,7 +1,7 @@
-//! Hooks: what the owner of a cluster wants to run when something happens to it, as far as a recovery has to know.
+//! Decides which of a cluster's hooks run for a recovery, and in which order.
 //!
-//! A recovery carries the runs that it calls for from its first write on: a hook that is added later does not run for
-//! what happened before it, and whoever leads next knows what is still to be run.
+//! The planned runs are persisted with the first write of the recovery's record. A hook that is added later therefore
+//! does not run for earlier events, and the next leader knows which runs are outstanding.
 
 #[doc(hidden)]
 pub mod text;
@@ -11,19 +11,20 @@ pub mod wanted;
 use super::recovery::{Cause, Part, Phase, Recovery};
 pub use wanted::{Event, Run, Wanted};
 
-/// Sent with all that people have Baton ask for: its own API, which trusts this machine, refuses it. Who may edit a cluster would
-/// have the power of the operator otherwise.
+/// Header sent with HTTP requests whose target a user configured, such as HTTP hooks. Baton's own API trusts requests
+/// from the local host, so it rejects any request with this header. Otherwise a user who may edit a `MysqlCluster`
+/// could call that API with the operator's privileges.
 pub const ON_BEHALF: &str = "x-baton-on-behalf-of";
 
-/// The runs that a recovery may call for, in the owner's order.
+/// Returns the hook runs that a recovery may need, in the order of the spec.
 #[must_use]
 pub fn plan(wanted: &[Wanted], part: Part, cause: &Cause) -> Vec<Run> {
     let may = |event: Event| match event {
         Event::OnFailureDetection => !cause.is_forced() && !cause.hands_over(),
-        // Before a switchover there is no record yet.
+        // These hooks run before the recovery's record exists.
         Event::PreSwitchover => false,
         Event::PostSwitchover => cause.hands_over(),
-        // The primary there is is opened again: nobody takes its place.
+        // Making the current primary writable again replaces no server, so no failover hook runs.
         _ if cause.reopens() => false,
         Event::PreFailover => !cause.hands_over(),
         Event::PostPrimaryFailover => part == Part::Primary,
@@ -33,7 +34,7 @@ pub fn plan(wanted: &[Wanted], part: Part, cause: &Cause) -> Vec<Run> {
     runs(wanted, may)
 }
 
-/// The runs for the events that `may` happen.
+/// Returns one run for each hook and each of its events that `may` accepts.
 #[must_use]
 pub fn runs(wanted: &[Wanted], may: impl Fn(Event) -> bool) -> Vec<Run> {
     let of = |hook: &Wanted| {
@@ -43,7 +44,7 @@ pub fn runs(wanted: &[Wanted], may: impl Fn(Event) -> bool) -> Vec<Run> {
     wanted.iter().flat_map(of).collect()
 }
 
-/// Whether an event that a recovery calls hooks for has happened.
+/// Returns whether a recovery has reached the point at which `event` fires.
 #[must_use]
 pub fn happened(recovery: &Recovery, event: Event) -> bool {
     match event {
@@ -56,12 +57,12 @@ pub fn happened(recovery: &Recovery, event: Event) -> bool {
     }
 }
 
-/// Whether a run, `runs[index]`, is not to be made any more: one that it had to wait for refused what both are for. `ended`:
-/// how each run ended, `None`: not yet.
+/// Returns whether `runs[index]` is canceled because an earlier run that it had to wait for vetoed the operation.
+/// `ended` holds the result of each run: whether it succeeded, or `None` if it has not finished.
 #[must_use]
 pub fn moot(wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
     let Some(run) = runs.get(index) else { return false };
-    // One that nobody waits for lets the next begin at once, unless that may refuse, too.
+    // A hook that is not waited for lets the next hook start at once, unless the next hook can veto too.
     let held_by = |other: &Run| gates(wanted, other) && (gates(wanted, run) || waits(wanted, other));
     let mut earlier = runs.iter().zip(ended).take(index).filter(|(other, _)| other.on == run.on && held_by(other));
     earlier.any(|(_, ended)| *ended == Some(false))
@@ -71,18 +72,18 @@ fn waits(wanted: &[Wanted], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.waits)
 }
 
-/// Whether a run, `runs[index]`, is to exist now. `ended` as for [`moot`].
+/// Returns whether `runs[index]` should have been started by now. `ended` is as for [`moot`].
 #[must_use]
 pub fn due(recovery: &Recovery, wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
     let Some(run) = runs.get(index) else { return false };
     let mut earlier = runs.iter().zip(ended).take(index).filter(|(other, _)| other.on == run.on);
-    // What may refuse the operation is held up by nothing else.
+    // A hook that can veto the operation waits only for other hooks that can veto it.
     let holds = |other: &Run| waits(wanted, other) && (!gates(wanted, run) || gates(wanted, other));
     let held = earlier.any(|(other, ended)| ended.is_none() && holds(other));
     happened(recovery, run.on) && !held && !moot(wanted, runs, ended, index)
 }
 
-/// Whether what a run is for has to wait for it.
+/// Returns whether the failover or switchover must wait for this run, because its failure is a veto.
 #[must_use]
 pub fn gates(wanted: &[Wanted], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.gates(run.on))
@@ -146,7 +147,7 @@ mod tests {
         assert_eq!(happens(Phase::Refused), [Event::PostUnsuccessfulFailover]);
     }
 
-    /// Names of the hooks that are to run, by how each ended.
+    /// Returns the names of the hooks that should be running, given the result of each run.
     fn running(wanted: &[Wanted], ended: &[Option<bool>]) -> Vec<String> {
         let record = recovery(7, "a", &addr("p"));
         let runs = runs(wanted, |event| event == Event::PreFailover);

@@ -1,7 +1,8 @@
-//! What is left to do when nothing is wrong with the primary: the old primary is kept fenced and
-//! brought back, late replicas are repointed, replication settings and semi-sync are kept.
+//! Plans routine actions outside a recovery: fences and rejoins the old primary, repoints replicas that missed the
+//! failover, and enforces replication settings and semi-sync.
 //!
-//! Level-triggered: one snapshot gives at most one action per server; the next look shows what it did.
+//! The logic is level-triggered. Each snapshot normally yields one action per server, and the next probe shows its
+//! effect.
 
 mod admission;
 mod failover;
@@ -24,7 +25,7 @@ use super::{
     id::ServerAddr, observation::Observation, policy::Policy, recovery::Recovery, semi_sync, snapshot::Snapshot,
 };
 
-/// Everything that is due now, the most urgent action for each server first.
+/// Returns the actions that are due now. For each server, the most urgent action comes first.
 #[must_use]
 pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<Duty> {
     let answers = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
@@ -46,7 +47,8 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
         let led = || reconnecting::due(snapshot, policy, last, (addr, seen), primary_addr);
         of_record.or_else(led).or_else(|| settings(snapshot, policy, addr, seen, primary_addr))
     };
-    // One that is being rebuilt has nothing to lose, and must not let clients in when it is back.
+    // A server that is being rebuilt may still be fenced. It has nothing to lose, and it must not accept writes when it
+    // comes back.
     let free = |duty: &Duty| policy.rests(&duty.server).is_none() || duty.action == Action::Fence;
     let due = others.filter_map(|(addr, state)| duty(addr, state.answering()?)).filter(free);
     let mut due: Vec<_> = leftover.into_iter().chain(due).collect();

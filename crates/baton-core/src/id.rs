@@ -1,17 +1,17 @@
-//! Names of things: servers by address, clusters by namespace and name, reigns by epoch.
+//! Identifiers: server addresses, cluster keys and epochs.
 //!
-//! Addresses come from people and from servers, so they are parsed against a strict grammar before
-//! anything else sees them (safety.md, "Input that cannot be trusted").
+//! Addresses come from users and from servers, so they are validated against a strict grammar before any other code
+//! uses them.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-/// Longest host name the DNS allows (RFC 1035), and so the longest we accept.
+/// Maximum length of a DNS host name (RFC 1035).
 const HOST_LEN_MAX: usize = 253;
 
-/// A server's address as `host:port`; IPv6 hosts are kept without brackets and printed with them. A clone shares the
-/// name: whatever is worked out of a look is full of addresses.
+/// A server address, `host:port`. IPv6 hosts are stored without brackets and printed with them. Clones share the host
+/// string, because the results derived from each probe contain many addresses.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ServerAddr {
@@ -19,7 +19,7 @@ pub struct ServerAddr {
     port: u16,
 }
 
-/// Why a text is no server address.
+/// The reason why a text is not a valid server address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddrError {
     /// The host is empty, too long, or has a character that no host name or IP address has.
@@ -31,10 +31,10 @@ pub enum AddrError {
 }
 
 impl ServerAddr {
-    /// Checks `host` against the grammar of host names and IP addresses.
+    /// Creates an address after checking that `host` is a valid host name or IP address.
     ///
     /// # Errors
-    /// [`AddrError`] when the host or the port cannot be an address.
+    /// [`AddrError`] if the host or the port is invalid.
     pub fn new(host: &str, port: u16) -> Result<Self, AddrError> {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         if port == 0 {
@@ -66,7 +66,8 @@ fn is_host(host: &str) -> bool {
     is_ip || (host.len() <= HOST_LEN_MAX && starts_well && host.chars().all(name_char))
 }
 
-/// Whether a server's word for its cluster can be one: the grammar of `spec.clusterName`.
+/// Returns whether the text is a valid cluster name by the grammar of `spec.clusterName`. Used to validate names that
+/// servers report.
 #[must_use]
 pub fn is_cluster_name(text: &str) -> bool {
     let ends = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
@@ -74,7 +75,7 @@ pub fn is_cluster_name(text: &str) -> bool {
     text.len() <= 63 && ends(text.chars().next()) && ends(text.chars().last()) && text.chars().all(inner)
 }
 
-/// Whether a server's word for its domain can be one: a DNS name.
+/// Returns whether the text is a valid DNS name. Used to validate domains that servers report.
 #[must_use]
 pub fn is_domain(text: &str) -> bool {
     let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
@@ -131,12 +132,12 @@ impl fmt::Display for ClusterKey {
     }
 }
 
-/// Number of a cluster's reign: grows by one with every change of primary, never falls (I8).
+/// A cluster's epoch: a counter that increases by one with every change of primary and never decreases (I8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Epoch(pub u64);
 
 impl Epoch {
-    /// The reign after this one.
+    /// Returns the next epoch.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))

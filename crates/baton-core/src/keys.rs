@@ -1,14 +1,14 @@
-//! What the keys in Consul tell of a primary, in the shape that orchestrator gave them.
+//! The Consul keys that publish a cluster's primary, in orchestrator's layout.
 
 use std::net::IpAddr;
 
 use super::id::ServerAddr;
 
-/// The ends of the keys of a cluster, each with its value; that of the first is empty. `ips`: addresses of the primary's
-/// host; where it has none of a kind, that value is empty.
+/// Returns the suffixes of a cluster's keys, each with its value. The first suffix is empty. `ips` holds the IP
+/// addresses of the primary's host. The value of `/ipv4` or `/ipv6` is empty if the host has no address of that family.
 #[must_use]
 pub fn told(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, String); 5] {
-    // The least: a name with several addresses gives them in any order.
+    // Use the lowest address to keep the value stable, because DNS returns multiple addresses in any order.
     let least = |of: fn(&IpAddr) -> bool| {
         let least = ips.iter().filter(|ip| of(ip)).min();
         least.map(ToString::to_string).unwrap_or_default()

@@ -1,8 +1,8 @@
-//! The deciding part of Baton: pure functions from what was seen to what should be done.
+//! Baton's decision logic: pure functions from observed state to planned actions.
 //!
-//! Nothing here knows a clock, a network, Kubernetes or MySQL's wire protocol. Time comes in as
-//! [`time::Mono`], identifiers come in as arguments, maps are ordered: the same input gives the same
-//! decision, byte for byte, so every decision can be tested, replayed and explained.
+//! This crate has no clock, no network access, and no knowledge of Kubernetes or the MySQL protocol. Time is passed in
+//! as [`time::Mono`], identifiers are passed as arguments, and all maps are ordered. The same input therefore always
+//! gives the same decision, so every decision can be tested, replayed and explained.
 #![deny(
     clippy::disallowed_methods,
     clippy::disallowed_types,

@@ -1,5 +1,5 @@
-//! What changes all the time about a server and is written down nowhere: how far it is behind, what it has alone, and
-//! its part in semi-synchronous replication.
+//! Fast-changing server values that are never persisted: replication lag, counts of missing and errant transactions,
+//! and the semi-sync role.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -11,14 +11,14 @@ use super::{
     snapshot::Snapshot,
 };
 
-/// A server's part in semi-synchronous replication.
+/// A server's role in semi-synchronous replication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Acks {
-    /// Its commits wait for so many replicas.
+    /// Commits on this server wait for this many ACKs.
     WaitsFor(u32),
-    /// Its commits were to wait, and do not.
+    /// Semi-sync is enabled on this source, but has fallen back to asynchronous replication.
     FellBack,
-    /// It acknowledges to its source.
+    /// This replica sends ACKs to its source.
     Acknowledges,
 }
 
@@ -32,37 +32,38 @@ impl fmt::Display for Acks {
     }
 }
 
-/// One server at this moment.
+/// The current values of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Live {
-    /// Seconds behind its source.
+    /// Replication lag in seconds.
     pub lag_s: Option<u64>,
-    /// Transactions that the primary has and it has not.
+    /// Number of the primary's transactions that this server has not executed.
     pub missing: Option<u64>,
-    /// Transactions that it has and the primary has not.
+    /// Number of errant transactions: those that this server has and the primary lacks.
     pub errant: Option<u64>,
-    /// Its part in semi-synchronous replication.
+    /// Role in semi-synchronous replication.
     pub semi_sync: Option<Acks>,
 }
 
-/// How far a server is behind, in seconds: by the owner's query, else by its own word.
+/// Returns a server's lag in seconds: the result of `promotion.lagQuery` if there is one, otherwise
+/// `Seconds_Behind_Source`.
 #[must_use]
 pub fn lag_s(seen: &Observation) -> Option<u64> {
-    // Whole seconds, as people have them; no lag has more of them than fit.
+    // Truncate to whole seconds for display. Any real lag fits into a `u64`.
     let asked = seen.facts.lag_s.filter(|lag| *lag >= 0.0).map(|lag| lag as u64);
     asked.or_else(|| seen.channels.iter().filter_map(|channel| channel.seconds_behind).max())
 }
 
 impl Live {
-    /// A server as the newest look shows it; `None`: it does not answer.
+    /// Returns the values from the server's latest probe, or `None` if the server does not respond.
     #[must_use]
     pub fn of(snapshot: &Snapshot, addr: &ServerAddr) -> Option<Self> {
         let state = snapshot.servers.get(addr)?;
         let own = state.answering()?;
         let primary = snapshot.primary.as_ref().filter(|primary| *primary != addr);
         let primary = primary.and_then(|primary| snapshot.last(primary)).filter(|_| !own.channels.is_empty());
-        // What the primary wrote itself it may be committing.
+        // Exclude transactions that originate on the primary, which may still be committing them.
         let errant = |primary: &Observation| primary.not_originated(&state.errant).count();
         Some(Self {
             lag_s: lag_s(own).filter(|_| !own.channels.is_empty()),
@@ -73,15 +74,15 @@ impl Live {
     }
 }
 
-/// Every server that answers.
+/// The current values of all responding servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Servers {
-    /// By address.
+    /// Values by server address.
     pub servers: BTreeMap<ServerAddr, Live>,
 }
 
 impl Servers {
-    /// As the newest looks show them.
+    /// Returns the values from the latest probes.
     #[must_use]
     pub fn of(snapshot: &Snapshot) -> Self {
         let live = |addr: &ServerAddr| Some((addr.clone(), Live::of(snapshot, addr)?));

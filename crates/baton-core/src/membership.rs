@@ -1,7 +1,7 @@
-//! Who acknowledges for the primary, as it is written down: before a server may acknowledge it is named,
-//! and it is named until it surely does not (safety.md, "Semi-sync").
+//! The semi-sync membership: the persisted set of replicas that may send ACKs to the primary.
 //!
-//! Whoever leads next counts these servers before it has seen any of them.
+//! A replica is added before it may send ACKs, and is removed only after it certainly sends none (safety.md,
+//! "Semi-sync"). A new leader can therefore count these replicas before it has probed any of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,23 +9,27 @@ use serde::{Deserialize, Serialize};
 
 use super::{id::ServerAddr, time::Mono};
 
-/// What is written down; a place in the cluster's status.
+/// The semi-sync membership as persisted in the cluster's `status.semiSync`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// The primary.
     pub source: ServerAddr,
-    /// Acknowledgements a commit waits for there, at least.
+    /// Minimum number of ACKs that a commit on the primary waits for.
     pub acks: u32,
-    /// Servers that may acknowledge.
+    /// Replicas that may send semi-sync ACKs.
     pub ackers: BTreeSet<ServerAddr>,
-    /// `server_uuid` of those of them that are pods: they are known by it when they are made anew.
+    /// `server_uuid` of each listed server that is a pod. It identifies the server after the pod is recreated with
+    /// another address.
     #[serde(default)]
     pub uuids: BTreeMap<ServerAddr, String>,
 }
 
 impl Membership {
-    /// The same with the addresses that its servers have by now. Nobody is to be missing: where one is at the address of another, and
-    /// nobody knows where that one is, it gets the address that is free; not so the primary, which is asked for by its own.
+    /// Returns the membership with the current address of each server. `moved` maps UUIDs to new addresses.
+    ///
+    /// No replica may drop out. If one server has taken the address of a replica whose new address is unknown, that
+    /// replica gets the vacated address. The primary never gets a vacated address, because lookups use its own. If a
+    /// replica would still drop out, the membership is returned unchanged.
     fn readdressed<'a>(&'a self, moved: &BTreeMap<String, ServerAddr>) -> Self {
         if moved.is_empty() {
             return self.clone();
@@ -34,7 +38,8 @@ impl Membership {
         let other = |was: &ServerAddr, addr: &ServerAddr| self.uuids.get(was) != self.uuids.get(addr);
         let free = |addr: &ServerAddr| self.uuids.keys().find(|was| to(was) == Some(addr) && other(was, addr));
         let now = |addr: &ServerAddr| to(addr).or_else(|| free(addr)).unwrap_or(addr).clone();
-        // One that was written down at its new address before anybody knew that it had left the old one counts once.
+        // A server may have been persisted at its new address before it was known to have left the old one. Count it
+        // once.
         let who = |addr: &'a ServerAddr| self.uuids.get(addr).filter(|uuid| moved.contains_key(*uuid)).ok_or(addr);
         let ackers = || self.ackers.iter().filter(|addr| who(addr) != who(&self.source));
         let here = Self {
@@ -49,43 +54,45 @@ impl Membership {
     }
 }
 
-/// What is known of the place where it is written.
+/// This process's knowledge of the persisted semi-sync membership.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Ledger {
-    /// As last read; it may be older than what this process wrote.
+    /// The membership as last read. It may be older than what this process wrote.
     pub read: Option<Membership>,
-    /// As this process wrote it, or found it when it was about to, in its present time as leader.
+    /// The membership that this process wrote during its current term as leader, or found in place when it was about to
+    /// write.
     pub written: Option<Membership>,
-    /// Servers that this process makes acknowledge (`None`: now; else until then): the newest look may show them as they
-    /// were before.
+    /// Servers on which this process enables semi-sync ACKs, each with the end time of that action, or `None` while it
+    /// runs. A probe that began earlier may still show the old setting.
     pub beginning: BTreeMap<ServerAddr, Option<Mono>>,
-    /// Where pods are by now that are written down at other addresses, by UUID.
+    /// Current addresses of pods that are persisted under other addresses, by UUID.
     #[serde(default)]
     pub moved: BTreeMap<String, ServerAddr>,
 }
 
 impl Ledger {
-    /// A server is being made to acknowledge.
+    /// Records the start of an action that enables semi-sync ACKs on the server.
     pub fn begins(&mut self, server: &ServerAddr) {
         self.beginning.insert(server.clone(), None);
     }
 
-    /// That has ended, whichever way.
+    /// Records the end of the action that enables semi-sync ACKs on the server, whether or not it succeeded.
     pub fn has_begun(&mut self, server: &ServerAddr, now: Mono) {
         if let Some(until) = self.beginning.get_mut(server) {
             *until = Some(now);
         }
     }
 
-    /// Whether a look at a server that began then may show it as it was before it was made to acknowledge.
+    /// Returns whether a probe that started at `began` may predate the action that enabled semi-sync ACKs on the
+    /// server.
     #[must_use]
     pub fn may_begin(&self, server: &ServerAddr, began: Option<Mono>) -> bool {
         let until = self.beginning.get(server);
         until.is_some_and(|until| until.is_none_or(|until| began.is_none_or(|began| began < until)))
     }
 
-    /// What is written there now, as far as a read can tell. After a read has shown what this process wrote,
-    /// another one is newer: somebody has changed it, and nothing is certain.
+    /// Stores the result of a new read. Once a read has shown this process's own write, any different value must be
+    /// newer. Another writer has then changed the membership, and it is no longer known for certain.
     pub fn renew(&mut self, read: Option<Membership>) {
         if self.read == self.written && read != self.written {
             self.written = None;
@@ -93,37 +100,38 @@ impl Ledger {
         self.read = read;
     }
 
-    /// The newest known.
+    /// Returns the newest known membership.
     #[must_use]
     pub fn newest(&self) -> Option<&Membership> {
         self.written.as_ref().or(self.read.as_ref())
     }
 
-    /// What is to be written in place of the newest known, because pods have other addresses by now.
+    /// Returns the membership to persist because pods have changed their addresses, or `None` if no update is needed.
     #[must_use]
     pub fn readdressed(&self) -> Option<Membership> {
         let newest = self.newest()?;
         Some(newest.readdressed(&self.moved)).filter(|here| here != newest)
     }
 
-    /// Whether nobody else can have written anything newer.
+    /// Returns whether the membership is known for certain, which means that no other process can have written a newer
+    /// one.
     #[must_use]
     pub fn certain(&self) -> bool {
         self.written.is_some()
     }
 
-    /// Everybody who is written down, by whichever version, where they are by now.
+    /// Returns the current addresses of all replicas in the read or the written membership.
     #[must_use]
     pub fn ackers(&self) -> BTreeSet<ServerAddr> {
         self.both().flat_map(|known| known.readdressed(&self.moved).ackers).collect()
     }
 
-    /// The UUIDs that are written down, with the addresses there.
+    /// Returns the persisted addresses with their UUIDs.
     pub fn uuids(&self) -> impl Iterator<Item = (&ServerAddr, &String)> {
         self.both().flat_map(|known| &known.uuids)
     }
 
-    /// The fewest acknowledgements that `source` may wait for.
+    /// Returns the lowest ACK count that the read or the written membership has for `source`.
     #[must_use]
     pub fn acks(&self, source: &ServerAddr) -> Option<u32> {
         let known = self.both().map(|known| known.readdressed(&self.moved));

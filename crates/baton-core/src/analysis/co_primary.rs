@@ -1,4 +1,5 @@
-//! Two servers that replicate from each other: the conditions of a primary under names of their own.
+//! Diagnoses co-primaries: two servers that replicate from each other. The conditions are those of a primary, with
+//! codes of their own.
 
 use super::{
     Analysis, Context,
@@ -9,8 +10,8 @@ use super::{
 };
 use crate::id::ServerAddr;
 
-/// What is wrong with one of two co-primaries. The failover of the passive one is a repair: the
-/// cluster's primary lives, so it must stay.
+/// Returns the problems of one co-primary. The death of the passive co-primary calls for a repair, not a failover,
+/// because the cluster's primary is alive and must stay.
 pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
     let Some(finding) = mute::examine(cx, addr) else { return answering(cx, addr) };
     let (code, restart) = match finding.outcome {

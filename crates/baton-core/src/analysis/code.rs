@@ -1,52 +1,53 @@
-//! The one table of everything an analysis can say: Baton's name, orchestrator's name, how bad it is,
-//! what may be done about it, and the words for people. Declared most urgent first; that is also the order
-//! of analyses. Alerts, dashboards and the entries of `docs/analyses.md` come from here.
+//! The table of all analysis codes. Each row has Baton's name, orchestrator's name, the severity, the allowed action
+//! and the texts for users. Codes are declared most urgent first, and analyses are sorted in that order. Alerts,
+//! dashboards and the entries of `docs/analyses.md` are generated from this table.
 //!
-//! Not here, because Baton cannot tell them: orchestrator's codes for binlog servers and for members
-//! of replication groups, which its observations do not distinguish.
+//! orchestrator's codes for binlog servers and Group Replication members are omitted, because Baton's probes do not
+//! distinguish such servers.
 
 use serde::{Deserialize, Serialize};
 
-/// How bad a diagnosis is.
+/// Severity of a diagnosis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Severity {
     /// Clients cannot write, or may be writing to the wrong server.
     Critical,
     /// Something is broken; clients can write.
     Major,
-    /// Nothing is broken yet: the next failure will be worse for it.
+    /// Nothing is broken yet, but the next failure will be harder to recover from.
     Warning,
 }
 
-/// What may be done about a diagnosis without asking anybody.
+/// The automatic action that a diagnosis allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Act {
-    /// Another server becomes the primary.
+    /// Promote another server.
     Failover,
-    /// The receivers of the server's replicas are restarted, so that they find out whether it lives.
+    /// Restart the receivers of the server's replicas. Their reconnect attempts show whether the server is alive.
     RestartReceivers,
-    /// The primary stays; other servers are changed.
+    /// Reconfigure other servers and keep the primary.
     Repair,
-    /// Nothing.
+    /// Only report the problem.
     Nothing,
 }
 
-/// One row of the table.
+/// The properties of one analysis code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Row {
-    /// Baton's name.
+    /// Baton's name for the code.
     pub name: &'static str,
-    /// orchestrator's name, for its API and its hooks; `None`: Baton alone says this.
+    /// orchestrator's name for the code, used in the orchestrator API and in hook variables. `None` if orchestrator has
+    /// no equivalent.
     pub orchestrator: Option<&'static str>,
-    /// How bad it is.
+    /// Severity of the problem.
     pub severity: Severity,
-    /// The most that may be done about it; an analysis may allow less.
+    /// The strongest automatic action that is allowed. An individual analysis may allow less.
     pub act: Act,
-    /// A weakness of the structure rather than a failure.
+    /// Whether this is a structural weakness rather than a failure.
     pub structure: bool,
-    /// What it says, in one sentence.
+    /// One-sentence description of the problem.
     pub about: &'static str,
-    /// What a person does about it, in one sentence; `docs/analyses.md` goes on from there.
+    /// One-sentence advice for the user. `docs/analyses.md` has the details.
     pub advice: &'static str,
 }
 
@@ -70,7 +71,7 @@ macro_rules! kind {
 
 macro_rules! codes {
     ($($code:ident, $orc:tt, $severity:ident, $act:ident, $kind:ident, $about:literal, $advice:literal;)+) => {
-        /// What is wrong, most urgent first.
+        /// The kind of a diagnosed problem. Ordered most urgent first.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum Code {
             $(#[doc = $about] $code,)+
@@ -80,7 +81,7 @@ macro_rules! codes {
             /// Every code, most urgent first.
             pub const ALL: &'static [Self] = &[$(Self::$code,)+];
 
-            /// Its row of the table.
+            /// Returns the properties of this code.
             #[must_use]
             pub const fn row(self) -> Row {
                 match self {
@@ -297,13 +298,13 @@ codes! {
 }
 
 impl Code {
-    /// Baton's name.
+    /// Returns Baton's name for the code.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.row().name
     }
 
-    /// What it says, in one sentence without values that tick.
+    /// Returns a fixed one-sentence description of the problem.
     #[must_use]
     pub const fn description(self) -> &'static str {
         self.row().about

@@ -1,8 +1,8 @@
-//! Transactions that a server has and the primary has not.
+//! Detects errant transactions: transactions that a server has executed and the primary has not.
 //!
-//! Sets only grow, so only a look at the primary that began after the look at the other had ended
-//! proves it; what such a pair of looks proved stays until the next one. Transactions of the primary's
-//! own are left out: a replica may show one that the primary is still waiting to commit.
+//! GTID sets only grow, so a comparison is valid only if the probe of the primary began after the probe of the other
+//! server ended. The result of such a pair of probes is kept until the next valid pair. Transactions that originate on
+//! the primary are excluded, because a replica can apply one while the primary still waits to commit it.
 
 use super::{Analysis, Context, code::Code, evidence::Evidence};
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     snapshot::{ServerState, extra},
 };
 
-/// The server's errant transactions, if any.
+/// Returns an `ErrantTransactions` diagnosis if the server has errant transactions.
 pub(super) fn analyse(
     cx: &Context<'_>,
     addr: &ServerAddr,

@@ -1,7 +1,7 @@
-//! What an analysis rests on: who showed what and when, as short exact sentences (I11).
+//! Evidence for a diagnosis: short sentences that state what was observed on which server, and when (I11).
 //!
-//! Words of servers are data: only error numbers of replication threads are quoted, and reasons of
-//! failed looks after control characters were taken out and their length bounded.
+//! Text from servers is untrusted. Errors of replication threads are quoted by number only. Errors of failed probes are
+//! stripped of control characters and truncated.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,17 +12,17 @@ use crate::{
     time::Mono,
 };
 
-/// Longest reason quoted, in characters.
+/// Maximum length of a quoted error message, in characters.
 const REASON_LEN_MAX: usize = 160;
 
-/// One thing that was seen.
+/// One observation that supports a diagnosis.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Evidence {
-    /// The server that was looked at.
+    /// The server that was probed.
     pub server: ServerAddr,
-    /// What the look showed, as a sentence without full stop.
+    /// The observation, as a sentence without a final period.
     pub saw: String,
-    /// When.
+    /// Time of the observation.
     pub at: Mono,
 }
 
@@ -31,17 +31,17 @@ impl Evidence {
         Self { server: server.clone(), saw: saw.into(), at }
     }
 
-    /// A new connection that was not taken.
+    /// Describes a failed attempt to open a new connection.
     pub(super) fn new_connection(server: &ServerAddr, failure: &Failure) -> Self {
         Self::new(server, failure.at, format!("a new connection failed: {}", reason(failure)))
     }
 
-    /// A failed look at a server, however many failed before.
+    /// Describes a failed probe, without the count of consecutive failures.
     pub(super) fn of_one_failure(server: &ServerAddr, failure: &Failure) -> Self {
         Self::new(server, failure.at, in_words(failure, ""))
     }
 
-    /// The newest failed look at a server.
+    /// Describes the latest failed probe of a server, with the count of consecutive failures.
     pub(super) fn of_failure(server: &ServerAddr, state: &ServerState) -> Vec<Self> {
         let saw = |failure: &Failure| Self::new(server, failure.at, failed(failure, state.failures));
         state.failure.as_ref().map(saw).into_iter().collect()
@@ -72,7 +72,7 @@ fn reason(failure: &Failure) -> String {
     failure.message.chars().filter(|c| !c.is_control()).take(REASON_LEN_MAX).collect()
 }
 
-/// A channel's receiver in words.
+/// Describes the state of a channel's receiver.
 pub(super) fn receiver(channel: &Channel) -> String {
     let error = channel.receiver_error.as_ref().map(|error| format!(" with error {}", error.code));
     let error = error.unwrap_or_default();
@@ -83,7 +83,7 @@ pub(super) fn receiver(channel: &Channel) -> String {
     }
 }
 
-/// Why a replica does not replicate, in words; `None`: it does.
+/// Describes why a channel does not replicate. Returns `None` if both threads run.
 pub(super) fn not_replicating(channel: &Channel) -> Option<String> {
     if channel.receiver != Receiver::Running {
         return Some(receiver(channel));

@@ -1,4 +1,4 @@
-//! Replicas that others replicate from.
+//! Diagnoses intermediate primaries: replicas that have replicas of their own.
 
 use super::{
     Analysis, Context,
@@ -13,7 +13,7 @@ use crate::{
     snapshot::hearing,
 };
 
-/// What is wrong with an intermediate primary; nothing for a replica without replicas.
+/// Returns the problems of an intermediate primary. Returns nothing for a replica that has no replicas.
 pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
     if cx.topology.replicas(addr).next().is_none() {
         return Vec::new();
@@ -58,7 +58,7 @@ fn answering(cx: &Context<'_>, addr: &ServerAddr) -> Option<Analysis> {
     Some(Analysis::new(code, addr, states(cx, addr)))
 }
 
-/// The receiver cannot connect to its source, while the applier works.
+/// Returns whether the receiver fails to connect to its source while the applier still runs.
 pub(super) fn fails_to_connect(channel: &Channel) -> bool {
     let cannot = channel.receiver_error.as_ref().is_some_and(hearing::no_connection);
     channel.receiver != Receiver::Running && channel.applier_running && cannot

@@ -1,5 +1,5 @@
-//! What our own looks say about a server: alive, mute, and whether it may be us who are cut off
-//! (safety.md, "Deciding", 1, 4 and 5).
+//! Judges from the operator's own probes whether a server is alive or unresponsive, and whether the operator itself may
+//! be cut off (safety.md, "Deciding", 1, 4 and 5).
 
 use super::{Context, evidence::Evidence};
 use crate::{
@@ -11,23 +11,23 @@ use crate::{
     time::Mono,
 };
 
-/// Looks that must have failed in a row before a server counts as gone.
+/// Minimum number of consecutive failed probes before a server is confirmed unresponsive.
 const LOOKS_MIN: u32 = 2;
 
-/// What our own looks say about a server.
+/// The liveness of a server according to the operator's probes.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Life<'a> {
-    /// Not looked at yet.
+    /// The server has not been probed yet.
     Unknown,
-    /// It answered the newest look.
+    /// The latest probe succeeded.
     Answering(&'a Observation),
-    /// The newest look failed as it only does with a living server.
+    /// The latest probe failed with an error that only a running server can return, such as a refused login.
     Refusing,
-    /// Nobody is there, as far as we can tell.
+    /// The latest probe found no sign of a running server.
     Mute {
-        /// Since when, but not before we began to watch.
+        /// Start of the failure, but no earlier than the start of uninterrupted monitoring.
         since: Mono,
-        /// Often and long enough to believe it.
+        /// Whether enough probes have failed, for long enough, to rely on the result.
         confirmed: bool,
     },
 }
@@ -40,7 +40,8 @@ impl<'a> Life<'a> {
             Reach::Failing(failure) if failure.kind.alive() => Self::Refusing,
             Reach::Failing(failure) => {
                 let since = state.mute_since.unwrap_or(failure.at).max(snapshot.watching_since);
-                // Looks that were under way in a gap of our own fail when it ends and prove nothing.
+                // A probe that was in flight while the operator process was paused fails when the process resumes. That
+                // failure proves nothing about the server.
                 let after_gap = snapshot.watching_since.plus_ms(detection.answer_ms);
                 let of_now = state.mute_since >= Some(snapshot.watching_since) || failure.at >= after_gap;
                 let long = failure.kind == FailureKind::Refused || snapshot.at.since_ms(since) >= detection.answer_ms;
@@ -53,7 +54,8 @@ impl<'a> Life<'a> {
     }
 }
 
-/// Servers that were not looked at since we began to watch, while that is recent.
+/// Returns the servers that have not been probed since monitoring started or resumed. Returns none once two probe
+/// rounds have had time to finish.
 pub(super) fn not_looked_at(snapshot: &Snapshot, detection: &Detection) -> Vec<ServerAddr> {
     let patience_ms = detection.interval_ms.saturating_add(detection.answer_ms).saturating_mul(2);
     if snapshot.at.since_ms(snapshot.watching_since) > patience_ms {
@@ -63,8 +65,9 @@ pub(super) fn not_looked_at(snapshot: &Snapshot, detection: &Detection) -> Vec<S
     snapshot.servers.iter().filter(|(_, state)| waiting(state)).map(|(addr, _)| addr.clone()).collect()
 }
 
-/// Evidence that it is us who are cut off: `suspect` and more than half of the servers that ever
-/// answered fell silent within the time in which one cut of the network shows on all of them.
+/// Returns evidence that the operator itself is cut off from the network, if there is any. That is assumed when
+/// `suspect` and more than half of all servers that ever responded stopped responding within the time that one network
+/// partition takes to show on all of them.
 pub(super) fn isolated(cx: &Context<'_>, suspect: &ServerAddr) -> Option<Vec<Evidence>> {
     let detection = &cx.policy.detection;
     let window_ms = detection.interval_ms.saturating_add(detection.answer_ms.saturating_mul(2));

@@ -1,5 +1,5 @@
-//! Whether a source that does not answer us is dead: our own looks and the statements of its replicas
-//! put together. The same for primaries, co-primaries and intermediate primaries.
+//! Decides whether an unresponsive source is dead, by combining the operator's probes with the state of the source's
+//! replicas. The same logic serves primaries, co-primaries and intermediate primaries.
 
 use super::{
     Context,
@@ -13,28 +13,29 @@ use crate::{
     time::Mono,
 };
 
-/// The conclusion.
+/// The conclusion about an unresponsive source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// Too early to say.
+    /// Too few probes have failed, or for too short a time.
     Unconfirmed,
-    /// It has no replicas.
+    /// The source has no replicas.
     NoReplicas,
-    /// None of its replicas answers.
+    /// None of the source's replicas responds.
     NobodyAnswers,
-    /// A replica hears it, or may.
+    /// A replica still receives from the source, or that cannot be ruled out yet.
     Heard,
-    /// Nobody showed a sign of it, but some replicas would not.
+    /// No replica shows a sign of the source, but some would show none anyway because their heartbeats are off or too
+    /// rare.
     Deaf,
-    /// No replica lost it by itself.
+    /// No replica receives from the source, but none provably lost it because of this failure.
     NoEvidence,
-    /// Every replica answers and none hears it.
+    /// Every replica responds, none receives from the source, and at least one provably lost it.
     Dead,
-    /// Not every replica answers, and of the others none hears it.
+    /// Like `Dead`, except that some replicas do not respond.
     DeadAndSome,
 }
 
-/// The conclusion with what it rests on.
+/// The conclusion about an unresponsive source, with its evidence.
 #[derive(Debug, Clone)]
 pub(super) struct Finding {
     pub(super) outcome: Outcome,
@@ -43,7 +44,7 @@ pub(super) struct Finding {
     pub(super) evidence: Vec<Evidence>,
 }
 
-/// Examines a server; `None` unless it is mute.
+/// Examines an unresponsive server. Returns `None` if the server responds or has not been probed.
 pub(super) fn examine(cx: &Context<'_>, addr: &ServerAddr) -> Option<Finding> {
     let state = cx.snapshot.servers.get(addr)?;
     let Life::Mute { since, confirmed } = cx.life(state) else { return None };
@@ -57,7 +58,8 @@ pub(super) fn examine(cx: &Context<'_>, addr: &ServerAddr) -> Option<Finding> {
     Some(Finding { outcome, since, replicas, evidence })
 }
 
-/// `patient`: the failure is old enough to disturb replicas for certainty.
+/// Combines the replicas' verdicts. `patient` is true once the failure has lasted long enough to justify restarting
+/// receivers for a definite answer.
 fn conclude(witnesses: &[Witness], patient: bool) -> Outcome {
     let count = |verdict| witnesses.iter().filter(|witness| witness.verdict == verdict).count();
     let absent = count(Verdict::Absent);

@@ -1,5 +1,5 @@
-//! The primary: dead, unreachable, read-only, or without replicas that replicate; and servers that
-//! claim its part.
+//! Diagnoses the primary: dead, unreachable, read-only, or without a working replica. Also detects other servers that
+//! accept writes like a primary.
 
 use super::{
     Analysis, Context,
@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{id::ServerAddr, observation::Observation};
 
-/// What is wrong with a server that replicates from nobody. Only the cluster's own primary is acted
-/// upon: a failover of any other would not make the cluster writable.
+/// Returns the problems of a server that has no source. Only the cluster's primary gets an action, because failing over
+/// any other server would not make the cluster writable.
 pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
     let ours = cx.topology.primary.as_ref() == Some(addr);
     let mut found = match mute::examine(cx, addr) {
@@ -26,8 +26,8 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
     found
 }
 
-/// What is not the primary is not failed over. What was never seen is not taken for the primary: it may
-/// still be starting, or its replicas name a server that is long gone.
+/// Disables the action for a server that is not the primary. A server that was never seen alive is not taken for the
+/// primary: it may still be starting, or its replicas may point to a server that is long gone.
 fn leave_alone(cx: &Context<'_>, analysis: &mut Analysis) {
     let lived = cx.snapshot.servers.get(&analysis.server).is_some_and(|state| state.alive_at.is_some());
     if analysis.act == Act::Failover && cx.topology.primary.is_none() && !lived {
@@ -49,9 +49,9 @@ fn dead(cx: &Context<'_>, addr: &ServerAddr, finding: Finding) -> Analysis {
     unless_replaced(cx, unless_isolated(cx, Analysis::of(finding, code, addr)))
 }
 
-/// Withholds a failover when somebody else has made another server the primary: it accepts writes and
-/// follows nobody, and servers follow it or it has transactions of the lost primary. A replica that was
-/// left behind must not become a second one.
+/// Suppresses the failover if a user or another tool has already promoted another server. Such a server is writable and
+/// has no source, and it either has replicas or has transactions of the lost primary. A replica that still points to
+/// the lost primary must not be promoted to a second primary.
 fn unless_replaced(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
     let lost = cx.snapshot.last(&analysis.server).map(|seen| seen.identity.uuid.as_str());
     let succeeds = |addr: &&ServerAddr| {
@@ -69,7 +69,8 @@ fn unless_replaced(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
     analysis
 }
 
-/// Withholds a verdict of death that our own isolation would explain as well (safety.md, "Deciding", 4).
+/// Suppresses the action for a dead server if a network partition of the operator would explain the failure as well
+/// (safety.md, "Deciding", 4).
 pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
     let nobody_answers = matches!(analysis.code, Code::DeadPrimaryWithoutReplicas | Code::DeadPrimaryAndReplicas);
     if !nobody_answers && analysis.act == Act::Nothing {
@@ -78,7 +79,7 @@ pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analy
     let states: Vec<_> = cx.snapshot.servers.values().filter(|state| !state.is_binlog_reader()).collect();
     let unseen = states.iter().filter(|state| state.last.is_none()).count();
     if unseen.saturating_mul(2) > states.len() {
-        // They may be starting, or out of our reach alone: what they could tell is missing.
+        // Those servers may be starting, or unreachable for this operator only. Their evidence is missing.
         let saw = format!("{unseen} of {} servers were never seen: nothing is done about it", states.len());
         analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, saw));
         analysis.act = Act::Nothing;
@@ -88,7 +89,8 @@ pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analy
     if nobody_answers {
         return Analysis { evidence: silent, ..Analysis { since: analysis.since, ..isolated(&analysis.server) } };
     }
-    // A minority answers and lost it too: it may be cut off together with us.
+    // A minority of the servers responds and has also lost the suspect. That minority may be on the operator's side of
+    // a partition.
     let known = cx.snapshot.servers.len();
     let saw = format!("{} of {known} servers fell silent at once: nothing is done about it", silent.len());
     analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, saw));
@@ -121,13 +123,13 @@ fn answering(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation, ours: bool
     found
 }
 
-/// A primary that refuses writes.
+/// Returns the diagnosis for a primary that is read-only or in offline mode.
 pub(super) fn read_only(addr: &ServerAddr, seen: &Observation) -> Analysis {
     let saw = if seen.settings.offline_mode { "is in offline mode" } else { "is read-only" };
     Analysis::new(Code::NoWritablePrimary, addr, vec![Evidence::new(addr, seen.at, saw)])
 }
 
-/// How each direct replica is.
+/// Describes the replication state of each direct replica.
 pub(super) fn states(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Evidence> {
     let words = |replica: &ServerAddr| {
         let state = cx.snapshot.servers.get(replica)?;
@@ -140,7 +142,7 @@ pub(super) fn states(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Evidence> {
     cx.topology.replicas(addr).filter_map(words).collect()
 }
 
-/// Servers beside the primary that accept writes, and a cluster in which nobody is the primary.
+/// Diagnoses writable servers other than the primary, and a cluster in which no primary can be identified.
 pub(super) fn rivals(cx: &Context<'_>) -> Vec<Analysis> {
     let topology = cx.topology;
     let (first, rest) = match (&topology.primary, topology.rivals.split_first()) {
@@ -160,7 +162,8 @@ fn two_writable(
     (addr, other): (&ServerAddr, &Observation),
 ) -> Analysis {
     let differ = !seen.executed.contains(&other.executed) && !other.executed.contains(&seen.executed);
-    // Two that follow each other always have something on the way.
+    // Active co-primaries always have transactions in transit, so their differing GTID sets do not indicate a split
+    // brain.
     let apart = cx.topology.co_primary(first) != Some(addr);
     let code = if differ && apart { Code::SplitBrainSuspected } else { Code::TwoWritable };
     let saw = |addr: &ServerAddr, seen: &Observation, other: &Observation| {

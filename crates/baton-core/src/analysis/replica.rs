@@ -1,4 +1,4 @@
-//! What is wrong with a single server as a replica, and servers that refuse to be looked at.
+//! Diagnoses a single server: its replication state and settings, and a running server that rejects probes.
 
 use super::{
     Analysis, Context,
@@ -15,42 +15,48 @@ use crate::{
     status::Role,
 };
 
-/// From here on a receiver waits a minute or more for a dead source: MySQL's default, in seconds.
+/// Lowest `replica_net_timeout` that is reported, in seconds. With this value, MySQL's default, a receiver waits a
+/// minute before it notices a dead source.
 const NET_TIMEOUT_S_BAD: u64 = 60;
-/// From here on a replica comes back a minute late: MySQL's default, in seconds.
+/// Lowest `SOURCE_CONNECT_RETRY` that is reported, in seconds. With this value, MySQL's default, a replica reconnects
+/// up to a minute late.
 const CONNECT_RETRY_S_BAD: u64 = 60;
-/// A receiver that gives up sooner than this is stopped after an outage, in seconds.
+/// Minimum time for which a receiver should keep reconnecting, in seconds. A receiver that gives up sooner stays
+/// stopped after an outage.
 const GIVES_UP_S_MIN: u64 = 3600;
 
-/// A living server that could not be looked at.
+/// Returns the diagnosis for a running server that rejects the probe.
 pub(super) fn refusing(addr: &ServerAddr, state: &ServerState) -> Vec<Analysis> {
     let saturated = state.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::Saturated);
     let code = if saturated { Code::Saturated } else { Code::Unobservable };
     vec![Analysis { since: state.failing_since, ..Analysis::new(code, addr, Evidence::of_failure(addr, state)) }]
 }
 
-/// A server that serves those who are connected and nobody else.
+/// Diagnoses a server that serves existing connections but accepts no new ones.
 pub(super) fn refusing_new(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let failure = seen.refuses_new.as_ref()?;
     let code = if failure.kind == FailureKind::Saturated { Code::Saturated } else { Code::NoNewConnections };
     Some(Analysis::new(code, addr, vec![Evidence::new_connection(addr, failure)]))
 }
 
-/// A server on which a step of a failover would be refused.
+/// Diagnoses a server on which Baton's account lacks a privilege that a failover step needs.
 pub(super) fn without_rights(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let lacks: Vec<&str> = seen.lacks.iter().chain(&seen.setup.optional_rights).map(String::as_str).collect();
     let saw = || format!("grants the account no {}", lacks.join(", "));
     (!lacks.is_empty()).then(|| Analysis::new(Code::MissingRights, addr, vec![Evidence::new(addr, seen.at, saw())]))
 }
 
-/// A server that goes on and cannot take what needs more space.
+/// Diagnoses a running server whose statements fail because a disk or a table is full.
 pub(super) fn full(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let saw = "said within the last minutes that a disk or a table is full";
     seen.full.then(|| Analysis::new(Code::DiskFull, addr, vec![Evidence::new(addr, seen.at, saw)]))
 }
 
-/// A server that would do something by itself after a restart. Only where Baton would do it instead: else it would stay
-/// undone. Replication matters where an old primary could be acknowledged by it.
+/// Diagnoses a server that would become writable, or start replicating, by itself after a restart.
+///
+/// A setting is reported only if Baton is configured to perform that step itself. Otherwise, following the advice would
+/// leave the server read-only or stopped. `skip_replica_start` matters only on a semi-sync replica, which could send
+/// ACKs to an old primary.
 pub(super) fn open_at_start(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let matters = |name: &&String| match name.as_str() {
         "skip_replica_start" => cx.policy.repair_replicas && seen.semi_sync.acknowledges(),
@@ -61,7 +67,7 @@ pub(super) fn open_at_start(cx: &Context<'_>, addr: &ServerAddr, seen: &Observat
     (!off.is_empty()).then(|| Analysis::new(Code::OpenAtStart, addr, vec![Evidence::new(addr, seen.at, saw())]))
 }
 
-/// What is wrong with a server that replicates.
+/// Returns the problems of a server that has a replication channel.
 pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Vec<Analysis> {
     if seen.channels.is_empty() {
         return Vec::new();
@@ -84,7 +90,8 @@ fn first_tier(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option
     cx.channels_to(seen, primary).find(|channel| fails_to_connect(channel)).map(receiver)
 }
 
-/// Settings that hide the death of a source or keep a replica away afterwards; `None`: all are good.
+/// Describes the settings that hide the death of a source or delay the reconnect afterwards. Returns `None` if there
+/// are none.
 fn defeated(seen: &Observation) -> Option<String> {
     let net_timeout = (seen.settings.net_timeout_s >= NET_TIMEOUT_S_BAD)
         .then(|| format!("has a net timeout of {} s", seen.settings.net_timeout_s));
@@ -103,7 +110,7 @@ fn of_channel(channel: &Channel) -> Vec<String> {
     };
     let retry_s = channel.connect_retry_s;
     let retry = (retry_s >= CONNECT_RETRY_S_BAD).then(|| format!("connects again only every {retry_s} s"));
-    // A retry count of 0 means: without end.
+    // A retry count of 0 means unlimited retries.
     let patience_s = channel.retry_count.saturating_mul(retry_s);
     let gives_up = (channel.retry_count > 0 && patience_s < GIVES_UP_S_MIN)
         .then(|| format!("gives up after {patience_s} s without its source"));

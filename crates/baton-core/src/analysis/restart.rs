@@ -1,5 +1,5 @@
-//! Makes replicas find out whether their source lives, when nothing they show would tell: a receiver
-//! that has to connect anew either does or reports that it cannot.
+//! Restarts receivers to find out whether an unresponsive source is alive, when the replicas' status does not show it.
+//! A restarted receiver either reconnects or reports a connection error.
 
 use super::{Act, Analysis};
 use crate::{
@@ -12,8 +12,8 @@ use crate::{
     version::Flavor,
 };
 
-/// The receivers to restart for these analyses. MariaDB is left out: stopping the receiver of a replica
-/// that uses GTIDs discards its relay logs there.
+/// Returns the receiver restarts that these analyses call for. MariaDB replicas are excluded, because restarting the
+/// receiver of a GTID channel there can discard the relay logs.
 #[must_use]
 pub fn receivers_to_restart(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<Duty> {
     let wanted = analyses.iter().filter(|analysis| analysis.actionable() && analysis.act == Act::RestartReceivers);

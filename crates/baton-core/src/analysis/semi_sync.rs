@@ -1,4 +1,5 @@
-//! Semi-synchronous replication: commits that hang, fell back, or may be acknowledged by a stranger.
+//! Diagnoses semi-synchronous replication: commits that wait for ACKs, fallback to asynchronous replication, and ACKs
+//! from unknown replicas.
 
 use super::{
     Analysis, Context,
@@ -12,13 +13,13 @@ use crate::{
     snapshot::ServerState,
 };
 
-/// How long commits must have hung before it is more than a hypothesis, in milliseconds; orchestrator's
-/// default for `ReasonableLockedSemiSyncMasterSeconds`.
+/// Time for which commits must have waited before `LockedSemiSyncPrimary` is reported instead of its hypothesis, in
+/// milliseconds. This is orchestrator's default for `ReasonableLockedSemiSyncMasterSeconds`.
 const LOCKED_MS: u64 = 10_000;
-/// The same where enough replicas are connected: they should have acknowledged long ago.
+/// Replaces `LOCKED_MS` when enough semi-sync replicas are connected, because their ACKs should have arrived long ago.
 const SILENT_MS: u64 = 4000;
 
-/// What is wrong with semi-sync at one server.
+/// Returns the semi-sync problem of one server, if any.
 pub(super) fn analyse(
     cx: &Context<'_>,
     addr: &ServerAddr,
@@ -48,7 +49,8 @@ fn words(source: &SemiSyncSource) -> String {
     format!("waits for {wait_count} acknowledgements, {clients} replicas can give one, {waiting} sessions wait")
 }
 
-/// More ackers than known replicas, once every known replica was looked at.
+/// Diagnoses a primary that counts more semi-sync clients than Baton knows replicas. Reports nothing until every known
+/// server has been probed successfully.
 fn strangers(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let known = cx.snapshot.servers.values().all(|state| state.last.is_some());
     let unknown = Durability::strangers(cx.snapshot, addr);
@@ -59,8 +61,9 @@ fn strangers(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<
     })
 }
 
-/// The source side where there is nobody to acknowledge (M10). It is not switched off while clients may
-/// be writing there: that would release commits that nobody has (M2).
+/// Diagnoses a replica with `rpl_semi_sync_source_enabled` on, whose applier waits for ACKs that no server sends (M10).
+/// The setting is not repaired while the replica is writable, because turning it off would confirm waiting commits that
+/// no other server has (M2).
 fn on_replica(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     (!seen.channels.is_empty() && source_side_on(seen)).then(|| {
         let evidence = vec![Evidence::new(addr, seen.at, "is a replica with the source side of semi-sync on")];

@@ -1,5 +1,6 @@
-//! A primary that answers and cannot commit: its disk stalls or is full. Reads go on, so only what does not
-//! happen shows it: nothing is executed and nothing is written while commits are under way.
+//! Diagnoses a primary that responds but cannot commit, because its disk is stalled or full. Reads still work, so the
+//! only symptom is missing progress: while commits are pending, `gtid_executed` does not grow and no binary log write
+//! completes.
 
 use super::{
     Analysis, Context,
@@ -14,7 +15,7 @@ use crate::{
     snapshot::{ServerState, Stall},
 };
 
-/// Whether the primary's commits hang, and whether another server is to take over.
+/// Diagnoses hanging commits on the primary, and decides whether they justify a failover.
 pub(super) fn analyse(
     cx: &Context<'_>,
     addr: &ServerAddr,
@@ -40,12 +41,12 @@ fn too_early(cx: &Context<'_>, stall: Stall, hung_ms: u64) -> Option<String> {
     (hung_ms < limit_ms).then(|| format!("nothing is done about it before it has lasted {} s", limit_ms / 1000))
 }
 
-/// Why no other server takes over, however long it lasts.
+/// Returns the reason that rules out a failover however long the stall lasts, if any.
 fn why_not(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     if cx.policy.failover.stalled == Mode::DetectOnly {
         return Some("nothing is done about it: failover.stalledPrimary is DetectOnly".to_owned());
     }
-    // Refusing writes waits for the commits that hang; only offline mode does not.
+    // Setting `read_only` blocks behind the hanging commits. Only `offline_mode` can fence the server without blocking.
     let version = seen.identity.version;
     if Durability::found(cx.snapshot, addr).wait_count == 0 && !version.has_offline_mode() {
         let saw = "its commits wait for no acknowledgement and it has no offline mode: it cannot be fenced while they \

@@ -1,4 +1,4 @@
-//! Weaknesses of the structure: nothing is broken, but a failover would be worse for them.
+//! Diagnoses structural weaknesses: settings and topologies that work now but would hinder a failover.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::{
     observation::{BinlogFormat, GtidMode, Observation, Settings},
 };
 
-/// What can be said of one server alone.
+/// Returns the weaknesses in the binary log and GTID settings of one server.
 pub(super) fn of_server(addr: &ServerAddr, seen: &Observation) -> Vec<Analysis> {
     let settings = &seen.settings;
     let say = |code, saw: &str| Analysis::new(code, addr, vec![Evidence::new(addr, seen.at, saw)]);
@@ -36,7 +36,7 @@ fn gtid_words(mode: GtidMode) -> &'static str {
     }
 }
 
-/// What can be said of a source and its replicas together.
+/// Returns the weaknesses found by comparing a source with its replicas.
 pub(super) fn of_source(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Vec<Analysis> {
     let replicas: Vec<(&ServerAddr, &Observation)> =
         cx.topology.replicas(addr).filter_map(|replica| Some((replica, cx.snapshot.last(replica)?))).collect();
@@ -102,7 +102,7 @@ fn mixtures(formats: &BTreeSet<BinlogFormat>) -> impl Iterator<Item = Code> {
     rows.into_iter().filter(|(a, b, _)| formats.contains(a) && formats.contains(b)).map(|(_, _, code)| code)
 }
 
-/// Servers that replicate in a ring.
+/// Returns one diagnosis for each replication ring.
 pub(super) fn rings(cx: &Context<'_>) -> Vec<Analysis> {
     let ring = |servers: &Vec<ServerAddr>| {
         let first = servers.first()?;

@@ -1,5 +1,5 @@
-//! What each replica says about a source that does not answer us: the second opinion that a failover
-//! needs (safety.md, "Deciding", 2 and 3).
+//! Evaluates what each replica shows about a source that does not respond to the operator. A failover needs this second
+//! opinion (safety.md, "Deciding", 2 and 3).
 
 use super::{
     Context,
@@ -12,39 +12,40 @@ use crate::{
     time::Mono,
 };
 
-/// A replica that had lost a living source before is asked no more whether that is dead, for so long after it fell silent, in
-/// milliseconds.
+/// Time after a source stops responding during which a replica is not accepted as a witness, if that replica already
+/// failed to connect while the source was alive. In milliseconds.
 const APART_MS: u64 = 10_000;
-/// A heartbeat interval above this proves silence too late to wait for it, in milliseconds.
+/// Longest useful heartbeat interval, in milliseconds. With a longer one, waiting for a missed heartbeat would take too
+/// long.
 pub(super) const HEARTBEAT_MS_MAX: u64 = 10_000;
-/// How long a receiver that somebody restarted may take to connect, in milliseconds.
+/// Time that a restarted receiver is given to connect, in milliseconds.
 const CONNECT_MS: u64 = 2000;
 
-/// What one replica says.
+/// The evidence of one replica about its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Verdict {
-    /// It hears the source.
+    /// The replica received something from the source after the failure began.
     Hears,
-    /// It may hear it: its look is too old, or its silence not long enough to prove anything.
+    /// No conclusion yet: the replica's latest probe is too old, or the source has not been quiet for long enough.
     Waiting,
-    /// Its receiver runs, but nothing would show whether it hears anything.
+    /// The receiver runs, but heartbeats are off or too rare to show whether the source is alive.
     Deaf,
-    /// It does not hear the source, for a reason that need not be the source's.
+    /// The replica receives nothing, but the cause need not be the source. For example, a user stopped the receiver.
     NoEvidence,
-    /// It lost the source by itself, or proved that it has gone silent.
+    /// The replica lost its connection in this failure, or its heartbeats are overdue.
     Lost,
-    /// It does not answer us.
+    /// The replica does not respond to probes.
     Absent,
 }
 
-/// One replica's statement.
+/// The verdict of one replica, with its evidence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Witness {
     pub(super) verdict: Verdict,
     pub(super) evidence: Evidence,
 }
 
-/// The source in question: since when it is mute, and when it last proved to be alive.
+/// The unresponsive source, with the start of its failure and the time when it last proved to be alive.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Suspect<'a> {
     pub(super) addr: &'a ServerAddr,
@@ -52,7 +53,7 @@ pub(super) struct Suspect<'a> {
     pub(super) alive_at: Option<Mono>,
 }
 
-/// Asks every direct replica.
+/// Returns the verdict of every direct replica of the suspect.
 pub(super) fn ask(cx: &Context<'_>, suspect: Suspect<'_>) -> Vec<Witness> {
     let replicas = cx.topology.replicas(suspect.addr);
     let states = replicas.filter_map(|addr| Some((addr, cx.snapshot.servers.get(addr)?)));
@@ -65,7 +66,7 @@ fn question(cx: &Context<'_>, suspect: Suspect<'_>, addr: &ServerAddr, state: &S
         let evidence = failed.unwrap_or_else(|| Evidence::new(addr, cx.snapshot.at, "was not looked at yet"));
         return Witness { verdict: Verdict::Absent, evidence };
     };
-    // With several channels to one source, any that hears it settles the matter.
+    // If a replica has several channels to the source, any channel that still receives decides the verdict.
     let channels = cx.channels_to(seen, suspect.addr);
     let verdicts = channels.map(|channel| judge(cx, suspect, state, seen, channel));
     let (verdict, saw) = verdicts.min().unwrap_or((Verdict::NoEvidence, "it does not replicate from it".to_owned()));
@@ -87,7 +88,7 @@ fn judge(
     let heard_since = known.heard_after >= Some(suspect.since);
     if channel.receiver == Receiver::Running {
         let heard_at = known.heard_at.unwrap_or(seen.at).max(cx.snapshot.watching_since).max(back.unwrap_or_default());
-        // A look that took long shows what was when it began.
+        // Measure up to the start of the probe, because a slow probe may show the state at that time.
         return running(cx, channel, seen.began().since_ms(heard_at), heard_since);
     }
     let words = receiver(channel);
@@ -109,10 +110,11 @@ fn judge(
         return (Verdict::Lost, format!("lost it: {words}"));
     }
     let left_at = known.left_at.filter(|_| channel.receiver == Receiver::Connecting && in_this_failure(known.left_at));
-    // One that began after the failure lost it, or was restarted in order to tell.
+    // A reconnect that began before the failure may be an ordinary restart, and gets extra time. One that began later
+    // means that the receiver lost the source, or that Baton restarted it as a test.
     let patience_ms = if left_at < Some(suspect.since) { slack_ms.max(CONNECT_MS) } else { slack_ms };
     match left_at {
-        // A receiver that was restarted a moment ago looks the same until it is connected again.
+        // A receiver that was just restarted also shows `Connecting` until it has connected.
         Some(left) if seen.at.since_ms(left) < patience_ms => (Verdict::Waiting, format!("{words} since a moment ago")),
         Some(_) => (Verdict::Lost, format!("lost it: {words}")),
         None if channel.receiver == Receiver::Stopped && known.lost_at.is_none() => {
@@ -140,9 +142,11 @@ fn running(cx: &Context<'_>, channel: &Channel, quiet_ms: u64, heard_since: bool
     }
 }
 
-/// Whether a receiver had tried for longer than an attempt takes when its source was still alive: then it is the way
-/// between them that is broken. A source whose process is gone is dead all the same, and so is one that nobody has heard
-/// for a while: its host may have died slowly.
+/// Returns whether the network between the replica and the source was already broken before this failure. That is
+/// assumed if the receiver had been reconnecting for longer than one attempt takes while the source was still alive.
+///
+/// Returns false if the source refuses connections, because its process is then gone. Also returns false once the
+/// source has been unresponsive for `APART_MS`, because its host may have failed gradually.
 fn apart(
     cx: &Context<'_>,
     suspect: Suspect<'_>,
@@ -167,7 +171,8 @@ mod tests {
         testing::snapshot::{Cluster, policy},
     };
 
-    /// Looks every 500 ms, before each of which the replica tried again in vain; whether that is a failover then.
+    /// Probes `looks` times, 500 ms apart, with a new failed connection attempt of the replica before each probe.
+    /// Returns whether the analysis then calls for a failover.
     fn tries(cluster: &mut Cluster, looks: u32) -> bool {
         for attempt in 0..looks {
             let channel = &mut cluster.server("r1").observation.channels[0];
@@ -183,7 +188,7 @@ mod tests {
         analyse(&cluster.snapshot, &policy()).iter().any(Analysis::calls_for_failover)
     }
 
-    /// It says so anew with each attempt, and means the way between them.
+    /// The replica reports a new error with each attempt, but the cause is the network between it and the source.
     #[test]
     fn who_could_not_reach_a_living_source_proves_nothing_when_that_falls_silent() {
         for (before, kind, looks, dead) in [

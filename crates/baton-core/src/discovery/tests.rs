@@ -1,4 +1,4 @@
-//! Who joins a cluster, and who leaves it.
+//! Tests of which servers join and leave a cluster.
 
 use regex::Regex;
 
@@ -147,7 +147,7 @@ fn who_was_never_seen_leaves_soon_when_the_primary_does_not_name_it() {
     assert!(forgotten(&cluster.look(), &policy()).is_empty(), "it cannot tell");
 }
 
-/// It is written down as an acker, and was a pod of the owner's before this process began.
+/// `r2` is a persisted semi-sync replica, and was one of the cluster's pods before this process started.
 #[test]
 fn an_acker_that_the_owner_names_no_more_leaves_once_the_primary_can_tell() {
     let mut cluster = Cluster::primary_and_replicas(2);
@@ -167,12 +167,13 @@ fn an_acker_that_the_owner_names_no_more_leaves_once_the_primary_can_tell() {
     assert_eq!(forgotten(&cluster.look(), &policy()), [addr("r2")]);
 }
 
-/// What it alone had acknowledged would be lost, and nobody would know.
+/// Otherwise commits that only this replica had acknowledged could be lost without notice.
 #[test]
 fn an_acker_whose_pod_is_gone_counts_until_others_have_what_it_acknowledged() {
     for answers in [false, true] {
         let mut cluster = Cluster::primary_and_replicas(3);
-        // A failover need not wait for it.
+        // `r3` has the newest transaction, but that does not count: it is no semi-sync replica, so a failover need not
+        // wait for it.
         cluster.server("r3").observation.executed = transactions(1, 101);
         let ackers = ["r1", "r2"].map(addr).into();
         cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
@@ -183,7 +184,7 @@ fn an_acker_whose_pod_is_gone_counts_until_others_have_what_it_acknowledged() {
         cluster.look_at("r2");
         assert!(forgotten(&cluster.snapshot, &policy()).is_empty(), "the primary was not looked at since");
         if answers {
-            // Nothing leads it to the primary any more.
+            // The address responds again, but the server there has no channel to the primary.
             let there = cluster.server("r2");
             (there.failure, there.observation.channels) = (None, Vec::new());
         }
@@ -194,7 +195,7 @@ fn an_acker_whose_pod_is_gone_counts_until_others_have_what_it_acknowledged() {
     }
 }
 
-/// Baton does not keep semi-sync here: nobody is written down.
+/// Baton does not manage semi-sync in this test, so no semi-sync membership is persisted.
 #[test]
 fn what_a_pod_that_is_gone_acknowledged_last_only_the_primary_can_tell() {
     let mut cluster = Cluster::primary_and_replicas(2);
@@ -203,7 +204,7 @@ fn what_a_pod_that_is_gone_acknowledged_last_only_the_primary_can_tell() {
     cluster.snapshot.servers.get_mut(&addr("r2")).unwrap().named = true;
     ["p", "r2"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Silent));
     assert!(forgotten(&cluster.look(), &policy()).is_empty(), "it died with the primary");
-    // A person has made another server the primary.
+    // A user has promoted another server.
     let mut replaced = cluster.clone();
     replaced.add("r3");
     replaced.follow("r3", "r1");

@@ -1,4 +1,4 @@
-//! What is made of inventories, right ones and broken ones.
+//! Tests of parsing and pruning, with valid and broken inventories.
 
 use super::*;
 
@@ -17,7 +17,7 @@ fn at(second: u64) -> Mono {
 
 const PRUNE: Prune = Prune { after_ms: Some(60_000), keep_when_down: false, max_share: 20 };
 
-/// `count` objects, `c0` and so on, whose clusters are well.
+/// Returns `count` ready objects named `c0`, `c1` and so on.
 fn objects(count: usize) -> BTreeMap<String, bool> {
     (0..count).map(|index| (format!("c{index}"), true)).collect()
 }
@@ -136,7 +136,7 @@ fn one_that_is_down_is_kept_where_the_owner_wishes() {
     assert_eq!((removed(&Prune { keep_when_down: true, ..PRUNE }), removed(&PRUNE)), (0, 1));
 }
 
-/// And their time begins anew.
+/// A broken inventory also restarts the pruning delay.
 #[test]
 fn a_broken_inventory_removes_nobody() {
     let (all, missing) = (objects(10), since(0, &["c0", "c1", "c2"]));

@@ -1,14 +1,14 @@
-//! What MariaDB's binary logs hold, by domain and server: two histories of one domain use the same numbers,
-//! and only the server tells them apart.
+//! GTID sets of MariaDB binary logs, keyed by domain and server ID. Two diverged histories of one domain use the same
+//! sequence numbers, and only the server ID distinguishes them.
 
 use super::{GtidError, GtidSet, Sources, covers, is_pair, mariadb_position, normalize};
 
 impl GtidSet {
-    /// MariaDB's positions (`0-1-100,0-2-120`), each as the interval from 1 of its domain and server: what
-    /// `gtid_binlog_state` says of a binary log. Numbers that other servers of the domain used are in there too.
+    /// Parses MariaDB's `gtid_binlog_state` (`0-1-100,0-2-120`). Each position becomes the interval from 1 for its
+    /// domain and server ID, so the interval also covers sequence numbers that other servers of the domain used.
     ///
     /// # Errors
-    /// [`GtidError`] when the text is no list of positions.
+    /// [`GtidError`] if the text is not a list of positions.
     pub fn of_binlog_state(text: &str) -> Result<Self, GtidError> {
         let mut sources = Sources::new();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
@@ -23,9 +23,12 @@ impl GtidSet {
         Ok(Self::of(sources))
     }
 
-    /// What the binary log of `self` holds and that of `other` does not, both [`GtidSet::of_binlog_state`].
-    /// Where `other` never heard of a server, its transactions are not extra up to the newest one of their
-    /// domain that both have: a copy knows only the newest of what it was made from.
+    /// Returns the transactions in the binary log of `self` that the binary log of `other` lacks. Both sets must come
+    /// from [`GtidSet::of_binlog_state`].
+    ///
+    /// If `other` has no entry for a server ID, that server's transactions count as shared up to the newest transaction
+    /// of the domain that both sets have. The reason is that a server restored from a backup knows only the newest GTID
+    /// of that backup.
     #[must_use]
     pub fn binlog_extra(&self, other: &Self) -> Self {
         let shared = |of: &str| {
@@ -35,13 +38,14 @@ impl GtidSet {
         self.above(|name| if other.sources.contains_key(name) { other.last(name) } else { shared(name) })
     }
 
-    /// What the binary log of `self`, [`GtidSet::of_binlog_state`], holds beyond positions, which tell domains alone.
+    /// Returns the transactions in the binary log of `self` that come after `positions`. `self` must come from
+    /// [`GtidSet::of_binlog_state`], while `positions` is keyed by domain only.
     #[must_use]
     pub fn beyond(&self, positions: &Self) -> Self {
         self.above(|name| positions.last(domain(name)))
     }
 
-    /// The transactions of each source after the one that `known` gives for it.
+    /// Returns, for each source, the transactions after the sequence number that `known` returns for it.
     fn above(&self, known: impl Fn(&str) -> u64) -> Self {
         let above = self.sources.keys().filter_map(|name| {
             let (known, newest) = (known(name), self.last(name));
@@ -54,7 +58,7 @@ impl GtidSet {
         self.sources.get(source).and_then(|runs| runs.last()).map_or(0, |run| run.1)
     }
 
-    /// Whether transaction `number` of `source` is here.
+    /// Returns whether the set has transaction `number` of `source`.
     #[must_use]
     pub fn has(&self, source: &str, number: u64) -> bool {
         self.sources.get(source).is_some_and(|runs| covers(runs, (number, number)))
@@ -93,7 +97,8 @@ mod tests {
     }
 
     proptest! {
-        /// One domain: `shared` transactions by alternating servers, then each server goes on by itself.
+        /// Both servers share the first `shared` transactions of one domain, written by alternating server IDs, and
+        /// then diverge.
         #[test]
         fn what_a_binary_log_has_alone_is_found(shared in 0u64..40, servers in 1u64..4, own in 0u64..9, theirs in 1u64..9) {
             let mut last = BTreeMap::new();

@@ -1,7 +1,7 @@
-//! What hooks are told, as environment variables: orchestrator's names (its documentation, "Failure detection" and
-//! "Recovery hooks"), so that its scripts go on working, and Baton's own.
+//! The environment variables of a hook: Baton's own, and orchestrator's, so that existing scripts keep working. For the
+//! latter see orchestrator's documentation, "Failure detection" and "Recovery hooks".
 //!
-//! Every hook gets every variable; what is not known, or not yet, is empty.
+//! Every hook gets every variable. Unknown values are empty.
 
 use super::Run;
 use crate::{
@@ -12,31 +12,31 @@ use crate::{
     switchover::write_block_ms,
 };
 
-/// Steps that hooks are told: an environment has little room.
+/// Maximum number of steps in `BATON_LOG`. The size of a process environment is limited.
 const STEPS_MAX: usize = 100;
-/// So many characters of why one failed.
+/// Maximum length of a failed step's error in `BATON_LOG`, in characters.
 const REASON_LEN_MAX: usize = 200;
 
-/// What is known besides the recovery.
+/// Inputs for the variables that the recovery's record does not hold.
 #[derive(Debug, Clone, Copy)]
 pub struct About<'a> {
-    /// Namespace of the cluster's object.
+    /// Namespace of the `MysqlCluster`.
     pub namespace: &'a str,
-    /// Its name.
+    /// Name of the `MysqlCluster`.
     pub cluster: &'a str,
-    /// `spec.domain`, or as the primary told it.
+    /// `spec.domain`, or the result of the domain query on the primary.
     pub domain: &'a str,
-    /// The owner's wishes.
+    /// The cluster's validated spec.
     pub policy: &'a Policy,
-    /// This process.
+    /// Identity of this operator process.
     pub operator: &'a str,
-    /// Servers that replicate from the old primary, as far as the record does not tell.
+    /// Replicas of the old primary. Used if the record lists no candidates.
     pub replicas: &'a [ServerAddr],
-    /// The new primary's name for people.
+    /// Display name of the new primary.
     pub successor: &'a str,
-    /// Who asked for it.
+    /// The user who requested the operation.
     pub requested_by: &'a str,
-    /// What the calendar shows.
+    /// The current wall-clock time, formatted.
     pub time: &'a str,
 }
 
@@ -89,7 +89,7 @@ pub const NAMES: [&str; 45] = [
     "ORC_LOST_REPLICAS",
 ];
 
-/// The variables for one run, in the order of [`NAMES`].
+/// Returns the variables for one run, in the order of [`NAMES`].
 #[must_use]
 pub fn variables(about: &About<'_>, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
     let values = own(about, recovery, run).into_iter().chain(orchestrator(about, recovery));
@@ -100,10 +100,10 @@ fn text(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
 
-/// The server that took the place of the other one; what was only chosen is none yet.
+/// Returns the new primary. In a failover, a server that is chosen but not yet writable does not count.
 fn successor(recovery: &Recovery) -> Option<&ServerAddr> {
     let named = recovery.new_primary.as_ref().filter(|_| recovery.phase.promoted());
-    // Before a switchover it is known who is to become it.
+    // A switchover knows its target in advance.
     named.or(recovery.candidate.as_ref().filter(|_| recovery.cause.hands_over() && !recovery.phase.finished()))
 }
 
@@ -140,7 +140,7 @@ fn own(about: &About<'_>, recovery: &Recovery, run: &Run) -> [String; 22] {
     ]
 }
 
-/// Every step with its time, a line each; of many the last.
+/// Formats the last `STEPS_MAX` steps with their times, one per line.
 fn log(recovery: &Recovery) -> String {
     let line = |step: &StepRecord| {
         let ended = match &step.outcome {
@@ -162,7 +162,7 @@ fn orchestrator(about: &About<'_>, recovery: &Recovery) -> [String; 23] {
         () if cause.hands_over() => "graceful-master-takeover",
         () => "",
     };
-    // Its name for what a person asks for is that of a dead master.
+    // orchestrator reports every manual failover or takeover as `DeadMaster`.
     let failure = if command.is_empty() { code.and_then(|code| code.row().orchestrator) } else { Some("DeadMaster") };
     let master = recovery.part == Part::Primary;
     let co_master = failure.is_some_and(|failure| failure.contains("CoMaster"));

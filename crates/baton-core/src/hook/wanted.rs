@@ -1,57 +1,57 @@
-//! Hooks in the owner's words, and the runs that a recovery is written down with.
+//! Hooks as configured in the spec, and the hook runs that are persisted in a recovery's record.
 
 use serde::{Deserialize, Serialize};
 
-/// What happened, or is about to.
+/// An event that triggers hooks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Event {
     /// A failure was detected.
     OnFailureDetection,
     /// The checks of a switchover have passed.
     PreSwitchover,
-    /// A failover is written down, and nothing was touched.
+    /// The record of a failover exists, and no server has been changed yet.
     PreFailover,
-    /// Clients can write to another primary.
+    /// The new primary is writable.
     PostPrimaryFailover,
-    /// The replicas of a lost intermediate primary have another source.
+    /// The replicas of a failed intermediate primary have a new source.
     PostIntermediateFailover,
     /// A failover succeeded.
     PostFailover,
-    /// A failover or switchover came to nothing.
+    /// A failover or switchover failed or was refused.
     PostUnsuccessfulFailover,
     /// A switchover succeeded.
     PostSwitchover,
 }
 
-/// A hook as the owner wants it.
+/// One hook from the spec.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wanted {
-    /// Its name, unique in the cluster.
+    /// Hook name, unique within the cluster.
     pub name: String,
-    /// What it runs for.
+    /// The events that trigger the hook.
     pub on: Vec<Event>,
-    /// Its failure before a failover or switchover refuses that.
+    /// Whether a failure of the hook on `PreFailover` or `PreSwitchover` aborts the operation.
     pub aborts: bool,
-    /// Later hooks of the same event wait for it.
+    /// Whether later hooks for the same event wait for this one.
     pub waits: bool,
-    /// Why it is never run; `None`: it is.
+    /// The reason why the hook can never run, or `None` if it can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never: Option<String>,
 }
 
 impl Wanted {
-    /// Whether what `event` is before has to wait for it.
+    /// Returns whether the operation that `event` precedes must wait for this hook.
     #[must_use]
     pub fn gates(&self, event: Event) -> bool {
         self.aborts && matches!(event, Event::PreSwitchover | Event::PreFailover)
     }
 }
 
-/// One run of a hook that a recovery calls for.
+/// One planned run of a hook for a recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
     /// Name of the hook.
     pub hook: String,
-    /// What for.
+    /// The event that triggers the run.
     pub on: Event,
 }

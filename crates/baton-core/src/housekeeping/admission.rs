@@ -1,5 +1,7 @@
-//! Ackers that a full primary refuses. Commits that wait for them keep the connections of clients that have left, so it
-//! does not end by itself: the primary allows some more, until it starts anew.
+//! Lets semi-sync replicas connect to a primary that has reached `max_connections`.
+//!
+//! Commits that wait for ACKs hold their connections even after the clients disconnect, so this deadlock does not
+//! resolve itself. Baton raises `max_connections`, which lasts until the primary restarts.
 
 use super::Duty;
 use crate::{
@@ -11,14 +13,14 @@ use crate::{
     version::Flavor,
 };
 
-/// `ER_CON_COUNT_ERROR`: all connections of the source are used.
+/// `ER_CON_COUNT_ERROR`: the source has no free connection.
 const FULL: u32 = 1040;
-/// How long commits must have waited, in milliseconds.
+/// Minimum time for which commits must have waited, in milliseconds.
 const WAITED_MS: u64 = 1000;
-/// Connections that are allowed at once besides: clients try for them, too.
+/// Increase of `max_connections` per action. Clients compete with the replicas for the new connections.
 const MORE: u32 = 10;
 
-/// More connections, and receivers that ask for one at once.
+/// Returns actions that raise `max_connections` and restart the rejected receivers, so that they reconnect at once.
 pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, primary: &Observation) -> Vec<Duty> {
     if !wait(snapshot, addr, primary) || attached(primary) || policy.rests(addr).is_some() {
         return Vec::new();
@@ -34,7 +36,7 @@ pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, prima
         let reason = "commits wait for replicas that it refuses, as all its connections are used";
         duty(addr, Action::AllowConnections { more: MORE }, reason)
     });
-    // MariaDB discards relay logs when a receiver is stopped; it tries again by itself.
+    // Restarting a MariaDB receiver can discard relay logs, so wait for its own retry.
     let again = refused
         .into_iter()
         .filter(|(addr, seen)| seen.identity.version.flavor == Flavor::MySql && policy.rests(addr).is_none());
@@ -42,14 +44,14 @@ pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, prima
     more.into_iter().chain(again).collect()
 }
 
-/// Whether commits on the primary have waited for acknowledgements, all of them, for a while.
+/// Returns whether commits on the primary have waited for semi-sync ACKs for `WAITED_MS`, with none completing.
 pub(super) fn wait(snapshot: &Snapshot, addr: &ServerAddr, primary: &Observation) -> bool {
     let enabled = primary.semi_sync.source.as_ref().is_some_and(|source| source.enabled);
     let since = snapshot.servers.get(addr).and_then(|state| state.stuck_since);
     enabled && since.is_some_and(|since| primary.at.since_ms(since) >= WAITED_MS)
 }
 
-/// Whether as many replicas are connected as a commit on the primary waits for.
+/// Returns whether at least as many semi-sync replicas are connected as a commit waits for.
 pub(super) fn attached(primary: &Observation) -> bool {
     primary.semi_sync.source.as_ref().is_some_and(|source| source.clients >= source.wait_count)
 }

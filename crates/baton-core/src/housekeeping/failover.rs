@@ -1,5 +1,5 @@
-//! What a failover leaves to do: the old primary is kept fenced and brought back, late replicas are
-//! repointed.
+//! Plans the follow-up of a failover: fences and rejoins the old primary, and repoints replicas that missed the
+//! failover.
 
 #[cfg(test)]
 mod tests;
@@ -21,10 +21,10 @@ use crate::{
     version::Flavor,
 };
 
-/// Longest wait for an applier in one action, in milliseconds.
+/// Maximum time that one action waits for an applier, in milliseconds.
 const DRAIN_MS: u64 = 500;
 
-/// What is due on a server because of the newest failover.
+/// Returns the action that the latest failover still requires on a server, if any.
 pub(super) fn after_failover(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -34,7 +34,7 @@ pub(super) fn after_failover(
 ) -> Option<Duty> {
     let follows = |channel: &Channel| snapshot.source_of(channel) == Some(primary_addr);
     let duty = |action, reason| Some(Duty { server: addr.clone(), action, reason });
-    // Nobody acknowledges before it is written down.
+    // If Baton manages semi-sync, a replica may send ACKs only after it is in the persisted membership.
     let acks = || policy.semi_sync.map(|_| written(snapshot, primary_addr, addr));
     let wish = if record.cause.hands_over() { OldPrimary::Rejoin } else { policy.failover.old_primary };
     let leave = wish == OldPrimary::Leave;
@@ -58,7 +58,7 @@ pub(super) fn after_failover(
             () if seen.channels.is_empty() && holds_feed(snapshot, seen) => None,
             // An incompatible server would only collect errors. It rejoins once that is fixed.
             () if seen.channels.is_empty() && candidate::incompatibility(seen, primary).is_some() => None,
-            // It has lost its data, or a copy to it was broken off: it is not behind.
+            // An empty server is not just behind: it has lost its data, or a clone to it was interrupted.
             () if seen.executed.is_empty() && !primary.executed.is_empty() && !was_empty(policy, record, seen) => None,
             () if !seen.channels.iter().any(follows)
                 && (nothing_alone(seen, primary) || extra(seen, primary).is_some() && !holds(Rule::Quarantine)) =>
@@ -80,7 +80,8 @@ pub(super) fn after_failover(
     late_replica(snapshot, record, (addr, seen), (primary_addr, primary), acks())
 }
 
-/// What is due on a replica that the failover has left below another server; `acks`: whether it is to acknowledge.
+/// Returns the next action for a replica that still points to another server after the failover. `acks` is the
+/// semi-sync setting for the repointed replica; `None` leaves it unchanged.
 fn late_replica(
     snapshot: &Snapshot,
     record: &Recovery,
@@ -92,15 +93,17 @@ fn late_replica(
     let unmoved = record.pending_replicas.contains(addr) && record.missed_by(seen);
     let behind = seen.channels.iter().find(|channel| {
         let former = former_source(snapshot, channel, (primary_addr, primary));
-        // Below one that replicates from the primary a replica may be on purpose; below any other nothing would reach it.
+        // A replica may deliberately follow a former primary that now replicates from the primary. Below any other
+        // former primary it would receive no writes.
         let astray = former.is_some_and(|source| unmoved || !snapshot.leads_to(source, primary_addr));
         astray || left_behind(snapshot, record, addr, channel)
     })?;
-    // One action concerns all channels.
+    // An action affects all of the cluster's channels on the server, so require exactly one.
     let [_] = &seen.channels[..] else { return None };
     let have = primary.executed.clone();
     let lost = candidate::cannot_follow(seen, primary, &have).is_some();
-    // One that cannot follow would acknowledge for the old primary, and fetch what only that one has, unless that follows.
+    // Detach a replica that cannot follow the new primary. It would otherwise send ACKs to the old primary and fetch
+    // that server's errant transactions. This is unnecessary if the old primary has become a replica.
     let fed = snapshot.source_of(behind).is_some_and(|source| snapshot.leads_to(source, primary_addr));
     let detached = lost && !fed && left_behind(snapshot, record, addr, behind);
     let moves = !lost && in_order(seen, primary);
@@ -129,15 +132,18 @@ fn late_replica(
     duty(Action::StartApplier, "it has to apply what it received")
 }
 
-/// Leads to a new primary that refuses writes those who were to follow it: it may have been started anew before anybody did, and
-/// is opened only when somebody does. Who has something of its reign took part in that: what it follows now is somebody's wish.
+/// Returns actions that repoint replicas to a new primary that is read-only.
+///
+/// The new primary may have restarted before any replica was repointed, and Baton makes it writable again only once a
+/// replica follows it. Replicas that have transactions from the new epoch are skipped. They already followed the new
+/// primary, so their current source is deliberate.
 pub(super) fn unfollowed(
     snapshot: &Snapshot,
     policy: &Policy,
     last: &Recovery,
     (addr, primary): (&ServerAddr, &Observation),
 ) -> Vec<Duty> {
-    // A pod that was made anew has another address than the record.
+    // A recreated pod has a different address than the one in the record.
     let record = last.clone().readdressed(snapshot, policy);
     let same = record.uuids().any(|(known, uuid)| known == addr && *uuid == primary.identity.uuid);
     let whole = record.promoted_set.as_ref().is_some_and(|set| primary.executed.contains(set));
@@ -155,15 +161,21 @@ pub(super) fn unfollowed(
     others.filter_map(due).collect()
 }
 
-/// Whether commits wait there: a fence was broken off, or nobody acknowledged an epoch. What they come to is not seen before it
-/// is done. Of a replica the applier waits, too, where the source side is on.
+/// Returns whether sessions on the server wait for semi-sync ACKs. That happens if a fence was interrupted or if the
+/// epoch row got no ACK. Such transactions do not appear in `gtid_executed` until they finish. On a replica with
+/// source-side semi-sync enabled, the applier waits too.
 fn waits(seen: &Observation) -> bool {
     seen.semi_sync.source.as_ref().is_some_and(|source| source.waiting > 0)
 }
 
-/// Whom the newest failover replaced, or had chosen and left, takes no writes, whether the new primary answers or not: two would,
-/// and nobody would be promoted beside it if the new one died. Who has something of the reign that began then, and no source any more,
-/// was a replica: somebody has opened it, by hand or by a failover that is not known here yet.
+/// Returns fence actions for the old primary of the latest failover, and for candidates that the failover chose and
+/// then abandoned.
+///
+/// These servers are fenced even if the new primary does not respond. Otherwise two servers could accept writes, and if
+/// the new primary died, the writable old one would block the next failover.
+///
+/// A server is skipped if it has transactions from the new epoch and no source. It has been a replica since the
+/// failover, so a user, or a failover that this process does not know yet, has promoted it.
 #[must_use]
 pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<Duty> {
     let made = |record: &&Recovery| record.phase.promoted() && record.new_primary == snapshot.primary;
@@ -183,8 +195,9 @@ pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> 
     lost.into_iter().filter(open).map(fence).collect()
 }
 
-/// The source that a new primary still has, because it died before it could forget it: it would fetch what only the
-/// old primary has, and look like its replica. Once that was done a channel is somebody's wish.
+/// Returns an action that removes the new primary's channel to the old primary, if the new primary crashed before
+/// `RESET REPLICA ALL`. With that channel it would fetch the old primary's errant transactions and appear to be its
+/// replica. If the record shows that the channel was removed once, a channel that exists now is deliberate and stays.
 pub(super) fn leftover(
     snapshot: &Snapshot,
     record: &Recovery,
@@ -199,7 +212,8 @@ pub(super) fn leftover(
         let runs = channel.receiver == Receiver::Running && !idle;
         !runs && snapshot.source_of(channel) == Some(&record.old_primary)
     };
-    // Who has something of the reign that began then took part in it: the channel is somebody's wish.
+    // If the old primary has transactions that the new primary wrote after its promotion, it has rejoined since. The
+    // channel is then deliberate.
     let own = snapshot.last(&record.old_primary).map(|old| old.executed.of_source(&seen.identity.uuid));
     let before = record.promoted_set.clone().unwrap_or_default();
     let took_part = own.is_some_and(|own| !before.contains(&own));
@@ -211,15 +225,15 @@ pub(super) fn leftover(
     })
 }
 
-/// Whether a server is written down as one that may acknowledge for the primary.
+/// Returns whether the server is known for certain to be in the persisted semi-sync membership of `primary`.
 fn written(snapshot: &Snapshot, primary: &ServerAddr, addr: &ServerAddr) -> bool {
     let known = snapshot.ledger.newest().filter(|known| known.source == *primary);
     snapshot.ledger.certain() && known.is_some_and(|known| known.ackers.contains(addr))
 }
 
-/// Whether a channel still follows the old primary, or a server that the recovery had chosen and left for another after
-/// it had moved this replica there. Who follows the old primary now that it is a replica itself, and was not waited for,
-/// is meant to.
+/// Returns whether a channel still points to the old primary, or to a candidate that the recovery abandoned after
+/// repointing this replica to it. A channel to the old primary counts as deliberate if that server now replicates from
+/// the new primary and the record lists this replica as neither pending nor lost.
 fn left_behind(snapshot: &Snapshot, record: &Recovery, addr: &ServerAddr, channel: &Channel) -> bool {
     let Some(source) = snapshot.source_of(channel) else { return false };
     let waited_for = record.pending_replicas.contains(addr) || record.lost_replicas.contains(addr);
@@ -228,7 +242,8 @@ fn left_behind(snapshot: &Snapshot, record: &Recovery, addr: &ServerAddr, channe
         || record.pending_replicas.contains(addr) && was_left(record, source)
 }
 
-/// The source of a channel, if it was the primary in an earlier reign, as its own transactions on the primary tell.
+/// Returns the source of a channel if that server was the primary in an earlier epoch. The evidence is that the current
+/// primary has transactions that originate on it.
 fn former_source<'a>(
     snapshot: &'a Snapshot,
     channel: &Channel,
@@ -239,14 +254,14 @@ fn former_source<'a>(
     (!primary.executed.of_source(uuid).is_empty()).then_some(source)
 }
 
-/// Whether a recovery had chosen a server before it chose another.
+/// Returns whether the recovery chose this server and then abandoned it for another.
 fn was_left(record: &Recovery, addr: &ServerAddr) -> bool {
     record.left().any(|left| left == addr)
 }
 
-/// Whether a server was the primary in an earlier reign, or was to become it in this one: the old
-/// primary; a server that was let in and then left for another; one that follows nobody here and whose
-/// own transactions the primary has.
+/// Returns whether a server is a former primary or an abandoned candidate. This covers the old primary of the record, a
+/// candidate that the recovery abandoned, and a server without a source in the cluster whose own transactions the
+/// primary has.
 fn was_primary(
     snapshot: &Snapshot,
     record: &Recovery,
@@ -258,8 +273,8 @@ fn was_primary(
     *addr == record.old_primary || was_left(record, addr) || alone() && inherited(seen, primary)
 }
 
-/// Whether the primary has all that a server has. Sets of GTIDs only grow: what the primary had before this look at the
-/// server it has still, so here the looks may have come in any order.
+/// Returns whether the primary has all transactions of the server. On MySQL the order of the two probes does not
+/// matter: GTID sets only grow, so the primary still has whatever an earlier probe showed.
 fn nothing_alone(seen: &Observation, primary: &Observation) -> bool {
     let mysql = |seen: &Observation| seen.identity.version.flavor == Flavor::MySql;
     match mysql(seen) && mysql(primary) {
@@ -268,21 +283,23 @@ fn nothing_alone(seen: &Observation, primary: &Observation) -> bool {
     }
 }
 
-/// Whether a primary had nothing when it was replaced, as one of a new cluster. Where servers are overwritten an empty
-/// one may always be what a copy left, and another server at its address may lack what no transaction brought.
+/// Returns whether the old primary already had no transactions when it was replaced, as in a new cluster.
+///
+/// Returns false if rebuilds are enabled, because an interrupted clone also leaves an empty server. Returns false if
+/// the UUID has changed, because another server at that address may lack data that was loaded without GTIDs.
 fn was_empty(policy: &Policy, record: &Recovery, seen: &Observation) -> bool {
     let had_nothing = record.old_primary_set.as_ref().is_some_and(GtidSet::is_empty);
     record.old_primary_uuid.as_ref() == Some(&seen.identity.uuid) && had_nothing && !policy.failover.rebuild
 }
 
-/// Whether a server was the primary in an earlier reign, was away during the failover after that, and follows
-/// nobody here but the primary, if anybody.
+/// Returns whether a server should rejoin as the primary of an earlier epoch that was down during later failovers. It
+/// must have no source in the cluster other than the current primary.
 fn rejoins(snapshot: &Snapshot, seen: &Observation, (addr, primary): (&ServerAddr, &Observation)) -> bool {
     let mut sources = seen.channels.iter().filter_map(|channel| snapshot.source_of(channel));
     sources.all(|source| source == addr) && inherited(seen, primary)
 }
 
-/// Whether the primary has transactions that began on the server.
+/// Returns whether the primary has transactions that originate on the server.
 fn inherited(seen: &Observation, primary: &Observation) -> bool {
     let began_there = |set: &GtidSet| !set.of_source(&seen.identity.uuid).is_empty();
     began_there(&primary.executed) || began_there(&primary.written)

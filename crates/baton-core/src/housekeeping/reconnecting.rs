@@ -1,5 +1,7 @@
-//! Replicas of a pod that was made anew: it has another address, and they ask for it at the old one, which Baton told them. That is
-//! set right also where replicas are not repaired, but not where Baton has only ever looked on.
+//! Repoints replicas whose source pod was recreated with a new IP address. They keep connecting to the old address,
+//! which Baton configured.
+//!
+//! This is done even if replica repair is off. It is not done if Baton has only ever observed the cluster.
 
 use super::Duty;
 use crate::{
@@ -12,7 +14,7 @@ use crate::{
     step::Action,
 };
 
-/// The new address of the source of a replica that cannot connect to the old one.
+/// Returns an action that repoints a replica to the new address of its source, if it cannot connect to the old address.
 pub(super) fn due(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -20,16 +22,16 @@ pub(super) fn due(
     (addr, seen): (&ServerAddr, &Observation),
     primary: &ServerAddr,
 ) -> Option<Duty> {
-    // One action concerns all channels.
+    // An action affects all of the cluster's channels on the server, so require exactly one.
     let [channel] = &seen.channels[..] else { return None };
     let source = snapshot.source_of(channel)?;
     let acts = policy.tends_primary() || policy.repair_replicas || last.is_some();
-    // Whoever stopped it may have had a reason.
+    // Leave stopped threads alone, because a user may have stopped them on purpose.
     let tries = channel.receiver == Receiver::Connecting && channel.applier_running && channel.auto_position;
     let keeps = seen.identity.version.can_repoint_receiver_alone() || channel.drained(&seen.executed);
     let missed = misses(addr, channel, source, policy)
         && in_vain(snapshot, (addr, seen), channel, source, policy.detection.answer_ms);
-    // Nobody is led back to a primary that was replaced.
+    // Never repoint a replica to a primary that has been replaced.
     (acts && tries && keeps && missed && snapshot.leads_to(source, primary)).then(|| Duty {
         server: addr.clone(),
         action: Action::Repoint { source: source.clone(), semi_sync: None },
@@ -37,8 +39,8 @@ pub(super) fn due(
     })
 }
 
-/// Whether a replica has tried again since its source was there, and did not find it: after a pause of the network it does, also at
-/// an address that somebody else gave it.
+/// Returns whether the replica has retried and failed since its source became reachable again. After a mere network
+/// outage the retry succeeds, even through an address that a user configured and Baton does not know.
 fn in_vain(
     snapshot: &Snapshot,
     (addr, seen): (&ServerAddr, &Observation),
@@ -65,10 +67,11 @@ mod tests {
         },
     };
 
-    /// Longer than it takes a replica to try again.
+    /// Longer than the replica's reconnect interval.
     const AGAIN_MS: u64 = 5000;
 
-    /// `r1` lost `p` when that was made anew; both are pods. After `change`.
+    /// Builds a cluster in which the pod `p` was recreated and the pod `r1` still connects to its old address. Then
+    /// applies `change`.
     fn astray(change: impl Fn(&mut Cluster, &mut Policy, &mut Channel)) -> (Cluster, Policy) {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
         policy.servers = ["p", "r1"].map(|name| (addr(name), ServerFacts { pod: true, ..Default::default() })).into();
@@ -80,7 +83,7 @@ mod tests {
         (cluster, policy)
     }
 
-    /// Where `r1` is led after one more look.
+    /// Probes once more and returns the source that `r1` is repointed to, if any.
     fn next(cluster: &mut Cluster, policy: &Policy, last: Option<&Recovery>) -> Option<ServerAddr> {
         let due = super::super::due(&cluster.look(), policy, last);
         due.into_iter().find_map(|duty| match duty.action {

@@ -1,4 +1,4 @@
-//! Replication settings that make silence noticeable, where the owner wants them kept.
+//! Enforces the heartbeat and timeout settings that let replicas notice a silent source, if the spec asks for it.
 
 use super::Duty;
 use crate::{
@@ -9,11 +9,11 @@ use crate::{
     step::Action,
 };
 
-/// A leader that is lost is replaced within its Lease and one look more (3.4 s), and receivers count from the last
-/// heartbeat, which may be half a second old. In seconds.
+/// Lower bound for `replica_net_timeout`, in seconds. Replacing a failed leader takes its Lease duration plus one retry
+/// (3.4 s). A receiver's timeout runs from the last heartbeat, which may be half a second older.
 const LEADER_LOST_S: u64 = 5;
 
-/// The settings that are wrong on a server.
+/// Returns an action that corrects the server's replication settings, if they differ from the spec.
 pub(super) fn settings(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -39,11 +39,12 @@ pub(super) fn settings(
     })
 }
 
-/// `replica_net_timeout` that goes with a heartbeat: whole seconds, and several heartbeats.
+/// Returns the `replica_net_timeout` for a heartbeat interval: at least four heartbeats and at least `LEADER_LOST_S`,
+/// in whole seconds.
 ///
-/// A source that hangs is noticed by heartbeats long before. A receiver that waits for one stops at once, and one that
-/// has begun to connect to it after this time takes two seconds (MySQL 9.7): a leader that hangs with it is replaced by
-/// then.
+/// Missed heartbeats reveal a hung source long before this timeout. A receiver that is still waiting for a heartbeat
+/// stops at once, but one that has timed out and is reconnecting takes two seconds to stop (MySQL 9.7). If the leader
+/// hangs together with the source, the next leader therefore has to take over before the timeout.
 fn net_timeout_s(heartbeat_ms: u64) -> u64 {
     heartbeat_ms.saturating_mul(4).div_ceil(1000).max(LEADER_LOST_S)
 }

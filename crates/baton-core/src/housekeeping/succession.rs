@@ -1,5 +1,5 @@
-//! A new primary that was started anew, and refuses writes, before anybody wrote down who acknowledges for it: without that its commits
-//! would wait for nobody, and it would stay closed.
+//! Persists the semi-sync membership for a new primary that restarted read-only before its membership was first
+//! written. Without a membership its commits would wait for no replica, so Baton would never make it writable again.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ use crate::{
     snapshot::{ServerState, Snapshot},
 };
 
-/// What is to be written down before it is opened; `None`: it is written, or `last`, the newest failover, did not make it the primary.
+/// Returns the membership to persist before the primary is made writable. Returns `None` if the membership already
+/// names this primary, or if the latest failover, `last`, did not promote it with semi-sync.
 #[must_use]
 pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Option<Membership> {
     let (wish, primary) = (policy.semi_sync?, snapshot.primary.as_ref()?);
@@ -25,13 +26,14 @@ pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>)
     };
     let replicas = snapshot.replicas_of(primary).into_iter().filter(acks).map(|(addr, _)| addr.clone());
     let replicas: BTreeSet<_> = replicas.collect();
-    // Nobody is left out who may have: whoever plans it next strikes off those who do not.
+    // Include every server that may have sent ACKs. The next semi-sync plan removes those that do not.
     let ackers = snapshot.ledger.ackers().into_iter().chain(last.ackers.iter().chain(&replicas).cloned());
     let ackers: BTreeSet<_> = ackers.filter(|addr| addr != primary).collect();
     let here = |addr: &ServerAddr| addr == primary || replicas.contains(addr);
     let uuid = |addr: &ServerAddr| pods::uuid(addr, here(addr), Some(known), snapshot, policy);
     let uuids = ackers.iter().chain([primary]).filter_map(uuid).collect();
-    // What it acknowledged waited for no more than that.
+    // The commits that this primary has confirmed waited for at most `last.wait_count` ACKs, so do not persist a higher
+    // count.
     Some(Membership { source: primary.clone(), acks: wish.acks.min(last.wait_count), uuids, ackers })
 }
 

@@ -1,6 +1,8 @@
-//! Commits that wait although enough replicas are there to acknowledge them. What a replica had received before it
-//! connected it never acknowledges; the next commit does for all before it. When all clients wait there is no next one.
-//! MariaDB logs nothing any more then, so that nothing helps there.
+//! Releases commits that wait for semi-sync ACKs although enough replicas are connected.
+//!
+//! A replica never acknowledges transactions that it received before its current connection. The ACK of the next commit
+//! covers them, but if all clients are waiting, there is no next commit. Baton then makes an empty commit. This does
+//! not work on MariaDB, which writes nothing more to the binary log while commits wait.
 
 use super::{
     Duty,
@@ -10,7 +12,7 @@ use crate::{
     id::ServerAddr, observation::Observation, policy::Policy, snapshot::Snapshot, step::Action, version::Flavor,
 };
 
-/// A commit of Baton's own.
+/// Returns an action that makes an empty commit on the primary, if one is needed.
 pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, primary: &Observation) -> Option<Duty> {
     let logs = primary.identity.version.flavor == Flavor::MySql;
     let due = logs && wait(snapshot, addr, primary) && attached(primary) && policy.rests(addr).is_none();
@@ -27,7 +29,7 @@ mod tests {
         testing::snapshot::{Cluster, addr, policy, transactions},
     };
 
-    /// Whether a commit of Baton's own is due once commits have waited for `ms`.
+    /// Returns whether an empty commit is due after commits have waited for `ms`.
     fn due(ms: u64, change: impl FnOnce(&mut SemiSyncSource), mode: Mode) -> bool {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);

@@ -1,4 +1,4 @@
-//! What is due after a failover.
+//! Tests of the actions that follow a failover.
 
 use crate::{
     gtid::GtidSet,
@@ -14,7 +14,7 @@ use crate::{
 
 #[test]
 fn a_primary_of_an_earlier_reign_is_fenced_and_rejoins_and_a_stranger_is_left_alone() {
-    // x reigned before p, and p before r1; nobody knows s.
+    // The primaries were `x`, then `p`, then `r1`. `s` is an unrelated server.
     let mut cluster = Cluster::default();
     ["x", "p", "r1", "r2", "s"].into_iter().for_each(|name| {
         cluster.add(name);
@@ -35,7 +35,7 @@ fn a_primary_of_an_earlier_reign_is_fenced_and_rejoins_and_a_stranger_is_left_al
     let duties = due(&cluster.look(), &policy(), Some(machine.record()));
     let moved = duties.iter().filter(|duty| matches!(duty.action, Action::Repoint { .. }));
     assert_eq!(moved.map(|duty| duty.server.clone()).collect::<Vec<_>>(), [addr("x")]);
-    // What waits to be acknowledged there is not shown yet, and is done as soon as nothing waits any more.
+    // Transactions that wait for an ACK are not in `gtid_executed` yet, and commit as soon as the wait ends.
     let mut other = Cluster::primary_and_replicas(1);
     other.semi_sync(1);
     let source = other.server("p").observation.semi_sync.source.clone();
@@ -47,7 +47,8 @@ fn a_primary_of_an_earlier_reign_is_fenced_and_rejoins_and_a_stranger_is_left_al
     assert!(!due(&cluster.snapshot, &leave, Some(machine.record())).iter().any(|duty| duty.action == Action::Fence));
 }
 
-/// Two would accept writes; and who takes the old one for a successor replaces the new one by nobody.
+/// Otherwise two servers could accept writes. The writable old primary would also be mistaken for a successor, which
+/// blocks the failover of the new primary.
 #[test]
 fn an_old_primary_that_is_back_is_fenced_though_the_new_one_is_away_or_closed() {
     let mut cluster = Cluster::default();
@@ -132,7 +133,7 @@ fn an_old_primary_whose_fence_was_broken_off_is_fenced_before_it_rejoins() {
     new.settings.read_only = false;
     new.settings.super_read_only = false;
     cluster.snapshot.primary = Some(addr("r1"));
-    // Commits that wait for acknowledgements are not among what it shows.
+    // Commits that wait for semi-sync ACKs do not appear in its `gtid_executed`.
     cluster.server("p").observation.settings.offline_mode = true;
     let due = |cluster: &mut Cluster| {
         let due = due(&cluster.look(), &policy(), Some(machine.record()));
@@ -143,7 +144,7 @@ fn an_old_primary_whose_fence_was_broken_off_is_fenced_before_it_rejoins() {
     assert_eq!(due(&mut cluster), ["Repoint"]);
 }
 
-/// `x` reigned before `p`, and `p` before `r1`; `r2` was away and is below `x` still.
+/// The primaries were `x`, then `p`, then `r1`. `r2` was down and still replicates from `x`.
 #[test]
 fn a_replica_below_a_primary_of_an_earlier_reign_is_moved_unless_that_one_replicates() {
     let mut cluster = Cluster::default();
@@ -177,7 +178,7 @@ fn a_replica_below_a_primary_of_an_earlier_reign_is_moved_unless_that_one_replic
     assert!(!moved(&mut cluster), "it gets everything by way of x");
 }
 
-/// Looks come in a rhythm: the one at the primary may always have begun a moment before the other one ended.
+/// Probes are periodic, so the primary's probe may always begin just before the old primary's probe ends.
 #[test]
 fn an_old_primary_rejoins_whichever_look_came_first() {
     let rejoins = |own: u64| {
@@ -288,7 +289,7 @@ fn an_old_primary_without_any_transactions_rejoins_only_if_it_had_none_before() 
     assert!(!rejoins(machine.record()), "it may have lost what it had");
 }
 
-/// `p` was lost, `r1` was chosen and then left for `r2`; `r3` had been moved under `r1` by then.
+/// `p` failed. The recovery chose `r1`, repointed `r3` to it, and then abandoned `r1` for `r2`.
 #[test]
 fn a_replica_below_a_server_that_was_left_for_another_is_moved_if_it_is_pending() {
     let mut cluster = Cluster::default();
@@ -321,7 +322,7 @@ fn a_replica_below_a_server_that_was_left_for_another_is_moved_if_it_is_pending(
     assert!(moved(machine.record()));
 }
 
-/// `r2` was away when `r1` replaced `p`, and follows `p` still.
+/// `r2` was down when `r1` replaced `p`, and still points to `p`.
 #[test]
 fn a_replica_that_cannot_follow_is_detached_when_it_is_back_and_one_below_a_replica_is_let_be() {
     let mut cluster = Cluster::default();
@@ -359,7 +360,7 @@ fn a_replica_that_cannot_follow_is_detached_when_it_is_back_and_one_below_a_repl
     assert_eq!(due(&mut cluster, record), Some("StopReceiver"), "it was waited for");
 }
 
-/// `r2` was chosen and forgot its source, died before anybody wrote there, and `r1` was chosen.
+/// `r2` was chosen and its channel was removed. It died before any client wrote to it, and `r1` was promoted instead.
 #[test]
 fn who_was_chosen_and_left_out_follows_when_it_has_nothing_of_its_own() {
     let mut cluster = Cluster::default();
