@@ -1,8 +1,8 @@
-//! What one look at one server showed, and how a look can fail.
+//! The result of one probe of one server: an observation or a failure.
 //!
-//! An observation is complete and immutable: all of it was read in one look on one session. How a look
-//! fails is evidence too, and different failures mean different things (safety.md, "Deciding that a
-//! primary is dead", 1): they are never merged into one "down".
+//! An observation is complete and immutable, and comes from one probe on one session. The way in which a probe fails is
+//! evidence too, so failure kinds are never merged into a single "down" state (safety.md, "Deciding that a primary is
+//! dead", 1).
 
 mod failure;
 mod filters;
@@ -28,47 +28,49 @@ use super::{
     version::Version,
 };
 
-/// Everything one look at a server showed.
+/// The state of a server as returned by one successful probe.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Observation {
-    /// When the answer arrived.
+    /// Time at which the response arrived.
     pub at: Mono,
-    /// How long the server took to answer, in milliseconds.
+    /// Duration of the probe, in milliseconds.
     pub took_ms: u64,
-    /// Who the server says it is.
+    /// The identity that the server reports.
     pub identity: Identity,
-    /// Settings that decide what it may do.
+    /// Global variables that affect writes and replication.
     pub settings: Settings,
-    /// Transactions committed here (`gtid_executed`; MariaDB: `gtid_slave_pos` with `gtid_binlog_pos`).
+    /// Committed transactions: `gtid_executed`, or on MariaDB the union of `gtid_slave_pos` and `gtid_binlog_pos`.
     pub executed: GtidSet,
-    /// Committed transactions whose binary logs are gone.
+    /// Committed transactions whose binary logs have been purged.
     pub purged: GtidSet,
-    /// MariaDB: newest transactions in the binary log by domain and server ([`GtidSet::of_binlog_state`]), with what
-    /// the applier says of its own; empty elsewhere.
+    /// On MariaDB, the union of `gtid_binlog_state` and `gtid_slave_pos`, keyed by domain and server ID
+    /// ([`GtidSet::of_binlog_state`]). Empty on MySQL.
     pub written: GtidSet,
     /// This cluster's replication channels: one for an ordinary replica, none for a primary. Others are in `outside`.
     pub channels: Vec<Channel>,
-    /// Replicas that this server says are connected to it.
+    /// The replicas that this server lists as connected.
     pub downstream: Vec<Downstream>,
-    /// Semi-synchronous replication, both sides.
+    /// Semi-sync state, as a source and as a replica.
     pub semi_sync: SemiSync,
-    /// Commits under way, where they were asked for.
+    /// Pending commits, or `None` if this probe did not query them.
     pub commits: Option<Commits>,
-    /// Answers of the user's queries.
+    /// Results of the user-configured queries.
     pub facts: Facts,
-    /// Why the server took no new connection when that was tried last, again and again.
+    /// The latest error, if repeated attempts to open a new connection have failed.
     pub refuses_new: Option<Failure>,
-    /// Rights that Baton's account lacks there for a failover.
+    /// Privileges that a failover needs and that Baton's account lacks on this server.
     pub lacks: Vec<String>,
-    /// Settings that are off for the next start, so that the server would then accept writes, or replicate, by itself;
-    /// empty where it does not tell.
+    /// Names of settings that will be off after the next restart, so that the server would become writable or start
+    /// replicating by itself. Empty if the server cannot report this.
     pub open_at_start: Vec<String>,
-    /// Within the last minutes a statement failed because a disk or a table is full; false where it does not tell.
+    /// Whether a statement failed within the last minutes because a disk or a table was full. False if the server
+    /// cannot report this.
     pub full: bool,
-    /// Baton has asked there for an account that servers without a channel could replicate with, and found none.
+    /// Whether Baton has searched this server for a replication account that servers without a channel could use, and
+    /// found none.
     pub no_account: bool,
-    /// Connections for which it would have to wait before it could refuse writes, then those whose transactions would be
-    /// rolled back, the longest first each; `None`: not asked.
+    /// Connections that would block `SET GLOBAL read_only`, followed by connections whose open transactions would be
+    /// rolled back. Each group is sorted by duration, longest first. `None` if not queried.
     pub holders: Option<Vec<Holder>>,
     /// Channels and transactions that do not belong to this cluster.
     #[serde(default)]
@@ -97,7 +99,7 @@ impl Outside {
 }
 
 impl Observation {
-    /// All transactions the server has received or executed.
+    /// Returns all transactions that the server has received or executed.
     #[must_use]
     pub fn total(&self) -> GtidSet {
         let channels = self.channels.iter().filter(|_| holds(Rule::ReceivedCounts));
@@ -142,16 +144,17 @@ impl Observation {
         supported && matches!(&self.channels[..], [channel] if channel.applier_running && channel.auto_position)
     }
 
-    /// Whether it can forget its only source: nothing comes from it any more, what came is applied, and where it stopped
-    /// is told by its GTIDs.
+    /// Returns whether the server's only channel can be removed safely: its receiver is stopped, everything received is
+    /// applied, and it uses GTID auto-positioning, so no position is lost.
     #[must_use]
     pub fn done_with_source(&self) -> bool {
         let [channel] = &self.channels[..] else { return false };
         channel.receiver == Receiver::Stopped && channel.auto_position && channel.drained(&self.executed)
     }
 
-    /// Whether it gets another source before it has applied all that it received: one that is delayed on purpose would take as long
-    /// as its delay is, and a locked one as long as the lock is held. Relay logs stay while the applier runs.
+    /// Returns whether the replica is repointed before it has applied its relay log. Otherwise a delayed replica would
+    /// have to wait for its whole delay, and a locked one until the lock is released. The relay log is kept because the
+    /// applier keeps running.
     #[must_use]
     pub fn moves_undrained(&self) -> bool {
         self.repoints_live() && self.cannot_drain()
@@ -161,31 +164,31 @@ impl Observation {
         self.setup.lock.is_some() || self.channels.iter().any(|channel| channel.delay_s > 0)
     }
 
-    /// Whether it has no GTIDs and receives nothing, while `history` has some: once started it would ask for all of that, and
-    /// in the middle of a reset or a restore its tables have it.
+    /// Returns whether the server has no GTIDs and no running receiver, although `history` is not empty. If started, it
+    /// would request all of `history`. In the middle of a GTID reset or a restore, its tables already hold that data.
     #[must_use]
     pub fn blank(&self, history: &GtidSet) -> bool {
         let waits = |channel: &Channel| channel.auto_position && channel.receiver == Receiver::Stopped;
         self.executed.is_empty() && !history.is_empty() && self.channels.iter().all(waits)
     }
 
-    /// When the server was asked.
+    /// Returns the start time of the probe.
     #[must_use]
     pub fn began(&self) -> Mono {
         Mono(self.at.0.saturating_sub(self.took_ms))
     }
 }
 
-/// Who a server says it is.
+/// The identity that a server reports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// `server_uuid`; on MariaDB, which has none, `server-id:<number>`.
     pub uuid: String,
     /// `server_id`.
     pub server_id: u32,
-    /// Version and maker.
+    /// Version and flavor.
     pub version: Version,
-    /// `hostname`, as data; never resolved.
+    /// `hostname`. Never resolved.
     pub hostname: String,
     /// `report_host` and `report_port` where set and valid.
     pub reported: Option<ServerAddr>,
@@ -194,39 +197,39 @@ pub struct Identity {
 /// Format of the binary log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum BinlogFormat {
-    /// Statements.
+    /// `STATEMENT`.
     Statement,
-    /// Statements, rows where unsafe.
+    /// `MIXED`: statements, and rows where a statement is unsafe.
     Mixed,
-    /// Rows.
+    /// `ROW`.
     Row,
 }
 
-/// `gtid_mode`, or on MariaDB `On` always.
+/// `gtid_mode`. Always `On` for MariaDB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum GtidMode {
     /// No GTIDs.
     Off,
-    /// New transactions have none, others may.
+    /// New transactions are anonymous. Replicated ones may have a GTID.
     OffPermissive,
-    /// New transactions have one, others may not.
+    /// New transactions get a GTID. Replicated ones may be anonymous.
     OnPermissive,
-    /// Every transaction has one.
+    /// Every transaction has a GTID.
     On,
 }
 
-/// Settings that decide what a server may do.
+/// Global variables that affect writes and replication.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// `read_only` is on.
     pub read_only: bool,
-    /// `super_read_only` is on; false where the server has none.
+    /// `super_read_only` is on. False if the server lacks the variable.
     pub super_read_only: bool,
-    /// `offline_mode` is on; false where the server has none.
+    /// `offline_mode` is on. False if the server lacks the variable.
     pub offline_mode: bool,
     /// `log_bin` is on.
     pub log_bin: bool,
-    /// Replicated transactions go to the own binary log.
+    /// `log_replica_updates` is on.
     pub log_replica_updates: bool,
     /// `binlog_format`.
     pub binlog_format: BinlogFormat,
@@ -241,14 +244,14 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Whether ordinary clients can write.
+    /// Returns whether ordinary clients can write.
     #[must_use]
     pub fn writable(&self) -> bool {
         !self.closed() && !self.offline_mode
     }
 
-    /// Whether it refuses writes for good. `offline_mode` alone does not: commits that wait for acknowledgements go on,
-    /// and are not shown as executed.
+    /// Returns whether `read_only` or `super_read_only` is on. `offline_mode` alone does not count, because commits
+    /// that wait for semi-sync ACKs can still complete under it, and they are not in `gtid_executed` yet.
     #[must_use]
     pub fn closed(&self) -> bool {
         self.read_only || self.super_read_only
@@ -258,7 +261,7 @@ impl Settings {
 /// State of a channel's receiver (IO) thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Receiver {
-    /// Connected to the source, as far as it knows.
+    /// Connected to the source, as far as the replica knows.
     Running,
     /// Trying to connect.
     Connecting,
@@ -271,7 +274,7 @@ pub enum Receiver {
 pub struct ThreadError {
     /// MySQL error number.
     pub code: u32,
-    /// The server's text: data, never trusted.
+    /// Error text from the server. Untrusted.
     pub message: String,
 }
 
@@ -280,35 +283,37 @@ pub struct ThreadError {
 pub struct Channel {
     /// Channel name; empty for the default one.
     pub name: String,
-    /// Where it replicates from, as configured here; `None` when the configured host is no address.
+    /// The configured source, or `None` if the configured host is not a valid address.
     pub source: Option<ServerAddr>,
-    /// UUID of the source, once it was connected to.
+    /// UUID of the source. Known once the receiver has connected.
     pub source_uuid: Option<String>,
-    /// The receiver thread.
+    /// State of the receiver thread.
     pub receiver: Receiver,
-    /// The applier (SQL) threads run.
+    /// Whether the applier (SQL) threads run.
     pub applier_running: bool,
-    /// Why the receiver is not connected.
+    /// The receiver's last error.
     pub receiver_error: Option<ThreadError>,
-    /// Why the applier stopped.
+    /// The applier's last error.
     pub applier_error: Option<ThreadError>,
-    /// Transactions are asked for by GTID (`SOURCE_AUTO_POSITION`; MariaDB `Using_Gtid`).
+    /// Whether the channel uses GTID auto-positioning (`SOURCE_AUTO_POSITION`, or `Using_Gtid` on MariaDB).
     pub auto_position: bool,
-    /// Transactions received by this channel since its relay logs were made.
+    /// Transactions received since the channel's relay logs were created.
     pub received: GtidSet,
-    /// MariaDB: how far the appliers are, whatever else was written there; `None`: what is executed tells.
+    /// On MariaDB, the applier's position, which ignores transactions written directly on the replica. If `None`, the
+    /// server's executed set is used.
     pub applied: Option<GtidSet>,
     /// Heartbeats received since the receiver started.
     pub heartbeats: u64,
-    /// Heartbeat interval asked for, in milliseconds; 0: none; `None`: not readable.
+    /// Configured heartbeat interval in milliseconds. 0 means no heartbeats, and `None` means that it could not be
+    /// read.
     pub heartbeat_interval_ms: Option<u64>,
-    /// Position read from the source: `(file, position)`.
+    /// The receiver's position in the source's binary log, as `(file, position)`.
     pub read_position: (String, u64),
-    /// Position applied: `(file of the source, position)`.
+    /// The applier's position in the source's binary log, as `(file, position)`.
     pub applied_position: (String, u64),
-    /// The server's own estimate of its lag in seconds.
+    /// `Seconds_Behind_Source`.
     pub seconds_behind: Option<u64>,
-    /// Intended delay in seconds.
+    /// `SOURCE_DELAY` in seconds.
     pub delay_s: u64,
     /// `SOURCE_CONNECT_RETRY` in seconds.
     pub connect_retry_s: u64,
@@ -324,8 +329,8 @@ pub struct Channel {
 }
 
 impl Channel {
-    /// Whether something changed that only a living, connected source can cause: a heartbeat, a
-    /// transaction, a byte read, a fresh connection (safety.md, "Deciding", 2).
+    /// Returns whether the channel shows a sign of a live source since `before`: a heartbeat, a transaction, a changed
+    /// read position or a new connection (safety.md, "Deciding", 2).
     #[must_use]
     pub fn heard_since(&self, before: &Self) -> bool {
         let connected = self.receiver == Receiver::Running && before.receiver != Receiver::Running;
@@ -355,13 +360,13 @@ impl Channel {
         format!("channel '{}' from {source}", self.name)
     }
 
-    /// Whether neither of its threads runs.
+    /// Returns whether both the receiver and the applier are stopped.
     #[must_use]
     pub fn stopped(&self) -> bool {
         self.receiver == Receiver::Stopped && !self.applier_running
     }
 
-    /// Whether every received transaction is applied; `executed`: all that the server committed.
+    /// Returns whether every received transaction is applied. `executed` is the server's executed GTID set.
     #[must_use]
     pub fn drained(&self, executed: &GtidSet) -> bool {
         let applied = self.applied.as_ref().unwrap_or(executed);
@@ -369,7 +374,7 @@ impl Channel {
     }
 }
 
-/// A replica that a source lists: by process list or by `SHOW REPLICAS`.
+/// A replica as its source lists it, in the process list or in `SHOW REPLICAS`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Downstream {
     /// Host as the source sees it.
@@ -382,63 +387,63 @@ pub struct Downstream {
     pub uuid: Option<String>,
 }
 
-/// Semi-synchronous replication as a server reports it; `None` where the plugin is not there.
+/// The semi-sync state of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SemiSync {
-    /// The source side.
+    /// Source-side state, or `None` if the source plugin is not loaded.
     pub source: Option<SemiSyncSource>,
-    /// The replica side: enabled.
+    /// `rpl_semi_sync_replica_enabled`, or `None` if the replica plugin is not loaded.
     pub replica_enabled: Option<bool>,
-    /// The replica side: the receiver that runs now acknowledges.
+    /// Whether the currently running receiver sends ACKs.
     pub replica_active: bool,
 }
 
 impl SemiSync {
-    /// Whether the server acknowledges now as a replica, or would with its next connection.
+    /// Returns whether the server sends ACKs as a replica now, or will after its next reconnect.
     #[must_use]
     pub fn acknowledges(&self) -> bool {
         self.replica_active || self.replica_enabled == Some(true)
     }
 }
 
-/// Commits under way on a primary.
+/// Pending commits on a primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Commits {
-    /// Statements of at least a second that are in their commit.
+    /// Number of statements that have run for at least a second and are in their commit phase.
     pub waiting: u32,
-    /// Writes to binary logs that ended since the server started; `None`: it does not count them.
+    /// Number of binary log writes completed since the server started, or `None` if the server does not count them.
     pub binlog_writes: Option<u64>,
 }
 
 /// The source side of semi-synchronous replication.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SemiSyncSource {
-    /// Switched on.
+    /// `rpl_semi_sync_source_enabled`.
     pub enabled: bool,
-    /// In effect now (not fallen back to asynchronous).
+    /// Whether semi-sync is in effect, and has not fallen back to asynchronous replication.
     pub active: bool,
-    /// Connections of replicas that acknowledge. A replica that connected anew counts twice until the
-    /// server notices that its old connection is gone.
+    /// Number of connections from semi-sync replicas. A replica that has reconnected counts twice until the server
+    /// notices that its old connection is gone.
     pub clients: u32,
-    /// UUIDs of the replicas behind all those connections, where the server can name every one.
+    /// UUIDs of the replicas behind those connections, or `None` unless the server can identify all of them.
     pub replicas: Option<BTreeSet<String>>,
-    /// Acknowledgements a commit waits for.
+    /// Number of ACKs that a commit waits for.
     pub wait_count: u32,
-    /// `AFTER_SYNC` (lossless).
+    /// Whether the wait point is `AFTER_SYNC`.
     pub after_sync: bool,
-    /// How long a commit waits before it falls back, in milliseconds.
+    /// Time that a commit waits before falling back to asynchronous replication, in milliseconds.
     pub timeout_ms: u64,
-    /// Waits even when too few replicas are connected.
+    /// Whether commits wait even if too few replicas are connected.
     pub wait_no_replica: bool,
-    /// Sessions that wait for an acknowledgement now.
+    /// Number of sessions that currently wait for an ACK.
     pub waiting: u32,
 }
 
 impl SemiSyncSource {
-    /// A timeout from which on a fallback to asynchronous does not happen in practice: ten days.
+    /// Shortest timeout that is treated as never falling back to asynchronous replication: ten days.
     pub const TIMEOUT_LOSSLESS_MS: u64 = 10 * 24 * 3600 * 1000;
 
-    /// Whether nothing is acknowledged to a client before `wait_count` replicas have it.
+    /// Returns whether no commit is confirmed to a client before `wait_count` replicas have received it.
     #[must_use]
     pub fn lossless(&self) -> bool {
         self.enabled
@@ -450,7 +455,7 @@ impl SemiSyncSource {
     }
 }
 
-/// Answers of the queries that a user configured; `None` where not asked or not answered.
+/// Results of the user-configured queries. A field is `None` if its query was not run or gave no result.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Facts {
     /// `queries.clusterName`.
@@ -492,7 +497,7 @@ impl Facts {
     /// Name of the region query in [`Self::errors`].
     pub const REGION: &str = "queries.region";
 
-    /// Whether any of them has a part in who becomes the primary, or acknowledges.
+    /// Returns whether any result affects the choice of a new primary or of semi-sync replicas.
     #[must_use]
     pub fn decide(&self) -> bool {
         let placed = self.zone.is_some() || self.region.is_some();
@@ -500,5 +505,5 @@ impl Facts {
     }
 }
 
-/// The outcome of one look.
+/// The result of one probe.
 pub type Look = Result<Box<Observation>, Failure>;

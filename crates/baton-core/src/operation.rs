@@ -1,7 +1,7 @@
-//! What a person asks to be done to replication: what is due next for it, and when it is done.
+//! Plans and tracks a `MysqlOperation`: a one-time change to replication that a user requests.
 //!
-//! Goals, not scripts: what is due is worked out anew from what the servers show, so that anybody can go on with it at any
-//! point, and what is as it was asked for is done.
+//! An operation is a goal, not a script. Each pass derives the next action from the servers' current state, so any
+//! leader can resume the operation at any point. An operation whose goal already holds succeeds without an action.
 
 mod errant;
 mod goal;
@@ -23,128 +23,129 @@ use super::{
     topology::Topology,
 };
 
-/// Longest time for one, in milliseconds.
+/// Time limit of an operation, in milliseconds.
 const COURSE_MS: u64 = 120_000;
-/// The same while a switchover waits for it.
+/// Time limit of an operation that a switchover waits for, in milliseconds.
 const HURRY_MS: u64 = 15_000;
-/// Longest wait for something that keeps it from being begun, in milliseconds.
+/// Maximum wait for a precondition before an operation has started, in milliseconds.
 const PATIENCE_MS: u64 = 5000;
-/// Longest wait for the recovery to begin that makes a primary writable, in milliseconds.
+/// Maximum wait for the start of the recovery that makes the primary writable, in milliseconds.
 const OPENING_MS: u64 = 10_000;
-/// How long after an action it is judged, in milliseconds: threads that were started may stop a moment later.
+/// Delay before the result of an action is evaluated, in milliseconds. A replication thread may stop shortly after it
+/// was started.
 const SHOWS_MS: u64 = 1000;
-/// Failed actions, after which it is given up.
+/// Number of failed actions after which the operation fails.
 const FAILURES_MAX: u32 = 3;
-/// Steps that are told.
+/// Maximum number of steps that are reported.
 const STEPS_MAX: usize = 50;
 
-/// What is to be done.
+/// The requested change. "The server" is the server that the operation names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Task {
-    /// The server replicates from this one; `None`: from the primary.
+    /// Repoint the server to the given source, or to the primary if `None`.
     Relocate(Option<ServerAddr>),
-    /// All its replicas do.
+    /// Repoint all replicas of the server to the given source, or to the primary if `None`.
     RelocateReplicas(Option<ServerAddr>),
-    /// All its replicas but the most advanced one replicate from that.
+    /// Repoint the server's replicas to the most advanced one among them.
     Regroup,
-    /// The primary replicates from it too.
+    /// Make the primary replicate from the server, so that the two are co-primaries.
     MakeCoPrimary,
-    /// It replicates from nobody.
+    /// Remove the server's replication channel.
     Detach,
-    /// Its replication threads run.
+    /// Start the receiver and the applier.
     StartReplica,
-    /// They do not.
+    /// Stop the receiver and the applier.
     StopReplica,
-    /// Its receiver connects anew.
+    /// Restart the receiver.
     RestartReplica,
-    /// It refuses writes.
+    /// Make the server read-only.
     SetReadOnly,
-    /// The primary, which refuses writes, accepts them again.
+    /// Make the read-only primary writable again.
     SetWritable,
-    /// Commits on the primary wait for acknowledgements, or not.
+    /// Enable or disable source-side semi-sync.
     AwaitAcknowledgements(bool),
-    /// It acknowledges what it receives, or not.
+    /// Enable or disable replica-side semi-sync.
     Acknowledge(bool),
-    /// The transaction at which its applier stopped is left out.
+    /// Skip the transaction at which the applier stopped.
     SkipTransaction,
-    /// The primary gets empty transactions in place of those that this server alone has.
+    /// Commit an empty transaction on the primary for each errant GTID of the server.
     InjectEmpty,
-    /// It forgets the GTIDs of the transactions that it alone has, and all its binary logs.
+    /// Remove the errant GTIDs from the server's `gtid_executed`. This also deletes all its binary logs.
     ResetErrant,
-    /// Its binary logs before this one are removed.
+    /// Purge the binary logs before the given file.
     PurgeBinaryLogs(String),
-    /// It goes on in a new binary log: the next, or this one.
+    /// Rotate the binary log once, or until the given file is reached.
     FlushBinaryLogs(Option<String>),
-    /// It lags so many seconds behind on purpose.
+    /// Set the replication delay, in seconds.
     DelayReplication(u32),
 }
 
-/// What a person asks for.
+/// An operation that a user has requested.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation {
-    /// Name of the object.
+    /// Name of the `MysqlOperation`.
     pub name: String,
-    /// Its UID.
+    /// UID of the `MysqlOperation`.
     pub uid: String,
-    /// The server, and what is to be done to it; or why that cannot be read.
+    /// The server and the requested change, or the reason why the spec is invalid.
     pub wanted: Result<(ServerAddr, Task), String>,
-    /// Somebody has begun it.
+    /// Whether the status shows that the operation has been started, possibly by another leader.
     pub begun: bool,
-    /// When it was asked for, in milliseconds since 1970.
+    /// Time of the request, in Unix milliseconds.
     pub asked_ms: u64,
-    /// What was written down before a reset.
+    /// The state that was persisted before a GTID reset.
     pub kept: Option<Kept>,
 }
 
 impl Operation {
-    /// One that nobody has begun, and that no object tells of.
+    /// Creates an operation that has not started and has no `MysqlOperation` object behind it.
     #[must_use]
     pub fn new(name: String, uid: String, server: ServerAddr, task: Task) -> Self {
         Self { name, uid, wanted: Ok((server, task)), begun: false, asked_ms: 0, kept: None }
     }
 }
 
-/// How far it is.
+/// The phase of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// Under way.
+    /// In progress.
     Running,
-    /// Everything is as it was asked for.
+    /// The requested state holds.
     Succeeded,
-    /// It was begun, and came to nothing or to a part.
+    /// The operation started but did not complete. It may be partly done.
     Failed,
-    /// Nothing was done.
+    /// The operation was rejected before anything was changed.
     Refused,
 }
 
-/// What is told of an operation.
+/// The status of an operation, as it is written to its `MysqlOperation`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// Name of the object.
+    /// Name of the `MysqlOperation`.
     pub name: String,
-    /// Its UID.
+    /// UID of the `MysqlOperation`.
     pub uid: String,
-    /// How far it is.
+    /// Current phase.
     pub phase: Phase,
-    /// Why it waits, failed or was refused, or what is left.
+    /// The reason why the operation waits, failed or was refused, or a note on what remains undone.
     pub message: String,
-    /// What was done and is not written down yet, oldest first.
+    /// Executed steps that are not persisted yet, oldest first.
     pub steps: Vec<StepRecord>,
-    /// As [`Operation::kept`].
+    /// See [`Operation::kept`].
     pub kept: Option<Kept>,
 }
 
-/// Why a server cannot be made to replicate from the primary; `None`: it can.
+/// Returns the reason why a server cannot be repointed to the primary, or `None` if it can.
 #[must_use]
 pub fn unmovable(server: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<String> {
-    // No failover stands against a move towards the primary.
+    // The latest failover is not needed here, because it never forbids a move to the primary.
     match foresee(server, Task::Relocate(None), snapshot, policy, None) {
         Next::Do(_) | Next::Done(_) => None,
         Next::Wait(reason) | Next::Never(reason) => Some(reason),
     }
 }
 
-/// What would come first if somebody asked for this now. `last`: the newest failover.
+/// Returns the first step that the task would take if it were requested now. `last` is the latest failover.
 #[must_use]
 pub fn foresee(server: &ServerAddr, task: Task, snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Next {
     let answers = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
@@ -156,41 +157,41 @@ pub fn foresee(server: &ServerAddr, task: Task, snapshot: &Snapshot, policy: &Po
     let mut course = Course::new(Operation { asked_ms: u64::MAX, ..asked }, snapshot.at);
     let scene = Scene { snapshot, topology: &topology, policy, last, primary, server };
     match scene.next(task, &mut course).unwrap_or_else(|next| next) {
-        // What makes a primary writable is a recovery, and no action.
+        // The primary is made writable by a recovery, so there is no action to return.
         Next::Wait(_) if course.opening => Next::Do(Vec::new()),
         next => next,
     }
 }
 
-/// What comes next.
+/// The next step of an operation.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Next {
-    /// These actions, at most one for each server.
+    /// Execute these actions, at most one for each server.
     Do(Vec<Duty>),
-    /// Nothing, until something has passed.
+    /// Wait, for the given reason.
     Wait(String),
-    /// Everything is done, but for what is told.
+    /// The operation is complete. The text describes any part that was left out.
     Done(String),
-    /// It cannot be done.
+    /// The operation is impossible, for the given reason.
     Never(String),
 }
 
-/// One operation under way.
+/// The state of one running operation.
 #[derive(Debug, Clone)]
 pub struct Course {
     operation: Operation,
     since: Mono,
-    /// How long it may take, in milliseconds.
+    /// Time limit in milliseconds.
     limit_ms: u64,
-    /// Replicas that are to be moved, and the one that is to have the others.
+    /// The replicas to move. For `Regroup`, `leader` is the replica that becomes their source.
     wanted: Option<BTreeSet<ServerAddr>>,
     leader: Option<ServerAddr>,
     recorded: bool,
-    /// The last action has been done.
+    /// Whether an action has succeeded.
     acted: bool,
-    /// Looks that began earlier do not show what came of it.
+    /// Probes that began before this time may not show the result of the last action.
     shows_from: Mono,
-    /// When last judged, it waited for the primary to be made writable.
+    /// Whether the last pass was waiting for the primary to be made writable.
     opening: bool,
     flying: BTreeMap<ServerAddr, (Action, Mono)>,
     failures: u32,
@@ -198,12 +199,12 @@ pub struct Course {
     phase: Phase,
     message: String,
     steps: Vec<StepRecord>,
-    /// So many of them are written down.
+    /// Number of `steps` that are persisted.
     written: usize,
 }
 
 impl Course {
-    /// It is begun, or carried on, at `now`.
+    /// Starts or resumes an operation at `now`.
     #[must_use]
     pub fn new(operation: Operation, now: Mono) -> Self {
         Self {
@@ -226,13 +227,13 @@ impl Course {
         }
     }
 
-    /// The same for something that others wait for.
+    /// Starts an operation with the shorter time limit for one that a switchover waits for.
     #[must_use]
     pub fn hurried(operation: Operation, now: Mono) -> Self {
         Self { limit_ms: HURRY_MS, ..Self::new(operation, now) }
     }
 
-    /// What is told of it now.
+    /// Returns the current status.
     #[must_use]
     pub fn report(&self) -> Report {
         Report {
@@ -245,27 +246,27 @@ impl Course {
         }
     }
 
-    /// The primary that it wants to be made writable now.
+    /// Returns the primary if the operation currently requests a recovery that makes it writable.
     #[must_use]
     pub fn opens(&self, now: Mono) -> Option<&ServerAddr> {
         let wanted = self.operation.wanted.as_ref().ok().map(|(server, _)| server);
-        // While that cannot be begun nobody judges this.
+        // Check the time limit here too, because no pass evaluates the operation while that recovery cannot start.
         wanted.filter(|_| self.opening && self.recorded && now.since_ms(self.since) < OPENING_MS)
     }
 
-    /// It is about to do something that nobody has written down yet.
+    /// Returns whether the status must be persisted before the operation may go on with `due`.
     #[must_use]
     pub fn needs_record(&self, due: &[Duty]) -> bool {
         (self.opening || !due.is_empty()) && !self.recorded
     }
 
-    /// Nothing more will be done.
+    /// Returns whether the operation has ended.
     #[must_use]
     pub fn finished(&self) -> bool {
         self.phase != Phase::Running
     }
 
-    /// What is due now. `last`: the newest failover.
+    /// Evaluates the operation and returns the actions that are due. `last` is the latest failover.
     pub fn pass(
         &mut self,
         snapshot: &Snapshot,
@@ -282,7 +283,7 @@ impl Course {
         let looked_at = |from: Mono| answering().all(|seen| seen.began() >= from);
         let next = match self.operation.wanted.clone() {
             Err(problem) => Next::Never(problem),
-            // What was done by hand right before does not show in older looks.
+            // Older probes would miss a change that the user made just before the request.
             Ok(_) if !looked_at(self.since) => Next::Wait("not every server was looked at in time".to_owned()),
             Ok((server, task)) => {
                 let primary = snapshot.primary.as_ref();
@@ -308,19 +309,19 @@ impl Course {
         Vec::new()
     }
 
-    /// That this process carries it out is written down: it may act.
+    /// Notes that the status was persisted with this process as the executor, so that actions may start.
     pub fn record(&mut self) {
         if !self.recorded {
             (self.recorded, self.written) = (true, self.steps.len());
         }
     }
 
-    /// Nothing more is done until this is written down.
+    /// Sets the GTIDs to keep across a reset. No further action starts until they are persisted.
     fn keep(&mut self, kept: Kept) {
         (self.operation.begun, self.operation.kept, self.recorded) = (self.begun(), Some(kept), false);
     }
 
-    /// It is written down that somebody carries it out: a part of it may be done.
+    /// Returns whether the operation is persisted as started, and so may be partly done.
     #[must_use]
     pub fn begun(&self) -> bool {
         self.operation.begun || self.recorded
@@ -335,12 +336,12 @@ impl Course {
         (self.phase, self.message) = (phase, message);
     }
 
-    /// An action of [`Self::pass`] is under way.
+    /// Records the start of an action that [`Self::pass`] returned.
     pub fn started(&mut self, now: Mono, server: &ServerAddr, action: Action) {
         self.flying.insert(server.clone(), (action, now));
     }
 
-    /// An action ended.
+    /// Records the result of an action.
     pub fn acted(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         let Some((action, started)) = self.flying.remove(server) else { return };
         self.shows_from = now.plus_ms(SHOWS_MS);

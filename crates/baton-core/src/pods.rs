@@ -1,4 +1,5 @@
-//! Servers that are pods: one that is made anew has another IP address, and replicas go on asking for it at the old one.
+//! Tracks servers that run in pods. A recreated pod gets a new IP address, while its replicas keep connecting to the
+//! old one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,8 +16,11 @@ use super::{
     version::Flavor,
 };
 
-/// Where the server with this UUID is by now that was at `was`: in a pod that was made anew. `None`: it is nowhere else, or may be there
-/// still, and who shows its UUID is a copy. That is so while Kubernetes knows a pod with that address and nobody else was seen there.
+/// Returns the new pod address of the server with this UUID, which used to be at `was`.
+///
+/// Returns `None` unless exactly one pod shows the UUID. Also returns `None` if the server may still be at `was`,
+/// because the other pod could then be a clone with the same UUID. That is assumed while Kubernetes has a pod at `was`
+/// and no other server was seen there.
 #[must_use]
 pub fn moved<'a>(was: &ServerAddr, uuid: &str, snapshot: &Snapshot, policy: &'a Policy) -> Option<&'a ServerAddr> {
     let shown = |addr: &ServerAddr| Some(snapshot.servers.get(addr)?.answering()?.identity.uuid.as_str());
@@ -29,12 +33,13 @@ pub fn moved<'a>(was: &ServerAddr, uuid: &str, snapshot: &Snapshot, policy: &'a 
     there.next().is_none().then_some(now)
 }
 
-/// Whether the newest look at an address that was answered showed another server than the one with this UUID.
+/// Returns whether the latest successful probe of `addr` showed a server with a different UUID.
 fn taken(addr: &ServerAddr, uuid: &str, snapshot: &Snapshot) -> bool {
     snapshot.last(addr).is_some_and(|seen| seen.identity.uuid != uuid)
 }
 
-/// The server with this UUID as it was last seen, and where, if it is at one address alone and does not answer there.
+/// Returns the address and last observation of the server with this UUID, if it is known at exactly one address and
+/// does not respond there.
 fn away<'a>(uuid: &str, snapshot: &'a Snapshot) -> Option<(&'a ServerAddr, &'a Observation)> {
     let known = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state, state.last.as_ref()?)));
     let mut same = known.filter(|(_, _, seen)| seen.identity.uuid == uuid);
@@ -42,8 +47,10 @@ fn away<'a>(uuid: &str, snapshot: &'a Snapshot) -> Option<(&'a ServerAddr, &'a O
     (same.next().is_none() && state.answering().is_none()).then_some((addr, seen))
 }
 
-/// The same by the UUID that this process saw last at `was`; where it saw none, by that in the newest failover, `last`, or in the list of ackers,
-/// or as its replicas know it.
+/// Returns the new pod address of the server that used to be at `was`, looking up its UUID first.
+///
+/// The UUID is the one that this process last saw at `was`. If there is none, it comes from the latest failover
+/// (`last`), from the semi-sync membership, or from the replicas' channels.
 #[must_use]
 pub fn moved_away<'a, 'b>(
     was: &ServerAddr,
@@ -55,7 +62,7 @@ pub fn moved_away<'a, 'b>(
         return None;
     }
     if let Some((state, seen)) = snapshot.servers.get(was).and_then(|state| Some((state, state.last.as_ref()?))) {
-        // One that the owner never named was no pod, and MariaDB has nothing that nobody else can have.
+        // A server that was only discovered was not a pod. MariaDB has no UUID, and its `server_id` need not be unique.
         let sure = state.named && seen.identity.version.flavor == Flavor::MySql;
         return moved(was, &seen.identity.uuid, snapshot, policy).filter(|_| sure);
     }
@@ -63,13 +70,13 @@ pub fn moved_away<'a, 'b>(
     let told = channels.filter_map(|channel| Some((channel.source.as_ref()?, channel.source_uuid.as_ref()?)));
     let written = snapshot.ledger.uuids().chain(last);
     let known: BTreeSet<_> = told.chain(written).filter(|(addr, _)| *addr == was).map(|(_, uuid)| uuid).collect();
-    // An address may have been one server's and then another's.
+    // The address may have belonged to different servers over time, so require a single UUID.
     let uuid = known.first().filter(|_| known.len() == 1)?;
     moved(was, uuid, snapshot, policy)
 }
 
-/// Where servers are by now that are written down at other addresses as the primary or its ackers, by UUID. One that is away while another
-/// one has its address is where [`exchange`] has put it.
+/// Returns, by UUID, the current addresses of servers that the semi-sync membership lists under other addresses. An
+/// unresponsive server whose address another server has taken is at the address that [`exchange`] gave it.
 #[must_use]
 pub fn whereabouts(snapshot: &Snapshot, policy: &Policy) -> BTreeMap<String, ServerAddr> {
     let now = |(was, uuid): (&ServerAddr, &String)| {
@@ -79,8 +86,12 @@ pub fn whereabouts(snapshot: &Snapshot, policy: &Policy) -> BTreeMap<String, Ser
     snapshot.ledger.uuids().filter_map(now).collect()
 }
 
-/// By what the pod at `addr` is known when it is made anew: the UUID that it shows, or that is `written` down. `None` also where a copy shows the
-/// same. MariaDB has nothing that nobody else can have. `here`: it is there still; else another one may be by now.
+/// Returns `addr` with the UUID that identifies its pod after a recreation: the observed UUID, or the one in the
+/// `written` membership.
+///
+/// If `here` is true, the server is still at `addr` and the observed UUID takes precedence. Otherwise another server
+/// may have the address by now, and the persisted UUID takes precedence. Returns `None` if a clone shows the same UUID,
+/// and for MariaDB, which has no unique identifier.
 #[must_use]
 pub fn uuid(
     addr: &ServerAddr,
@@ -93,7 +104,7 @@ pub fn uuid(
     if seen.is_some_and(|seen| seen.identity.version.flavor != Flavor::MySql) {
         return None;
     }
-    // One that is being made anew just now is none of the owner's at this address any more.
+    // The address of a pod that is being recreated has already left the policy's servers.
     let named = snapshot.servers.get(addr).is_some_and(|state| state.named);
     let was_pod = named && !policy.servers.contains_key(addr) && policy.has_pods();
     let shown = seen.filter(|_| policy.is_pod(addr) || was_pod).map(|seen| &seen.identity.uuid);
@@ -104,8 +115,9 @@ pub fn uuid(
     (copies <= 1).then(|| (addr.clone(), uuid.clone()))
 }
 
-/// Where the server was before that a look at `now` shows, if another one was there until now: it is in a pod that was made anew. `None`
-/// also where it may be a copy. MariaDB has nothing that nobody else can have.
+/// Returns the previous address of a recreated pod, when the observation `seen` shows it at the address `now` that
+/// belonged to another server until then. Returns `None` if the server may be a clone, and for MariaDB, which has no
+/// unique identifier.
 #[must_use]
 pub fn came_from<'a>(
     now: &ServerAddr,
@@ -118,20 +130,20 @@ pub fn came_from<'a>(
         return None;
     }
     let (was, before) = away(uuid, snapshot)?;
-    // A copy has another host.
+    // A clone would have a different host name.
     let left = before.identity.hostname == *hostname || !policy.servers.contains_key(was);
     left.then_some(was)
 }
 
-/// What is known of the server at `was` goes on at `now`, where a look that ended `at` that moment found it. Whoever was known there gets
-/// what is left.
+/// Moves the state of the server at `was` to `now`, where a probe that ended at `at` found it. The state that was
+/// stored for `now` moves to the vacated address.
 pub fn exchange(snapshot: &mut Snapshot, was: &ServerAddr, now: &ServerAddr, at: Mono) {
     rename(&mut snapshot.servers, was, now);
     if let Some(state) = snapshot.servers.get_mut(now) {
-        // It was away, whether a look shows that or not.
+        // The pod was recreated, so count it as having been down even if no probe failed.
         state.mute_looks = state.mute_looks.max(1);
     }
-    // That look did not find the other one.
+    // That probe also shows that the displaced server is no longer at its address.
     let failure = Failure { at, kind: FailureKind::Silent, message: "another server has its address".to_owned() };
     snapshot.apply(was, Err(failure));
     if let Some(primary) = &mut snapshot.primary {
@@ -139,7 +151,8 @@ pub fn exchange(snapshot: &mut Snapshot, was: &ServerAddr, now: &ServerAddr, at:
     }
 }
 
-/// An address once the server at `was` is at `now`. Whoever was known there is there no more, and gets what is left.
+/// Maps an address after a server has moved from `was` to `now`. The two addresses are swapped, so the server that was
+/// known at `now` gets the vacated address.
 #[must_use]
 pub fn swapped(addr: &ServerAddr, was: &ServerAddr, now: &ServerAddr) -> ServerAddr {
     match () {
@@ -149,14 +162,17 @@ pub fn swapped(addr: &ServerAddr, was: &ServerAddr, now: &ServerAddr) -> ServerA
     }
 }
 
-/// The same of what is known by address.
+/// Swaps the keys `was` and `now` in a map keyed by address.
 pub fn rename<T>(known: &mut BTreeMap<ServerAddr, T>, was: &ServerAddr, now: &ServerAddr) {
     let before = std::mem::take(known).into_iter();
     known.extend(before.map(|(addr, value)| (swapped(&addr, was, now), value)));
 }
 
-/// Whether a channel of `replica` that is not connected names an IP address that its source, a pod which is at `source` now, has not.
-/// Names are people's, and lead to wherever it is. So may the address that a replica from outside was told.
+/// Returns whether a disconnected channel of `replica` points to an outdated IP address of its source pod, which is now
+/// at `source`.
+///
+/// Host names are excluded, because users configure them and they follow the pod. Replicas that are not pods are
+/// excluded too, because the address that they use may still lead to the source.
 #[must_use]
 pub fn misses(replica: &ServerAddr, channel: &Channel, source: &ServerAddr, policy: &Policy) -> bool {
     let ip = |addr: &ServerAddr| addr.host().parse::<IpAddr>().ok();
@@ -173,13 +189,13 @@ mod tests {
         version::Version,
     };
 
-    /// Kubernetes has pods with these addresses.
+    /// Returns a policy whose servers are pods with these addresses.
     fn of(pods: &[&str]) -> Policy {
         let pod = |name: &&str| (addr(name), ServerFacts { pod: true, ..ServerFacts::default() });
         Policy { servers: pods.iter().map(pod).collect(), ..policy() }
     }
 
-    /// `r1` is dead, and `new` shows its UUID.
+    /// `r1` is dead, and `new` has its UUID.
     #[test]
     fn a_pod_has_moved_if_nothing_is_left_of_it_where_it_was() {
         let mut cluster = Cluster::primary_and_replicas(1);
@@ -201,7 +217,7 @@ mod tests {
         assert_eq!(moved(&["p", "new", "copy"], &mut cluster), None, "either may be the copy");
     }
 
-    /// The UUID of `r1` is shown where `r2` was.
+    /// The UUID of `r1` appears at the address of `r2`.
     #[test]
     fn a_pod_is_known_again_where_another_one_was_unless_it_may_be_a_copy() {
         let came_from = |host: &str, pods: &[&str], answers: bool| {

@@ -1,6 +1,6 @@
-//! What the owner of a cluster wants, checked and with every default filled in.
+//! The spec of a cluster, validated and with all defaults applied.
 //!
-//! Made from a `MysqlCluster` by the Kubernetes shell; nothing in here can be invalid.
+//! The Kubernetes adapter builds a policy from a `MysqlCluster`. A policy is always valid.
 
 #[doc(hidden)]
 pub mod patterns;
@@ -12,40 +12,42 @@ use serde::{Deserialize, Serialize};
 
 use super::{hook::wanted::Wanted, id::ServerAddr, network::Network, observation::Identity, version::Version};
 
-/// Everything that a cluster's owner decided.
+/// The validated configuration of one cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Policy {
-    /// Alias people use; unique in the operator's scope.
+    /// Cluster alias, unique among the clusters that the operator manages.
     pub cluster_name: String,
-    /// Servers named by the owner or found as pods, with what is known of them.
+    /// Servers that the spec lists or that were selected as pods, with their metadata.
     pub servers: BTreeMap<ServerAddr, ServerFacts>,
-    /// How servers are found beyond those.
+    /// Settings for discovering further servers.
     pub discovery: Discovery,
-    /// Who may become primary.
+    /// Rules for choosing a new primary.
     pub promotion: Promotion,
-    /// How quickly silence counts.
+    /// Failure detection settings.
     pub detection: Detection,
-    /// What is done about failures.
+    /// Failover settings.
     pub failover: Failover,
-    /// The owner names an account for replicas; without it only who replicated before can be one again, or where a
-    /// replica shows its account.
+    /// Whether the Secret provides a replication account. Without one, a server can become a replica only if it has
+    /// replicated before, or if Baton can read the account from another replica.
     pub replication_account: bool,
-    /// Lossless semi-sync that Baton sets and keeps; `None`: as found.
+    /// The lossless semi-sync configuration that Baton manages. If `None`, Baton uses the servers' settings as it finds
+    /// them.
     pub semi_sync: Option<SemiSync>,
-    /// Replicas that stopped, follow the wrong server or accept writes are repaired.
+    /// Whether to repair replicas that are stopped, follow the wrong source or are writable.
     pub repair_replicas: bool,
-    /// No automatic action at all.
+    /// Whether all automatic actions are paused.
     pub paused: bool,
-    /// That all clusters are paused, with who did that and how it ends; `None`: they are not. This one is `paused` then, too.
+    /// If all clusters are paused, a message that says who paused them and how to resume. `paused` is then true as
+    /// well.
     pub all_paused: Option<String>,
-    /// Servers under maintenance: no automatic action concerns them.
+    /// Servers under maintenance, which no automatic action touches.
     pub maintenance: BTreeSet<ServerAddr>,
-    /// Servers that are being overwritten with the data of another one, as it is written down: but for fencing them,
-    /// no other action concerns them either.
+    /// Servers that the status lists as being rebuilt from another server's data. Fencing is the only other action that
+    /// touches them.
     pub rebuilding: BTreeSet<ServerAddr>,
-    /// What runs when something happens, in order.
+    /// The hooks, in the order of the spec.
     pub hooks: Vec<Wanted>,
-    /// Which replicas clients read from.
+    /// Settings for choosing the replicas that serve reads.
     pub reading: Reading,
     /// How Baton's connections check the servers' certificates.
     #[serde(default)]
@@ -67,7 +69,8 @@ pub enum Verification {
 }
 
 impl Policy {
-    /// Why nothing is done to a server, nor with it; `None`: nothing stands against it.
+    /// Returns the reason why a server is excluded from automatic actions: it is under maintenance or being rebuilt.
+    /// Returns `None` otherwise.
     #[must_use]
     pub fn rests(&self, addr: &ServerAddr) -> Option<&'static str> {
         match () {
@@ -77,26 +80,27 @@ impl Policy {
         }
     }
 
-    /// Whether Kubernetes has a pod with this address.
+    /// Returns whether one of the cluster's pods has this address.
     #[must_use]
     pub fn is_pod(&self, addr: &ServerAddr) -> bool {
         self.servers.get(addr).is_some_and(|facts| facts.pod)
     }
 
-    /// Whether any server is a pod of the owner's.
+    /// Returns whether any of the cluster's servers is a pod.
     #[must_use]
     pub fn has_pods(&self) -> bool {
         self.servers.values().any(|facts| facts.pod)
     }
 
-    /// Whether a primary whose commits wait is helped along: not where Baton only looks, unless it keeps semi-sync.
+    /// Returns whether Baton may act to release commits that wait for semi-sync ACKs on the primary. It may not in
+    /// `DetectOnly` mode, unless it manages semi-sync.
     #[must_use]
     pub fn tends_primary(&self) -> bool {
         self.failover.mode == Mode::Automatic || self.semi_sync.is_some()
     }
 }
 
-/// What is known of a server from outside it.
+/// Metadata about a server that comes from the spec or from Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ServerFacts {
     /// Failure domain.
@@ -105,27 +109,27 @@ pub struct ServerFacts {
     pub region: Option<String>,
     /// Labels, for promotion rules.
     pub labels: BTreeMap<String, String>,
-    /// Promotion rule set on the server itself; wins over the rules.
+    /// Promotion rule set for this server. It overrides `promotion.rules`.
     pub promotion: Option<PromotionRule>,
-    /// It is a pod: one that is made anew has another address.
+    /// Whether the server is a pod, whose address changes when it is recreated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pod: bool,
 }
 
-/// How servers beyond the named ones are found.
+/// Settings for discovering servers that the spec does not list.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Discovery {
-    /// Follow sources and replicas.
+    /// Whether to add the sources and replicas that members report.
     pub follow: bool,
-    /// Where a server's replicas are read.
+    /// The method for listing a server's replicas.
     pub from: DiscoverFrom,
-    /// Addresses (`host:port`) never to be followed.
+    /// Patterns for addresses (`host:port`) that discovery never adds.
     #[serde(with = "patterns")]
     pub ignore: Vec<Regex>,
     /// Networks that discovered servers must be in. Empty: any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub networks: Vec<Network>,
-    /// Port of replicas whose source does not tell.
+    /// Port to use for a replica whose source does not report one.
     pub port: u16,
 }
 
@@ -144,7 +148,7 @@ impl Discovery {
     }
 }
 
-/// Where a server's replicas are read.
+/// The method for listing a server's replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiscoverFrom {
     /// Dump threads of the process list.
@@ -153,22 +157,22 @@ pub enum DiscoverFrom {
     ReplicaHosts,
 }
 
-/// Who may become primary, best first.
+/// A server's eligibility for promotion, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PromotionRule {
-    /// Before all others.
+    /// Preferred over all other servers.
     Must,
-    /// Rather than others.
+    /// Preferred over neutral servers.
     Prefer,
-    /// No opinion.
+    /// No preference.
     Neutral,
-    /// Only when nobody better is there.
+    /// Promoted only if no better server is available.
     PreferNot,
-    /// Never.
+    /// Never promoted.
     MustNot,
 }
 
-/// Which servers a promotion rule is about; all given parts must match.
+/// Selects the servers that a promotion rule applies to. All fields that are set must match.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct RuleMatch {
     /// Host pattern.
@@ -181,14 +185,14 @@ pub struct RuleMatch {
     pub zone: Option<String>,
     /// Region.
     pub region: Option<String>,
-    /// Labels, all of them.
+    /// Labels that the server must all have.
     pub labels: BTreeMap<String, String>,
     /// `server_uuid`.
     pub server_uuid: Option<String>,
 }
 
 impl RuleMatch {
-    /// Whether this rule is about the server.
+    /// Returns whether the rule applies to the server.
     #[must_use]
     pub fn matches(&self, addr: &ServerAddr, facts: &ServerFacts, identity: Option<&Identity>) -> bool {
         let same = |want: &Option<String>, have: Option<&String>| want.as_ref().is_none_or(|want| have == Some(want));
@@ -209,78 +213,78 @@ fn has_name(pattern: &Regex, addr: &ServerAddr, identity: Option<&Identity>) -> 
     names.any(|name| pattern.is_match(name.host()) || pattern.is_match(&name.to_string()))
 }
 
-/// How far from the lost primary a new one may be.
+/// Limits the location of a new primary relative to the failed one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Within {
-    /// Anywhere.
+    /// No limit.
     Anywhere,
-    /// In its region.
+    /// In the failed primary's region.
     Region,
-    /// In its zone.
+    /// In the failed primary's zone.
     Zone,
 }
 
-/// What to do when the chosen server has received but not applied everything.
+/// The policy for a chosen server that has unapplied transactions in its relay log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RelayLog {
-    /// Wait until it is applied.
+    /// Wait until the relay log is applied.
     Wait,
     /// Refuse the promotion.
     Refuse,
 }
 
-/// Who may become primary.
+/// Rules for choosing a new primary.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Promotion {
-    /// Of single servers, for a while; they win over all others but `MustNot`.
+    /// Temporary rules for individual servers. They override every other rule except `MustNot`.
     pub registered: BTreeMap<ServerAddr, PromotionRule>,
-    /// First match wins.
+    /// The rules of the spec. The first match wins.
     pub rules: Vec<(RuleMatch, PromotionRule)>,
-    /// Distance from the lost primary.
+    /// Allowed location relative to the failed primary.
     pub within: Within,
     /// Candidates at or above this lag are refused, in seconds.
     pub max_lag_s: Option<f64>,
-    /// Unapplied relay logs.
+    /// The policy for unapplied relay logs.
     pub relay_log: RelayLog,
 }
 
-/// How quickly silence counts.
+/// A preset for the speed of failure detection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Tier {
-    /// Looks every 100 ms, heartbeat 0.1 s.
+    /// Probes every 100 ms, with a 0.1 s heartbeat.
     Fast,
-    /// Looks every 500 ms at the primary, heartbeat 0.5 s.
+    /// Probes the primary every 500 ms, with a 0.5 s heartbeat.
     Standard,
-    /// Looks every second, heartbeat 2 s.
+    /// Probes every second, with a 2 s heartbeat.
     Relaxed,
 }
 
-/// Detection, with its figures worked out.
+/// Failure detection settings, with the timings of the tier filled in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detection {
-    /// The tier the figures come from.
+    /// The tier that the timings come from.
     pub tier: Tier,
-    /// Time between looks at the primary, in milliseconds.
+    /// Interval between probes of the primary, in milliseconds.
     pub primary_interval_ms: u64,
-    /// Time between looks at any other server, in milliseconds.
+    /// Interval between probes of any other server, in milliseconds.
     pub interval_ms: u64,
-    /// A look that takes longer counts as silence, in milliseconds.
+    /// Probe timeout in milliseconds.
     pub answer_ms: u64,
-    /// Heartbeat interval wanted on replicas, in milliseconds.
+    /// Desired heartbeat interval on replicas, in milliseconds.
     pub heartbeat_ms: u64,
-    /// Replication settings are enforced, not only reported.
+    /// Whether Baton corrects the replication settings instead of only reporting them.
     pub enforce: bool,
-    /// Commits that hang for so long make a stall, in milliseconds.
+    /// Time for which commits must hang before a stalled primary is failed over, in milliseconds.
     pub stall_ms: u64,
-    /// Baton commits something on the primary itself, so that a stall shows without clients.
+    /// Whether Baton commits a canary write on the primary, so that a stall is detected without client writes.
     pub write_canary: bool,
 }
 
 impl Detection {
-    /// [`Detection::stall_ms`] where the owner does not say.
+    /// Default of [`Detection::stall_ms`].
     pub const STALL_MS: u64 = 5000;
 
-    /// The figures of a tier.
+    /// Returns the settings of a tier. `heartbeat_ms` overrides the tier's heartbeat interval.
     #[must_use]
     pub fn of(tier: Tier, heartbeat_ms: Option<u64>, enforce: bool) -> Self {
         let (primary_interval_ms, interval_ms, answer_ms, heartbeat_default_ms) = match tier {
@@ -301,8 +305,9 @@ impl Detection {
         }
     }
 
-    /// How long a replica with this heartbeat interval must have heard nothing before its silence
-    /// counts, in milliseconds: half a heartbeat may be late, plus what a busy machine costs.
+    /// Returns how long a replica with this heartbeat interval must receive nothing before its source counts as silent,
+    /// in milliseconds. This allows for a heartbeat that is half an interval late, plus a grace period for a busy
+    /// machine.
     #[must_use]
     pub fn silence_ms(&self, heartbeat_interval_ms: u64) -> u64 {
         let grace = match self.tier {
@@ -313,17 +318,17 @@ impl Detection {
     }
 }
 
-/// What an acknowledged transaction is to survive.
+/// The required durability of a confirmed commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SemiSync {
-    /// Replicas that have it.
+    /// Number of replicas that must have the commit.
     pub acks: u32,
-    /// Zones that have it, the primary's included; 1: any.
+    /// Number of zones that must have the commit, including the primary's. 1 means no zone requirement.
     pub zones: u32,
 }
 
 impl SemiSync {
-    /// As much of it as a server can: old ones wait for one acknowledgement at most.
+    /// Limits the requirement to what a server version supports. MySQL before 5.7.3 and MariaDB wait for only one ACK.
     #[must_use]
     pub fn on(self, server: Version) -> Self {
         let acks = if server.has_semi_sync_count() { self.acks } else { 1 };
@@ -331,12 +336,13 @@ impl SemiSync {
     }
 }
 
-/// What the owner wants of the replicas that clients read from.
+/// Settings for choosing the replicas that serve reads.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Reading {
-    /// Those that lag more are left out, in seconds; `None`: any lag will do, unless it is intended.
+    /// Replicas with more lag than this are excluded, in seconds. `None` allows any lag. Delayed replicas are always
+    /// excluded.
     pub max_lag_s: Option<f64>,
-    /// So many are kept, whatever their lag.
+    /// Minimum number of replicas to keep, regardless of their lag.
     pub min: usize,
 }
 
@@ -346,62 +352,62 @@ impl Default for Reading {
     }
 }
 
-/// Whether Baton acts.
+/// The choice between acting on a failure and only reporting it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Mode {
-    /// Acts.
+    /// Baton acts automatically.
     Automatic,
-    /// Says what it would do.
+    /// Baton only reports what it would do.
     DetectOnly,
 }
 
-/// What happens with a failover that may lose acknowledged transactions.
+/// The policy for a failover that may lose confirmed commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DataLoss {
-    /// It is refused.
+    /// Refuse the failover.
     Refuse,
-    /// It is done and the loss recorded.
+    /// Fail over and record the loss.
     Accept,
 }
 
-/// What happens to the old primary.
+/// The handling of the old primary after a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OldPrimary {
-    /// Fenced, then made a replica when it has no transactions of its own.
+    /// Fence it, and make it a replica if it has no errant transactions.
     Rejoin,
-    /// Fenced.
+    /// Only fence it.
     Fence,
-    /// Left alone.
+    /// Leave it alone.
     Leave,
 }
 
-/// What is done about failures.
+/// Failover settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failover {
-    /// For the primary.
+    /// Mode for a dead primary.
     pub mode: Mode,
-    /// For intermediate primaries.
+    /// Mode for a failed intermediate primary.
     pub intermediate: Mode,
-    /// For a primary that answers and cannot commit.
+    /// Mode for a primary that responds but cannot commit.
     pub stalled: Mode,
-    /// A Job carries it out, rather than the operator.
+    /// Whether a Kubernetes Job executes the failover instead of the operator.
     pub by_job: bool,
-    /// Owner's choice; `None`: refuse under semi-sync, accept otherwise.
+    /// The policy for possible data loss. `None` means refuse with semi-sync and accept without it.
     pub data_loss: Option<DataLoss>,
-    /// For a primary that refuses writes: it is to accept them again.
+    /// Mode for a read-only primary. `Automatic` makes it writable again.
     pub read_only: Mode,
-    /// No second automatic failover within this time, in milliseconds.
+    /// Cooldown after a failover, during which another automatic failover is blocked, in milliseconds.
     pub block_ms: u64,
-    /// Clusters with a higher one are recovered first.
+    /// Recovery priority. Clusters with a higher value are recovered first.
     pub priority: u32,
-    /// Replicas that cannot follow the new primary are detached.
+    /// Whether to detach replicas that cannot follow the new primary.
     pub detach_lost: bool,
-    /// The old primary.
+    /// The handling of the old primary.
     pub old_primary: OldPrimary,
-    /// One with transactions of its own is overwritten once they are saved.
+    /// Whether to rebuild an old primary with errant transactions after they have been exported.
     pub rebuild: bool,
-    /// Longest time that this may take, in milliseconds.
+    /// Time limit of a rebuild, in milliseconds.
     pub rebuild_timeout_ms: u64,
-    /// Finished records kept.
+    /// Number of finished recovery records to keep.
     pub keep_records: u32,
 }

@@ -1,37 +1,37 @@
-//! What would happen if one server died now, as people and their programs are told it.
+//! The what-if prediction for the death of one server, as it is reported to users and API clients.
 
 use serde::{Deserialize, Serialize};
 
 use super::{hook::Event, id::ServerAddr, recovery::CandidateRecord, status::Role};
 
-/// What Baton does by itself.
+/// The automatic action that Baton would take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Deed {
-    /// It puts another server in the dead one's place.
+    /// Promote another server in place of the dead one.
     FailsOver,
-    /// It gives the dead one's replicas another source.
+    /// Repoint the dead server's replicas to another source.
     MovesReplicas,
-    /// Nothing.
+    /// No action.
     Nothing,
 }
 
-/// An analysis that would be made.
+/// A predicted diagnosis.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Baton's name for it.
+    /// Baton's analysis code.
     pub code: String,
-    /// The server it is about.
+    /// The affected server.
     pub server: ServerAddr,
-    /// What it means.
+    /// Description of the problem.
     pub message: String,
 }
 
-/// What becomes of another server.
+/// The predicted outcome for another server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fate {
     /// The server.
     pub server: ServerAddr,
-    /// That, as the rest of a sentence.
+    /// The outcome, as the rest of a sentence that starts with the server's name.
     pub fate: String,
 }
 
@@ -39,57 +39,57 @@ pub struct Fate {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Called {
-    /// Its name.
+    /// Hook name.
     pub hook: String,
-    /// What for.
+    /// The event that would trigger the hook.
     pub on: Event,
-    /// Its failure would refuse all of it.
+    /// Whether a failure of the hook would abort the recovery.
     pub may_refuse: bool,
 }
 
-/// What would happen if the process of one server ended now.
+/// The predicted consequences if the process of one server ended now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Prognosis {
-    /// The server.
+    /// The server that is assumed to die.
     pub server: ServerAddr,
-    /// Its part in the cluster.
+    /// The server's role in the cluster.
     pub role: Role,
-    /// What Baton would do.
+    /// The action that Baton would take.
     pub does: Deed,
-    /// Why, or why not, as one word.
+    /// One-word reason for the action, or for taking none.
     pub reason: String,
-    /// The same as a sentence.
+    /// The reason as a sentence.
     pub message: String,
-    /// Who would become the primary.
+    /// The server that would be promoted.
     pub would_promote: Option<ServerAddr>,
-    /// Which writes might be lost, as a sentence.
+    /// A sentence that describes which writes might be lost.
     pub lost: Option<String>,
-    /// What would be found wrong that is not now.
+    /// The diagnoses that the death would add.
     pub analyses: Vec<Finding>,
-    /// Everybody who could take its place, with the decision.
+    /// All candidates for the server's place, each with its verdict.
     pub candidates: Vec<CandidateRecord>,
-    /// What would become of the servers that replicate from it.
+    /// The predicted outcome for each of the server's replicas.
     pub replicas: Vec<Fate>,
     /// Hooks that would run if all goes well, in order.
     pub hooks: Vec<Called>,
-    /// What would lead clients to the new primary.
+    /// The routing changes that would direct clients to the new primary.
     pub clients: Vec<String>,
-    /// What else there is to know.
+    /// Additional remarks.
     pub notes: Vec<String>,
 }
 
-/// What one replica of the operator tells, and who that is.
+/// A response, together with the identity of the operator replica that gave it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Told<T> {
-    /// Its pod.
+    /// Pod name of the operator replica.
     pub operator: String,
-    /// Its version.
+    /// Version of the operator replica.
     pub version: String,
-    /// It leads: what it tells of it would do itself.
+    /// Whether this replica is the leader, and so would itself take the predicted action.
     pub leads: bool,
-    /// What it tells.
+    /// The response.
     #[serde(flatten)]
     pub what: T,
 }

@@ -1,10 +1,15 @@
-//! Servers that have transactions which the primary lacks: which, and whether anybody can have been told that
-//! they are committed (safety.md, "The old primary").
+//! Finds servers with errant transactions, and judges whether those transactions may have been confirmed to a client
+//! (safety.md, "The old primary").
 //!
-//! An old primary's are provably unacknowledged when the record of the failover that replaced it shows that
-//! every acknowledgement needed replicas (lossless semi-sync), that enough of those were stopped before the
-//! new primary was chosen (R >= N - W + 1), and that nothing acknowledged was missing then. What a client
-//! wrote to a server itself, past its primary, was acknowledged to that client.
+//! An old primary's errant transactions were provably never confirmed if the record of the failover that replaced it
+//! shows all of the following:
+//!
+//! - Every commit waited for ACKs (lossless semi-sync).
+//! - Enough semi-sync replicas were stopped before the new primary was chosen: R >= N - W + 1, with R stopped out of N,
+//!   and W ACKs per commit.
+//! - The new primary lacked no confirmed commit.
+//!
+//! Transactions that a client wrote directly to a replica were confirmed to that client.
 
 use std::collections::BTreeSet;
 
@@ -21,11 +26,11 @@ use super::{
     version::Flavor,
 };
 
-/// What a server that others can reach has alone must be the same for so long before it is shown and saved, in
-/// milliseconds: a set that grows would be written again and again.
+/// Time for which the errant set of a replica without `super_read_only` must be unchanged before it is reported and
+/// exported, in milliseconds. A growing set would cause repeated status writes and exports.
 const STEADY_MS: u64 = 30_000;
 
-/// All servers in quarantine, by address. `last`: the newest failover.
+/// Returns all quarantined servers, ordered by address. `last` is the latest failover.
 #[must_use]
 pub fn find(snapshot: &Snapshot, analyses: &[Analysis], last: Option<&Recovery>) -> Vec<Quarantined> {
     let Some((primary, own)) = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get_key_value(addr)) else {
@@ -43,8 +48,8 @@ pub fn find(snapshot: &Snapshot, analyses: &[Analysis], last: Option<&Recovery>)
     snapshot.servers.iter().filter_map(judge).collect()
 }
 
-/// Servers of which nobody knows yet whether they are to be in quarantine: they were not compared with the primary
-/// since this process looks at them.
+/// Returns the servers whose quarantine state is still unknown, because this process has not compared them with the
+/// primary yet.
 #[must_use]
 pub fn unjudged(snapshot: &Snapshot) -> BTreeSet<ServerAddr> {
     let others = snapshot.servers.iter().filter(|(addr, _)| snapshot.primary.as_ref() != Some(*addr));
@@ -59,11 +64,12 @@ fn quarantined(
 ) -> Option<Quarantined> {
     let seen = state.last.as_ref()?;
     let proved = state.answering().zip(primary.answering()).and_then(|(seen, primary)| extra(seen, primary));
-    // It is back, and had more than it had shown before it died: the next look at the primary tells what.
+    // The old primary may be back with more transactions than it showed before it died. Its errant set is then known
+    // only after the next probe of the primary.
     let unproved = proved.is_none() && replaced.is_some() && grew(seen, primary.last.as_ref(), &state.errant);
     let all = proved.unwrap_or_else(|| state.errant.clone());
     let upstream = primary.last.as_ref().map(|seen| seen.originated(&all)).unwrap_or_default();
-    // A replica may show what the primary is still waiting to commit.
+    // A replica may have applied a transaction that the primary is still waiting to commit.
     let found = if replaced.is_some() { all } else { all.subtract(&upstream) };
     if found.is_empty() {
         return None;
@@ -85,8 +91,8 @@ fn quarantined(
     })
 }
 
-/// Whether a server has transactions beyond those of the primary and those that were found on it. MariaDB's positions do
-/// not tell.
+/// Returns whether a server has transactions that are neither on the primary nor in its known `errant` set. Always
+/// false on MariaDB, whose positions cannot show this.
 fn grew(seen: &Observation, primary: Option<&Observation>, errant: &GtidSet) -> bool {
     let more = |primary: &Observation| !seen.executed.subtract(&primary.executed).subtract(errant).is_empty();
     seen.identity.version.flavor == Flavor::MySql && primary.is_some_and(more)
@@ -99,14 +105,16 @@ const ERRANT: &str = "they were written to this server itself: whoever did was t
 const REIGNED: &str = "it was the primary once, or was to become it, and no record that is left tells of them: clients \
                        may have been told that they are committed";
 
-/// Whether the primary has transactions that began on a server.
+/// Returns whether the primary has transactions that originate on the server, which suggests that the server was once
+/// the primary.
 #[must_use]
 pub fn reigned(seen: &Observation, primary: Option<&Observation>) -> bool {
     let began = |set: &GtidSet| !set.of_source(&seen.identity.uuid).is_empty();
     primary.is_some_and(|primary| began(&primary.executed) || began(&primary.written))
 }
 
-/// Why clients may have been told that what only the old primary has is committed; `None`: they were not.
+/// Returns the reason why the old primary's errant transactions may have been confirmed to clients, or `None` if they
+/// provably were not.
 fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
     match () {
         () if record.wait_count == 0 || !record.lossless => Some(
@@ -123,7 +131,8 @@ fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
     }
 }
 
-/// Whether the steps of the record show that R >= N - W + 1 of those who could acknowledge were stopped.
+/// Returns whether the record's steps show that enough semi-sync replicas were stopped to fence the old primary: R >= N
+/// - W + 1, with R stopped out of N, and W ACKs per commit.
 fn stopped_enough(record: &Recovery) -> bool {
     let durability = record.durability();
     let stop = Action::StopReceiver.name();

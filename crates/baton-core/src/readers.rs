@@ -1,4 +1,5 @@
-//! Which replicas reading clients are sent to. A replica that lags at the limit, or misses one look, does not come and go.
+//! Chooses the replicas that serve reads. Hysteresis keeps a replica from flapping when its lag is near the limit or
+//! when it misses one probe.
 
 use std::collections::BTreeSet;
 
@@ -11,23 +12,24 @@ use super::{
     topology::Topology,
 };
 
-/// One that was left out comes back when it lags no more than this part of the limit.
+/// Fraction of the lag limit that an excluded replica must get back to before it is included again.
 const BACK: f64 = 0.5;
-/// One that does not answer is kept for so long, in milliseconds, unless nobody listens there.
+/// Time for which an unresponsive replica stays included, in milliseconds. A replica that refuses connections is
+/// excluded at once.
 const SILENT_MS: u64 = 3000;
 
-/// What the choice is made from.
+/// The inputs for choosing read replicas.
 #[derive(Debug, Clone, Copy)]
 pub struct Scene<'a> {
-    /// What is known of the servers.
+    /// The latest probe results.
     pub snapshot: &'a Snapshot,
-    /// Who replicates from whom.
+    /// The replication topology.
     pub topology: &'a Topology,
-    /// The owner's wishes.
+    /// The cluster's validated spec.
     pub policy: &'a Policy,
-    /// Servers with transactions of their own.
+    /// Servers with errant transactions.
     pub quarantined: &'a [Quarantined],
-    /// A recovery is under way: receivers are stopped for it, and replicas cannot tell their lag.
+    /// Whether a recovery is running. It stops receivers, so replicas cannot report their lag.
     pub moving: bool,
 }
 
@@ -42,15 +44,18 @@ impl Scene<'_> {
         self.snapshot.servers.iter().filter(|(addr, _)| !self.excluded(addr))
     }
 
-    /// Whether replicas can be expected to tell how far they are behind.
+    /// Returns whether replicas can be expected to report their lag: the primary responds and no recovery is running.
     fn tells_lag(&self) -> bool {
         let primary = self.snapshot.primary.as_ref().and_then(|addr| self.snapshot.servers.get(addr));
         !self.moving && primary.is_some_and(|state| state.answering().is_some())
     }
 }
 
-/// The replicas that clients may read from. `before`: those of the last time; they stay when no replica answers, for
-/// clients may see more than Baton does. `None`: not every server was looked at yet.
+/// Returns the replicas that clients may read from.
+///
+/// `before` is the previous result. It is kept if no replica responds, because clients may still reach servers that
+/// Baton cannot. Returns `None` if there is no previous result and either some server has not been probed yet or no
+/// replica responds.
 #[must_use]
 pub fn readers(scene: &Scene<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
     if !scene.replicas().any(|(_, state)| state.answering().is_some()) {
@@ -65,7 +70,7 @@ pub fn readers(scene: &Scene<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Opti
     for (addr, state) in scene.replicas() {
         let was = before.is_some_and(|before| before.contains(addr));
         let Some(seen) = present(scene.snapshot, state, was) else { continue };
-        // One that is late on purpose.
+        // Never read from a delayed replica.
         if seen.channels.iter().any(|channel| channel.delay_s > 0) {
             continue;
         }
@@ -82,7 +87,8 @@ pub fn readers(scene: &Scene<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Opti
     Some(found)
 }
 
-/// What was last seen of a server that clients can talk to, as far as is known.
+/// Returns the last observation of a server that clients can probably reach. `was` is whether the server currently
+/// serves reads.
 fn present<'a>(snapshot: &Snapshot, state: &'a ServerState, was: bool) -> Option<&'a Observation> {
     let seen = match state.reach() {
         Reach::Answering(seen) => Some(seen),
@@ -95,8 +101,8 @@ fn present<'a>(snapshot: &Snapshot, state: &'a ServerState, was: bool) -> Option
     seen.filter(|seen| !seen.settings.offline_mode)
 }
 
-/// How far a replica is behind: by the owner's query, else by what the server says. `None`: it cannot tell, as when it
-/// does not replicate.
+/// Returns a replica's lag in seconds: the result of `promotion.lagQuery` if there is one, otherwise
+/// `Seconds_Behind_Source`. Returns `None` if the server reports no lag, for example because replication is stopped.
 #[expect(clippy::cast_precision_loss, reason = "a lag beyond 2^53 s is one")]
 fn lag_s(seen: &Observation) -> Option<f64> {
     let told = seen.channels.iter().map(|channel| channel.seconds_behind.map(|lag| lag as f64));
@@ -114,7 +120,7 @@ mod tests {
         testing::snapshot::{Cluster, addr, policy},
     };
 
-    /// Who is read from, by name, when `before` were.
+    /// Returns the names of the read replicas, given the previous set `before`.
     fn read(cluster: &mut Cluster, policy: &Policy, before: &[&str]) -> Vec<String> {
         let snapshot = cluster.look();
         let (before, topology) = (before.iter().map(|name| addr(name)).collect(), Topology::of(&snapshot));
@@ -228,7 +234,7 @@ mod tests {
         assert_eq!(readers(&scene, Some(&[addr("r1"), addr("r2")].into())), Some([addr("r1")].into()));
     }
 
-    /// A process that has just begun must not lead everybody away.
+    /// An operator that has just started must not remove all replicas from the read endpoints.
     #[test]
     fn nobody_can_say_before_every_server_was_looked_at() {
         let mut cluster = Cluster::primary_and_replicas(2);

@@ -1,7 +1,8 @@
-//! "What would happen if the primary died now": the election held on what is known at this moment.
+//! Predicts the failover that would happen if the primary died now, by running the candidate selection on the current
+//! snapshot.
 //!
-//! Always worked out, so that people see before the failure what Baton would do in it and what would
-//! be lost (I11).
+//! The prediction is always computed, so that users can see before a failure what Baton would do and what would be lost
+//! (I11).
 
 mod risks;
 
@@ -21,23 +22,23 @@ use super::{
     snapshot::{ServerState, Snapshot},
 };
 
-/// A replica that is further behind has a backlog, not only something on its way, in seconds.
+/// Lag from which a replica counts as having a backlog, not just transactions in transit, in seconds.
 const LAG_S: u64 = 10;
-/// [`Readiness::reason`] where a failover would wait for replicas that are away.
+/// [`Readiness::reason`] if a failover would have to wait for missing semi-sync replicas.
 const TOO_FEW: &str = "TooFewAckers";
 
-/// Whether a failover would succeed now, and how.
+/// The predicted result of a failover that starts now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Readiness {
-    /// It would.
+    /// Whether the failover would succeed.
     pub ready: bool,
-    /// One word for machines, as Kubernetes condition reasons are.
+    /// Machine-readable reason, as in a Kubernetes condition.
     pub reason: &'static str,
-    /// One sentence for people.
+    /// Human-readable explanation.
     pub message: String,
-    /// Who would be promoted.
+    /// The server that would be promoted.
     pub would_promote: Option<ServerAddr>,
-    /// Every candidate with its reason.
+    /// Every candidate, with its verdict and reason.
     pub candidates: Vec<CandidateRecord>,
 }
 
@@ -46,13 +47,14 @@ impl Readiness {
         Self { ready: false, reason, message, would_promote: None, candidates }
     }
 
-    /// The same where no record of a failover can be created, for this reason.
+    /// Returns the readiness for the case that no failover record can be created, for the given reason.
     #[must_use]
     pub fn barred(self, reason: &str) -> Self {
         if self.begins() { Self::no("RecordForbidden", reason.to_owned(), self.candidates) } else { self }
     }
 
-    /// The same where a hook that is never run refuses every failover.
+    /// Returns the readiness after considering hooks. A mandatory `PreFailover` hook that can never run vetoes every
+    /// failover.
     #[must_use]
     pub fn refused_by(self, hooks: &[Wanted]) -> Self {
         let refuses = |hook: &&Wanted| hook.on.contains(&Event::PreFailover) && hook.gates(Event::PreFailover);
@@ -61,7 +63,7 @@ impl Readiness {
         Self::no("HookRefuses", format!("hook {name} refuses every failover: {reason}"), self.candidates)
     }
 
-    /// Whether one would begin: it may have to wait before anybody is promoted.
+    /// Returns whether a failover would start. It might still have to wait before a server is promoted.
     #[must_use]
     pub fn begins(&self) -> bool {
         self.ready || self.reason == TOO_FEW || risks::REASONS.contains(&self.reason)
@@ -73,26 +75,28 @@ impl Readiness {
         [TOO_FEW, risks::LOCKED].contains(&self.reason)
     }
 
-    /// What would be lost by that, as a sentence; `None`: it would not succeed.
+    /// Returns the part of the message that describes what would be lost, or `None` if the failover would not succeed.
     #[must_use]
     pub fn lost(&self) -> Option<&str> {
         self.message.split_once("; ").map(|(_, lost)| lost).filter(|_| self.ready)
     }
 
-    /// Whether the owner, or the block period, holds one back.
+    /// Returns whether the user's settings or the cooldown block an automatic failover.
     #[must_use]
     pub fn held_back(&self) -> bool {
         self.unwanted() || self.reason == "Blocked"
     }
 
-    /// Whether it is the owner who wants no automatic failover now.
+    /// Returns whether the user has disabled automatic failover, by a pause, `DetectOnly` or maintenance of the
+    /// primary.
     #[must_use]
     pub fn unwanted(&self) -> bool {
         matches!(self.reason, "Paused" | "DetectOnly" | "Maintenance")
     }
 }
 
-/// Holds the election on the snapshot. `blocked`: why an automatic failover is held back, if it is.
+/// Predicts a failover from the snapshot. `blocked` is the reason why a cooldown blocks automatic failover, if one
+/// does.
 #[must_use]
 pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy, blocked: Option<&str>) -> Readiness {
     let Some(primary) = primary else {
@@ -124,7 +128,7 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     let mut candidates = decision.candidates;
     for record in &mut candidates {
         if let Some(seen) = replicas.get(&record.server).filter(|_| record.verdict != Verdict::Excluded) {
-            // What is left to apply is another number with every look.
+            // Show only the promotion rule, because the number of unapplied transactions changes with every probe.
             record.reason = format!("rule {:?}", candidate::rule_of(&record.server, seen, policy));
         }
     }
@@ -154,7 +158,8 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
             let message = unfenced(durability.fence_needs(), vouch.len(), &lost);
             Readiness::no("CannotFence", message, candidates)
         }
-        // It is failing now, and what was looked at before it did says little: the recovery finds out.
+        // The primary is failing right now, so probes from before the failure are not conclusive. The recovery will
+        // determine the loss.
         Err(NoCandidate::KnownLoss(_)) if !answers => ready(&durability, None, candidates),
         Err(NoCandidate::KnownLoss(_)) => {
             let message = "transactions of the primary are on no replica that can be promoted";
@@ -186,8 +191,8 @@ fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Rea
     ready
 }
 
-/// Why commits on the chosen server would wait for ever; `None`: enough others can acknowledge, or nobody has to. The same as a
-/// recovery asks once it has chosen.
+/// Returns the reason why commits on the chosen server would wait forever for ACKs. Returns `None` if enough other
+/// replicas can send ACKs or if none are needed. A recovery makes the same check after choosing.
 fn too_few(
     chosen: &Chosen,
     snapshot: &Snapshot,
@@ -228,7 +233,8 @@ fn too_few(
     })
 }
 
-/// Why the primary could not be fenced: `have` of the `need` ackers answer, besides those that lost data.
+/// Formats the message for a primary that could not be fenced. `need` semi-sync replicas must respond and `have` do,
+/// not counting those that `lost` data.
 fn unfenced(need: u32, have: usize, lost: &[&ServerAddr]) -> String {
     let message = format!("the primary could not be fenced: {need} ackers must answer, {have} replicas do");
     if lost.is_empty() {
@@ -238,7 +244,8 @@ fn unfenced(need: u32, have: usize, lost: &[&ServerAddr]) -> String {
     format!("{message}; not counted: {}, which lost data that no other replica is known to have", lost.join(", "))
 }
 
-/// The direct replicas of a server that answer, as they will be when they have what is on its way to them now.
+/// Returns the responding direct replicas of a server, in the state that they will have once the transactions in
+/// transit have arrived.
 pub(super) fn arrived(snapshot: &Snapshot, source: &ServerAddr) -> BTreeMap<ServerAddr, Observation> {
     let sent = snapshot.last(source).map(|seen| sent(snapshot, source, seen));
     let answering = |state: &ServerState| Some(caught_up(snapshot, state.answering()?, (source, sent.as_ref()?)));
@@ -247,7 +254,8 @@ pub(super) fn arrived(snapshot: &Snapshot, source: &ServerAddr) -> BTreeMap<Serv
     replicas.filter_map(|(addr, state)| Some((addr.clone(), answering(state)?))).collect()
 }
 
-/// Everything the primary is known to have: what it showed, and what of its own its replicas showed after that.
+/// Returns all transactions that the primary is known to have: its executed set, plus transactions originating on it
+/// that its replicas showed in later probes.
 fn sent(snapshot: &Snapshot, primary: &ServerAddr, old: &Observation) -> GtidSet {
     let members = snapshot.replicas_of(primary);
     let seen = members.iter().filter_map(|(_, state)| state.answering());
@@ -255,8 +263,8 @@ fn sent(snapshot: &Snapshot, primary: &ServerAddr, old: &Observation) -> GtidSet
     shown.fold(old.executed.clone(), |sent, set| sent.union(&old.originated(set)))
 }
 
-/// A replica as it will be when it has what is on its way to it now: that is not part of the question,
-/// and would make the answer another one with every transaction.
+/// Returns the observation of a replica as it will be once the transactions in transit have arrived. Those transactions
+/// are irrelevant to the prediction, and would change it with every commit.
 fn caught_up(snapshot: &Snapshot, seen: &Observation, (primary, sent): (&ServerAddr, &GtidSet)) -> Observation {
     let mut seen = seen.clone();
     let of_primary = |channel: &&mut Channel| snapshot.source_of(channel) == Some(primary);
@@ -306,7 +314,7 @@ mod tests {
         assess(&cluster.look(), Some(&addr("p")), policy, None)
     }
 
-    /// The primary has written `last` transactions and its replicas are a few behind.
+    /// Sets the primary to `last` transactions, with its replicas a few behind.
     fn busy(cluster: &mut Cluster, last: u64) {
         cluster.server("p").observation.executed = transactions(1, last);
         for (name, behind) in [("r1", last % 3), ("r2", last % 2)] {
@@ -375,7 +383,7 @@ mod tests {
         assert!(!found.ready && found.candidates[0].reason.contains("relayLog is Refuse"), "{found:?}");
     }
 
-    /// Somebody below the next primary can acknowledge for it at once.
+    /// A replica of the future primary can send ACKs to it immediately.
     #[test]
     fn too_few_ackers_are_told_and_those_below_count() {
         let mut cluster = Cluster::primary_and_replicas(1);
@@ -385,7 +393,7 @@ mod tests {
         cluster.add("below");
         cluster.follow("below", "r1");
         cluster.semi_sync(1);
-        // Its own ackers alone count there.
+        // The primary counts only its direct semi-sync replica.
         cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 1;
         let found = assess_now(&mut cluster, &policy());
         assert_eq!(found.would_promote, Some(addr("r1")), "{found:?}");

@@ -1,8 +1,9 @@
-//! Whether a server in quarantine may be overwritten with the data of another one, from which, and how that goes
-//! (safety.md, "Rebuilding"). It discards what the server has for good: whatever is not known speaks against it.
+//! Decides whether a quarantined server may be overwritten with a clone of another server, chooses the donor, and
+//! tracks the progress (safety.md, "Rebuilding"). A rebuild permanently discards the server's data, so any uncertainty
+//! prevents it.
 //!
-//! Decided on looks that were made for it, the primary's last. What is decided here is asked again by the server
-//! itself in the moment in which it begins.
+//! The decision uses probes made for this purpose, with the primary probed last. The server itself checks the
+//! preconditions again at the moment when the clone starts.
 
 mod course;
 mod donor;
@@ -23,36 +24,36 @@ use super::{
     version::Flavor,
 };
 
-/// What is written down about one server.
+/// The persisted rebuild status of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rebuild {
-    /// How far it is.
+    /// Current state.
     pub state: State,
-    /// Whose data it gets.
+    /// The server whose data is cloned.
     pub donor: Option<ServerAddr>,
-    /// `server_uuid` of the server.
+    /// `server_uuid` of the server that is rebuilt.
     pub uuid: Option<String>,
-    /// What it has alone, which is saved and discarded.
+    /// The server's errant transactions, which are exported and then discarded.
     pub extra: Option<GtidSet>,
-    /// When it began; `None`: nothing was done to the server.
+    /// Start time, or `None` if the server has not been changed.
     pub began: Option<Timestamp>,
-    /// What it waits for, or why it failed; empty: nothing to say.
+    /// The reason why the rebuild waits or failed. May be empty.
     pub message: String,
 }
 
-/// How far it is.
+/// The state of a rebuild.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// Something must hold that does not.
+    /// A precondition does not hold.
     Waiting,
     /// The server is being overwritten, or is about to be.
     Running,
-    /// It needs a person.
+    /// The rebuild needs manual intervention.
     Failed,
 }
 
 impl Rebuild {
-    /// Something does not hold, and nothing was done.
+    /// Returns the status of a rebuild that was refused before any change.
     #[must_use]
     pub fn refused(refusal: &Refusal) -> Self {
         let (state, message) = match refusal {
@@ -62,27 +63,28 @@ impl Rebuild {
         Self { state, donor: None, uuid: None, extra: None, began: None, message }
     }
 
-    /// The server may have lost its data, and a person decides.
+    /// Returns whether the rebuild failed after it began. The server may have lost its data, and a user must decide how
+    /// to proceed.
     #[must_use]
     pub fn stuck(&self) -> bool {
         self.state == State::Failed && self.began.is_some()
     }
 
-    /// Nothing else is to be done with the server: its data is not there, or may not be.
+    /// Returns whether the server must not be used for anything else, because its data is or may be gone.
     #[must_use]
     pub fn unusable(&self) -> bool {
         self.state == State::Running || self.stuck()
     }
 }
 
-/// Why a server is not overwritten now.
+/// The reason why a server is not rebuilt now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
-    /// That may pass by itself, or never does.
+    /// A precondition does not hold. It may or may not come to hold by itself.
     Waits(String),
-    /// Somebody has to change something on a server.
+    /// A user must change the configuration of a server.
     Unfit(String),
-    /// Clients may have been told that its transactions are committed: never.
+    /// The errant transactions may have been confirmed to clients, so the server is never rebuilt automatically.
     Doubt(String),
 }
 
@@ -90,92 +92,92 @@ fn waits(reason: impl Into<String>) -> Refusal {
     Refusal::Waits(reason.into())
 }
 
-/// What a server says about copies of its data.
+/// A server's properties that matter for `CLONE`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Facts {
-    /// The plugin is loaded and active.
+    /// Whether the clone plugin is loaded and active.
     pub plugin: bool,
-    /// It refuses everybody's writes since it started, because its own configuration says so.
+    /// Whether the server's own configuration has kept `super_read_only` on since it started.
     pub closed_since_start: bool,
-    /// Its binary log leaves out databases.
+    /// Whether `binlog-do-db` or `binlog-ignore-db` is set.
     pub binlog_filtered: bool,
-    /// While it is copied, it refuses changes of tables.
+    /// Whether the server blocks DDL while it is a donor (`clone_block_ddl`).
     pub blocks_ddl: bool,
-    /// What both servers must have alike, by name.
+    /// Settings that must be equal on the donor and the recipient, by name.
     pub alike: BTreeMap<String, String>,
-    /// Rights of Baton's account there, for everything.
+    /// Global privileges of Baton's account.
     pub rights: BTreeSet<String>,
-    /// That account, as GRANT names it.
+    /// Baton's account in the form that `GRANT` takes.
     pub account: String,
-    /// It has certificates to check another server with.
+    /// Whether the server has a CA (`ssl_ca`) for verifying the donor's certificate.
     pub checks_certificates: bool,
-    /// A table that a copy would leave empty, as far as the account may see them.
+    /// A non-InnoDB table that a clone would leave empty, if Baton's account can see one.
     pub foreign: Option<String>,
-    /// The process that wrote what it has alone was asked to stop, or may have been.
+    /// Whether the process that wrote the errant transactions was, or may have been, shut down gracefully. A graceful
+    /// shutdown confirms commits that still wait for an ACK (M1).
     pub stopped: bool,
 }
 
-/// What one server said when it was asked for this.
+/// The result of probing one server for a rebuild.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Seen {
-    /// The look.
+    /// The ordinary observation.
     pub look: Observation,
-    /// The rest.
+    /// The properties that matter for `CLONE`.
     pub facts: Facts,
 }
 
-/// Everything that is decided on.
+/// The inputs for a rebuild decision.
 #[derive(Debug)]
 pub struct Scene<'a> {
-    /// The owner's wishes.
+    /// The cluster's validated spec.
     pub policy: &'a Policy,
-    /// The server.
+    /// The quarantined server.
     pub one: &'a Quarantined,
-    /// `server_uuid` of the server that was replaced, and all that the new primary had then, as the record of that failover
-    /// says.
+    /// From the failover's record: the old primary's `server_uuid`, and the new primary's GTID set at its promotion.
     pub replaced: Option<(&'a str, &'a GtidSet)>,
-    /// What it has alone, exactly that, is saved.
+    /// Whether exactly the current errant set has been exported.
     pub saved: bool,
-    /// It was overwritten since that failover, or was to be.
+    /// Whether a rebuild of the server has already been started since that failover.
     pub rebuilt: bool,
-    /// Replicas have an account to replicate with.
+    /// Whether a replication account is available.
     pub account: bool,
-    /// A failover that is not over, or was asked for.
+    /// Name of a failover that is running or requested.
     pub open: Option<&'a str>,
     /// The primary, and whether it is known to be writable.
     pub primary: Option<(&'a ServerAddr, bool)>,
-    /// Servers that may acknowledge, as it is written down.
+    /// The persisted semi-sync replicas.
     pub ackers: &'a BTreeSet<ServerAddr>,
-    /// All servers of the cluster: how the look went that was made for this.
+    /// The result of the dedicated probe of each server in the cluster.
     pub looks: &'a BTreeMap<ServerAddr, Result<Seen, String>>,
-    /// Certificates of servers are to be checked.
+    /// Whether `spec.tls` requires verifying server certificates.
     pub verify: bool,
 }
 
-/// What is to be done.
+/// An approved rebuild.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     /// The server that is overwritten.
     pub recipient: ServerAddr,
-    /// Its `server_uuid`.
+    /// `server_uuid` of the recipient.
     pub uuid: String,
-    /// What only it has, and is saved.
+    /// The recipient's errant transactions, which have been exported.
     pub extra: GtidSet,
-    /// All that it may have when it begins.
+    /// All transactions that the recipient may have when the clone starts.
     pub allowed: GtidSet,
-    /// Whose data it gets.
+    /// The server whose data is cloned.
     pub donor: ServerAddr,
-    /// Why that one, for people; empty: it is a replica.
+    /// An explanation for users if the donor is the primary. Empty if the donor is a replica.
     pub note: String,
 }
 
-/// Rights that Baton's account needs where data is overwritten.
+/// Privileges that Baton's account needs on the recipient.
 const RECIPIENT_RIGHTS: [&str; 3] = ["CLONE_ADMIN", "SYSTEM_VARIABLES_ADMIN", "CONNECTION_ADMIN"];
 
-/// Decides.
+/// Decides whether to rebuild the server, and from which donor.
 ///
 /// # Errors
-/// [`Refusal`], with the first reason against it.
+/// [`Refusal`] with the first precondition that fails.
 pub fn plan(scene: &Scene<'_>) -> Result<Plan, Refusal> {
     wanted(scene)?;
     let (primary_addr, primary) = primary(scene)?;
@@ -215,10 +217,10 @@ pub fn plan(scene: &Scene<'_>) -> Result<Plan, Refusal> {
     })
 }
 
-/// What speaks against it without a look at any server.
+/// Checks the preconditions that need no probe.
 ///
 /// # Errors
-/// [`Refusal::Waits`].
+/// [`Refusal::Waits`] with the first precondition that fails.
 pub fn wanted(scene: &Scene<'_>) -> Result<(), Refusal> {
     let (policy, one) = (scene.policy, scene.one);
     let reason = match () {
@@ -256,7 +258,7 @@ fn look_of<'a>(scene: &Scene<'a>, addr: &ServerAddr) -> Result<&'a Seen, Refusal
     }
 }
 
-/// The primary, if it is proven to take writes.
+/// Returns the primary, provided that it provably accepts and can commit writes.
 fn primary<'a>(scene: &Scene<'a>) -> Result<(&'a ServerAddr, &'a Seen), Refusal> {
     let Some((addr, writable)) = scene.primary else { return Err(waits("no primary is known")) };
     if *addr == scene.one.server {
@@ -276,7 +278,7 @@ fn primary<'a>(scene: &Scene<'a>) -> Result<(&'a ServerAddr, &'a Seen), Refusal>
     Ok((addr, seen))
 }
 
-/// Why what it has may have been acknowledged after it was replaced.
+/// Refusal message for a server that may have confirmed commits after it was replaced.
 const REOPENED: &str = "its own configuration does not prove that it refused writes (super_read_only) since it started: \
                         clients may have been told after it was replaced that their transactions are committed";
 
@@ -286,7 +288,8 @@ const REJOINED: &str = "it has got transactions since it was replaced: what it h
 const STOPPED: &str =
     "it was asked to stop, not killed: MySQL tells clients whose commits wait then that they are committed";
 
-/// It must take no writes, and apply nothing.
+/// Checks that the recipient has been read-only since it started, has no waiting commits and applies nothing. Also
+/// checks that its version is unchanged and its binary log is unfiltered.
 fn closed(scene: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> {
     let look = &recipient.look;
     let waits_there = look.semi_sync.source.as_ref().is_some_and(|source| source.waiting > 0);
@@ -304,7 +307,8 @@ fn closed(scene: &Scene<'_>, recipient: &Seen) -> Result<(), Refusal> {
     }
 }
 
-/// Nobody may replicate from it, and no other address may lead to it. What the new primary had when it replaced it.
+/// Checks that the recipient is the server that the failover replaced, has no replicas, and is not known under a second
+/// address. Returns the new primary's GTID set at its promotion.
 fn lonely<'a>(scene: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSet, Refusal> {
     let uuid = &recipient.look.identity.uuid;
     let replaced = scene.replaced.filter(|(replaced, _)| !uuid.is_empty() && replaced == uuid);
@@ -329,14 +333,15 @@ fn lonely<'a>(scene: &Scene<'a>, recipient: &Seen) -> Result<&'a GtidSet, Refusa
     Ok(promoted)
 }
 
-/// What it has received and not applied is discarded too.
+/// Checks that the recipient's relay log, which a clone also discards, has no transaction beyond those executed on the
+/// recipient or the primary.
 fn received(recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
     let known = recipient.look.executed.union(&primary.look.executed);
     let lost = recipient.look.channels.iter().any(|channel| !known.contains(&channel.received));
     if lost { Err(waits("it has received transactions that nobody else is known to have")) } else { Ok(()) }
 }
 
-/// The plugin is never loaded by Baton: a server must be opened for that.
+/// Checks that the clone plugin is loaded. Baton never installs it, because `INSTALL PLUGIN` needs a writable server.
 fn plugged(addr: &ServerAddr, facts: &Facts) -> Result<(), Refusal> {
     if facts.plugin {
         return Ok(());
@@ -347,7 +352,8 @@ fn plugged(addr: &ServerAddr, facts: &Facts) -> Result<(), Refusal> {
     )))
 }
 
-/// What the account lacks, with the statement that gives it. `alone`: the server gets nothing from the primary.
+/// Checks the privileges of Baton's account. The refusal includes the `GRANT` statement to run. `alone` means that the
+/// server no longer replicates from the primary, so a `GRANT` there would not reach it.
 fn lacks(addr: &ServerAddr, facts: &Facts, rights: &[&str], alone: bool) -> Result<(), Refusal> {
     let missing: Vec<_> = rights.iter().filter(|right| !facts.rights.contains(**right)).copied().collect();
     if missing.is_empty() {

@@ -1,38 +1,38 @@
-//! How a look fails, and what that says.
+//! The ways in which a probe can fail, and what each implies about the server.
 
 use serde::{Deserialize, Serialize};
 
 use crate::time::Mono;
 
-/// How a look failed.
+/// The kind of a probe failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FailureKind {
-    /// Refused, reset or closed: no process serves the port.
+    /// The connection was refused, reset or closed. No process serves the port.
     Refused,
-    /// No answer in time: hung, cut off, or only slow.
+    /// The probe timed out. The server may be hung, unreachable or just slow.
     Silent,
-    /// Wrong user or password: alive.
+    /// The server rejected the user or password, so it is alive.
     Credentials,
-    /// Too many connections: alive.
+    /// The server has too many connections, so it is alive.
     Saturated,
-    /// TLS could not be agreed on or verified: alive.
+    /// The TLS handshake or certificate verification failed, so the server is alive.
     Tls,
-    /// Something answers that does not speak MySQL.
+    /// The port is served by something that does not speak the MySQL protocol.
     NotMysql,
-    /// The name does not resolve, or there is no route.
+    /// The host name does not resolve, or there is no route to the host.
     Address,
-    /// The server refused the statements (privileges, shutting down, offline): alive.
+    /// The server rejected a statement of the probe (missing privilege, shutdown or offline mode), so it is alive.
     Statement,
 }
 
 impl FailureKind {
-    /// Whether a process answered, so that the server is not dead whatever else is wrong.
+    /// Returns whether a process responded, in which case the server must not be treated as dead.
     #[must_use]
     pub fn alive(self) -> bool {
         !matches!(self, Self::Refused | Self::Silent | Self::Address)
     }
 
-    /// One word for conditions.
+    /// Returns the reason to use in status conditions.
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
@@ -47,7 +47,7 @@ impl FailureKind {
         }
     }
 
-    /// What to look at, for people.
+    /// Returns a troubleshooting hint for users.
     #[must_use]
     pub fn hint(self) -> &'static str {
         match self {
@@ -63,20 +63,20 @@ impl FailureKind {
     }
 }
 
-/// A failed look.
+/// A failed probe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// When it failed.
+    /// Time of the failure.
     pub at: Mono,
-    /// How.
+    /// Kind of the failure.
     pub kind: FailureKind,
-    /// The reason in words, without secrets.
+    /// Error message, without secrets.
     pub message: String,
 }
 
 impl Failure {
-    /// The reason as it is shown: the same words while it is the same kind of failure, for attempts at
-    /// one server take turns in what they wait for and how long.
+    /// Returns the message to show to users. Timeouts and address errors get a fixed text, because successive attempts
+    /// differ in the step that fails and in its duration, and the shown text should stay stable.
     #[must_use]
     pub fn shown(&self) -> &str {
         match self.kind {

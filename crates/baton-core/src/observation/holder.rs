@@ -1,34 +1,34 @@
-//! Who is in the way when a server is to refuse writes.
+//! Client connections that get in the way of making a server read-only.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A connection that would keep a server from refusing writes, and with it everybody who begins to write, or that would
-/// lose what it has done.
+/// A connection that would block `SET GLOBAL read_only`, or whose open transaction would be rolled back by it. While
+/// that statement is blocked, all new writes are blocked too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// Its number on the server.
+    /// Connection ID.
     pub id: u64,
-    /// For how long, in seconds.
+    /// Duration of the statement, lock or transaction, in seconds.
     pub seconds: u64,
-    /// What it does.
+    /// The connection's activity.
     pub kind: HolderKind,
 }
 
-/// What a [`Holder`] does.
+/// The activity of a [`Holder`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HolderKind {
-    /// It is writing.
+    /// The connection is running a write statement.
     Writes,
-    /// It holds a lock and does nothing.
+    /// The connection is idle and holds a table lock.
     Locks,
-    /// It has changed something in a transaction that is still open. Nobody waits for that.
+    /// The connection has uncommitted changes in an open transaction. This does not block `read_only`.
     Uncommitted,
 }
 
 impl Holder {
-    /// Whether refusing writes waits for it.
+    /// Returns whether `SET GLOBAL read_only` would wait for this connection.
     #[must_use]
     pub fn blocks(&self) -> bool {
         self.kind != HolderKind::Uncommitted

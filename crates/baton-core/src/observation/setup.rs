@@ -17,7 +17,7 @@ pub struct Setup {
     pub filters: Filters,
     /// The server shows its `replicate_*` filters only on a channel (MySQL 5.6 and 5.7).
     pub hides_filters: bool,
-    /// The applier skips errors, so the server can have every GTID and other rows.
+    /// The applier skips errors, so the server can have all GTIDs and still have different data.
     pub skips_errors: bool,
     /// The server has no TLS certificate.
     pub no_tls: bool,

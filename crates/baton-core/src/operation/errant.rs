@@ -1,4 +1,5 @@
-//! Transactions that stand in the way: one that cannot be applied, and those that one server alone has.
+//! Operations on problem transactions: skipping one that cannot be applied, and injecting empty transactions for errant
+//! GTIDs.
 
 use super::{
     Course, Next,
@@ -6,9 +7,9 @@ use super::{
 };
 use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, step::Action, version::Flavor};
 
-/// More are not the mishap that this is for.
+/// Maximum number of errant transactions that `InjectEmpty` accepts. It is meant for a few accidental writes.
 const INJECTED_MAX: u64 = 1000;
-/// As many as can be committed in one action, each with its acknowledgement.
+/// Maximum number of empty transactions per action. Each commit may wait for a semi-sync ACK.
 const INJECTED_AT_ONCE: u64 = 50;
 
 impl Scene<'_> {
@@ -16,7 +17,8 @@ impl Scene<'_> {
         let stopped = seen.channels.iter().any(|channel| !channel.applier_running && channel.applier_error.is_some());
         match () {
             () if stopped && course.acted => Next::Done("its applier stopped again, at another transaction".to_owned()),
-            // Nobody knows whether that was done: it may be the next one by now.
+            // The failed skip may have taken effect, and the applier may have stopped at the next transaction since. Do
+            // not retry.
             () if stopped && course.failures > 0 => Next::Never(course.error.clone()),
             () if stopped && course.operation.begun => {
                 never("whoever began it did not say whether it was done: look, and ask again")
@@ -27,26 +29,29 @@ impl Scene<'_> {
         }
     }
 
-    /// Transactions that the primary lacks; its own are left out, for it may be committing them.
+    /// Returns the server's errant transactions. Excludes those that originate on the primary, which may still be
+    /// committing them.
     pub(super) fn errant(&self, addr: &ServerAddr) -> GtidSet {
         let errant = self.snapshot.servers.get(addr).map(|state| state.errant.clone()).unwrap_or_default();
         self.primary.1.not_originated(&errant)
     }
 
-    /// Why the server that the newest failover replaced may have some of these transactions alone, too.
+    /// Returns a reason to refuse the injection if the old primary of the latest failover may also have some of these
+    /// transactions.
     fn quarantined(&self, set: &GtidSet) -> Option<&'static str> {
         let last = self.last.filter(|last| last.phase.promoted())?;
         let has = |seen: &Observation| set.subtract(&seen.executed) != *set;
         if self.snapshot.last(&last.old_primary).is_some_and(has) {
             return Some("the old primary has them too, and would follow without their rows");
         }
-        // No look has shown what it wrote last.
+        // No probe has shown the last writes of an old primary that does not respond.
         let answers = self.snapshot.servers.get(&last.old_primary)?.answering().is_some();
         let wrote = last.old_primary_uuid.as_ref().is_some_and(|uuid| !set.of_source(uuid).is_empty());
         (wrote && !answers).then_some("the old primary may have them too, and does not answer")
     }
 
-    /// The names of what a server alone has are taken on the primary, by nothing; the rows stay where they are.
+    /// Plans empty transactions on the primary for the server's errant GTIDs. The rows of those transactions stay on
+    /// the server and are not copied.
     pub(super) fn inject_empty(&self, addr: &ServerAddr, seen: &Observation, course: &Course) -> Next {
         let (primary, at_primary) = self.primary;
         let set = self.errant(addr);
@@ -61,7 +66,8 @@ impl Scene<'_> {
             () if set.is_empty() => done(),
             () if self.replaced(addr) => never("it was the primary, and clients may know of them: see its quarantine"),
             () if let Some(reason) = self.quarantined(&set) => never(reason),
-            // What was injected before looks as if it had been.
+            // An earlier injection also makes the server appear to be a former primary, so check this only before the
+            // operation starts.
             () if !course.begun() && self.former(addr, seen) && !self.policy.maintenance.contains(addr) => never(
                 "it may have been the primary, and clients may know of them: put it under maintenance if you are sure",
             ),
@@ -73,7 +79,7 @@ impl Scene<'_> {
     }
 }
 
-/// Some of a set's transactions.
+/// Returns up to `INJECTED_AT_ONCE` transactions from the first interval of the set.
 fn first(set: &GtidSet) -> GtidSet {
     let first = set.runs().next().map(|(source, first, last)| {
         let last = last.min(first.saturating_add(INJECTED_AT_ONCE - 1));

@@ -1,4 +1,5 @@
-//! When the threads and settings of one server are as they were asked for, and what is missing.
+//! Evaluates operations on the threads and settings of one server: whether the requested state holds, and which action
+//! is needed next.
 
 use super::{Course, Next, OPENING_MS, Task};
 use crate::{
@@ -15,22 +16,22 @@ use crate::{
     topology::Topology,
 };
 
-/// Why nobody switches it.
+/// Refusal message for changes to semi-sync that Baton manages.
 const KEPT: &str = "Baton keeps semi-sync here: durability.mode";
-/// Why actions are done.
+/// The reason attached to every action of an operation.
 const ASKED: &str = "it was asked for";
 
-/// What an operation is judged by.
+/// The inputs for evaluating an operation.
 #[derive(Clone, Copy)]
 pub(super) struct Scene<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) topology: &'a Topology,
     pub(super) policy: &'a Policy,
-    /// The newest failover.
+    /// The latest failover.
     pub(super) last: Option<&'a Recovery>,
-    /// The primary, which answers.
+    /// The primary and its latest observation. The primary responds.
     pub(super) primary: (&'a ServerAddr, &'a Observation),
-    /// The server that it is about.
+    /// The server that the operation names.
     pub(super) server: &'a ServerAddr,
 }
 
@@ -46,20 +47,20 @@ pub(super) fn done() -> Next {
     Next::Done(String::new())
 }
 
-/// Looks at the primary tell what it lacks.
+/// Waits for a newer probe of the primary, which is needed to determine errant transactions.
 pub(super) fn compared() -> Next {
     Next::Wait("it is being compared with the primary".to_owned())
 }
 
 impl<'a> Scene<'a> {
-    /// What comes next; the error too, where that is told by whether a server answers.
+    /// Returns the next step. `Err` is also a next step: the early result for a server that is unknown or unavailable.
     pub(super) fn next(self, task: Task, course: &mut Course) -> Result<Next, Next> {
         let addr = self.server;
         self.known(addr)?;
         let seen = || self.answering(addr);
         Ok(match task {
             Task::Relocate(source) => self.relocate(addr, &self.source(source)),
-            // The server may be lost.
+            // The named server need not respond, because only its replicas are changed.
             Task::RelocateReplicas(source) => self.relocate_replicas(&self.source(source), course),
             Task::Regroup => self.regroup(course),
             Task::MakeCoPrimary => self.make_co_primary(addr, seen()?),
@@ -68,7 +69,8 @@ impl<'a> Scene<'a> {
             Task::StopReplica => self.stop(addr, seen()?),
             Task::RestartReplica => restart(addr, seen()?, course.acted),
             Task::SetReadOnly => self.close(addr, seen()?, course.operation.asked_ms),
-            // One that was left fenced, too.
+            // Do not call `seen()`, which rejects a fenced server. A primary that was left fenced can be made writable
+            // too.
             Task::SetWritable => self.open(addr, course),
             Task::AwaitAcknowledgements(on) => self.await_acknowledgements(addr, seen()?, on),
             Task::Acknowledge(on) => self.acknowledge(addr, seen()?, on, course.acted),
@@ -85,13 +87,13 @@ impl<'a> Scene<'a> {
         asked.unwrap_or_else(|| self.primary.0.clone())
     }
 
-    /// A server of the cluster, which may be lost.
+    /// Returns the state of a cluster member, whether or not it responds.
     fn known(&self, addr: &ServerAddr) -> Result<&'a ServerState, Next> {
         let state = self.snapshot.servers.get(addr);
         state.ok_or_else(|| Next::Never(format!("{addr} is no server of this cluster")))
     }
 
-    /// A server that something can be done to.
+    /// Returns the observation of a server that can be changed: it responds, and is neither fenced nor being rebuilt.
     pub(super) fn answering(&self, addr: &ServerAddr) -> Result<&'a Observation, Next> {
         let state = self.known(addr)?;
         let Some(seen) = state.answering() else { return Err(Next::Wait(format!("{addr} does not answer"))) };
@@ -102,7 +104,7 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// That commits on the primary would wait for ever without the acknowledgements of a server.
+    /// Returns a refusal if commits on the primary would wait forever without this server's semi-sync ACKs.
     pub(super) fn needed(&self, addr: &ServerAddr) -> Option<Next> {
         let waits = |source: &&SemiSyncSource| {
             source.wait_no_replica && source.timeout_ms >= SemiSyncSource::TIMEOUT_LOSSLESS_MS
@@ -117,7 +119,7 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Whether a server acknowledges what the primary sends.
+    /// Returns whether the server is connected to the primary and sends semi-sync ACKs.
     fn acknowledges(&self, addr: &ServerAddr) -> bool {
         let connected = |channel: &Channel| {
             channel.receiver == Receiver::Running && self.snapshot.source_of(channel) == Some(self.primary.0)
@@ -126,15 +128,15 @@ impl<'a> Scene<'a> {
         seen.is_some_and(|seen| seen.semi_sync.replica_active && seen.channels.iter().any(connected))
     }
 
-    /// Why nobody should replicate from a server.
+    /// Returns the reason why the server should not be used as a source, if any.
     pub(super) fn unfit(&self, addr: &ServerAddr) -> Option<String> {
-        // Nobody else can be followed while the primary is under maintenance.
+        // A primary under maintenance is still a valid source, because there is no alternative to it.
         let exempt = addr == self.primary.0 && self.policy.maintenance.contains(addr);
         relocation::unfit(self.snapshot, self.topology, self.policy, self.primary, addr).filter(|_| !exempt)
     }
 
-    /// Whether housekeeping would have a server replicate from the primary again that is to replicate from `source`, or from
-    /// nobody.
+    /// Returns whether housekeeping would undo the change by repointing the server to the primary. `source` is the
+    /// requested source, or `None` for a detach.
     pub(super) fn undone(&self, addr: &ServerAddr, source: Option<&ServerAddr>) -> bool {
         let Some(last) = self.last.filter(|last| last.phase.promoted()) else { return false };
         let left = |addr: &ServerAddr| last.left().any(|left| left == addr);
@@ -145,12 +147,12 @@ impl<'a> Scene<'a> {
         !self.policy.maintenance.contains(addr) && (unsettled || expected && behind)
     }
 
-    /// Whether the newest failover or switchover replaced a server.
+    /// Returns whether the server is the old primary of the latest failover or switchover.
     pub(super) fn replaced(&self, addr: &ServerAddr) -> bool {
         self.last.is_some_and(|last| last.phase.promoted() && last.old_primary == *addr)
     }
 
-    /// Whether a server was ever the primary, as far as can be told.
+    /// Returns whether there is evidence that the server was once the primary.
     pub(super) fn former(&self, addr: &ServerAddr, seen: &Observation) -> bool {
         self.replaced(addr) || quarantine::reigned(seen, Some(self.primary.1))
     }
@@ -169,7 +171,7 @@ impl<'a> Scene<'a> {
     }
 
     fn close(&self, addr: &ServerAddr, seen: &Observation, asked_ms: u64) -> Next {
-        // One that this process has just made has no time yet.
+        // A recovery that this process has just run has no start time yet. Treat it as newer than the request.
         let since = |last: &Recovery| last.began_ms.is_none_or(|began_ms| began_ms >= asked_ms);
         let made = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(addr);
         match () {
@@ -184,13 +186,14 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// It is no action but a recovery of its own, which proves that no other server has more and writes down a reign.
+    /// Evaluates `SetWritable`. This is done by a recovery, not by an action: the recovery proves that no other server
+    /// has more transactions, and persists a new epoch.
     fn open(&self, addr: &ServerAddr, course: &mut Course) -> Next {
         let (primary, seen) = self.primary;
         match () {
             () if addr != primary => never("only the primary accepts writes: replace it with a MysqlSwitchover"),
             () if seen.settings.writable() => done(),
-            // Somebody may have closed it again since.
+            // The earlier attempt may have succeeded, and a user may have made the primary read-only again since.
             () if course.operation.begun => {
                 never("whoever began it did not say whether it was done: look, and ask again")
             }
@@ -217,7 +220,7 @@ impl<'a> Scene<'a> {
             () if source.enabled == on => done(),
             () if on && addr != self.primary.0 => never("nobody acknowledges what a replica applies"),
             () if on && !enough => never("too few replicas acknowledge: commits would wait"),
-            // Switched off, it would tell clients whose commits wait that all is well.
+            // Disabling semi-sync would confirm the waiting commits to their clients without an ACK.
             () if !on && (source.waiting > 0 || !enough && seen.settings.writable()) => {
                 never("commits wait for acknowledgements, and would be acknowledged without")
             }
@@ -229,15 +232,16 @@ impl<'a> Scene<'a> {
         match seen.semi_sync.replica_enabled {
             _ if self.policy.semi_sync.is_some() => never(KEPT),
             None => never("it has no plugin for that"),
-            // Switched on it acknowledges from its next connection on.
+            // The setting takes effect only when the receiver reconnects.
             Some(is) if is == on && (!on || acted || seen.semi_sync.replica_active) => done(),
             Some(_) if on => act(addr, Action::Acknowledge { on }),
             Some(_) => self.needed(addr).unwrap_or_else(|| act(addr, Action::Acknowledge { on })),
         }
     }
 
-    /// The server itself keeps what a connected replica still reads; one that is away could not go on. What the server alone
-    /// has is saved from its binary logs.
+    /// Evaluates `PurgeBinaryLogs`. MySQL keeps the files that a connected replica still reads, but not those that a
+    /// disconnected replica needs. The purge is also refused if the server has errant transactions, because they are
+    /// exported from its binary logs.
     fn purge(&self, addr: &ServerAddr, seen: &Observation, to: String, acted: bool) -> Next {
         let reads = |replica: &&ServerAddr| {
             let seen = self.snapshot.servers.get(*replica).and_then(|state| state.answering());
@@ -258,17 +262,19 @@ impl<'a> Scene<'a> {
         let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped || !channel.applier_running;
         match () {
             () if addr == self.primary.0 => never("it is the primary"),
-            // Once that is begun, they are stopped for it.
+            // Check this only before the start, because the operation itself stops the threads.
             () if !course.begun() && seen.channels.iter().any(stopped) => never("it is stopped: start it first"),
             () if seen.channels.iter().all(|channel| channel.delay_s == u64::from(seconds)) => {
                 start(addr, seen, course.acted)
             }
-            // No failover could count on what it alone has. Baton itself has another one acknowledge then, if there is one.
+            // A failover could not rely on commits that only a delayed replica has. If Baton manages semi-sync, it
+            // chooses another semi-sync replica itself where there is one.
             () if seconds > 0 && self.policy.semi_sync.is_none() && self.acknowledges(addr) => {
                 never("it acknowledges for the primary: switch that off first (DisableSemiSyncReplica)")
             }
             () if let Some(needed) = self.needed(addr).filter(|_| seconds > 0) => needed,
-            // An applier that was told to stop in the middle of something long does so after that.
+            // A `STOP REPLICA` that timed out during a long transaction still takes effect afterwards, so start
+            // replication again.
             () if course.failures == 1 && !course.acted => act(addr, Action::StartReplication),
             () if course.failures > 0 => Next::Never(course.error.clone()),
             () => act(addr, Action::DelayReplication { seconds }),
@@ -276,7 +282,7 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// Once too often costs a file.
+/// Evaluates `FlushBinaryLogs`. A repeat after a leader change is harmless: it only creates one more file.
 fn flush(addr: &ServerAddr, seen: &Observation, to: Option<String>, acted: bool) -> Next {
     match () {
         () if acted => done(),

@@ -1,4 +1,4 @@
-//! Who is to replicate from whom, and whether it can.
+//! Evaluates operations that change the replication topology: relocate, regroup, make co-primary and detach.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::{
     step::Action,
 };
 
-/// Replicas that are moved at the same time.
+/// Maximum number of replicas that are repointed concurrently.
 const AT_ONCE: usize = 5;
 pub(super) const BROUGHT_BACK: &str =
     "Baton would have it replicate from the primary again: put it under maintenance first";
@@ -47,14 +47,15 @@ impl Scene<'_> {
             None => {}
         }
         let go = |action| act(addr, silenced(action, self.policy));
-        // A source that lives has what would be discarded, and the action waits for what was received.
+        // Repoint directly. The live source can resend any discarded relay log, and the action itself waits for
+        // received transactions to be applied.
         if seen.channels.is_empty() || seen.channels.len() == 1 && seen.channels.iter().all(|one| one.applier_running) {
             return go(Action::Repoint { source: source.clone(), semi_sync: None });
         }
         toward(seen, source).map_or_else(Next::Never, |(action, _)| go(action))
     }
 
-    /// Moves the replicas that the server had when this began.
+    /// Repoints the replicas that the server had when the operation started.
     pub(super) fn relocate_replicas(&self, source: &ServerAddr, course: &mut Course) -> Next {
         let server = self.server;
         let known = || self.topology.replicas(server).filter(|addr| *addr != source).cloned().collect();
@@ -75,7 +76,8 @@ impl Scene<'_> {
                 Next::Never(reason) => left.push(format!("{addr} ({reason})")),
             }
         }
-        // Whether a commit waits for somebody is known of one at a time.
+        // Move one semi-sync replica at a time, because the check that commits do not depend on a replica considers
+        // only one.
         let acks = |duty: &Duty| self.snapshot.last(&duty.server).is_some_and(|seen| seen.semi_sync.acknowledges());
         let first = due.iter().find(|duty| acks(duty)).map(|duty| duty.server.clone());
         due.retain(|duty| !acks(duty) || first.as_ref() == Some(&duty.server));
@@ -89,7 +91,8 @@ impl Scene<'_> {
         }
     }
 
-    /// The replica that most of the others can follow has them, of several the most advanced.
+    /// Repoints the server's replicas to the one that most of the others can follow. Ties go to the most advanced
+    /// replica.
     pub(super) fn regroup(&self, course: &mut Course) -> Next {
         let replicas: Vec<_> =
             self.topology.replicas(self.server).filter(|addr| self.answering(addr).is_ok()).collect();
@@ -101,7 +104,7 @@ impl Scene<'_> {
             |leader: &ServerAddr| replicas.iter().filter(|addr| **addr != leader && follows(addr, leader)).count();
         let has = |addr: &ServerAddr| self.answering(addr).map_or(0, |seen| seen.total().count());
         let best = replicas.iter().rev().filter(|addr| self.unfit(addr).is_none());
-        // Of equals the first by address.
+        // Remaining ties go to the lowest address.
         let best = best.max_by_key(|addr| (followers(addr), has(addr)));
         let best = best.filter(|addr| followers(addr) > 0).map(|addr| (*addr).clone());
         match course.leader.clone().or(best) {
@@ -135,7 +138,7 @@ impl Scene<'_> {
                 never("it does not replicate from the primary alone")
             }
             () if !seen.settings.closed() => never("it accepts writes: both would"),
-            // The primary would take them over.
+            // The primary would replicate any errant transactions of the server.
             () if let Some(reason) = self.unfit(addr) => Next::Never(reason),
             () => match obstacle(at_primary, seen, at_primary) {
                 Some(obstacle) => Next::Never(format!("the primary cannot follow it: {}", obstacle.reason())),
@@ -157,13 +160,14 @@ impl Scene<'_> {
     }
 }
 
-/// Whether a replica looks for its source in vain at an address where that is not: a pod that was made anew has another.
+/// Returns whether the receiver fails to connect to an address that is not the source's current one, as after the
+/// source pod was recreated.
 fn astray(channel: &Channel, source: &ServerAddr) -> bool {
     let vain = channel.receiver == Receiver::Connecting && channel.receiver_error.as_ref().is_some_and(no_connection);
     vain && channel.source.as_ref() != Some(source)
 }
 
-/// A replica points at its source.
+/// Returns the next step for a replica that already points to the requested source.
 fn arrived(addr: &ServerAddr, channel: &Channel) -> Next {
     match (&channel.receiver_error, channel.receiver) {
         (_, Receiver::Running) => done(),

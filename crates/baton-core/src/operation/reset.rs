@@ -1,6 +1,9 @@
-//! A replica forgets the GTIDs that it alone has. MySQL can only forget all of them, with the binary logs, and be told the
-//! others again: in between it would ask its source for everything. So it is stopped and under maintenance, where nothing starts
-//! it, and what it is to be told is written down first, for whoever has to go on.
+//! Removes errant GTIDs from a replica's `gtid_executed`.
+//!
+//! MySQL can only clear the whole set, together with the binary logs, and then restore the rest through `gtid_purged`.
+//! In between, the replica would request its source's entire history. The replica must therefore be stopped, and under
+//! maintenance so that nothing starts it. The set to restore is persisted first, so that another leader can finish the
+//! reset.
 
 use super::{
     Course, Next,
@@ -15,16 +18,16 @@ use crate::{
     version::Flavor,
 };
 
-/// Ends the reason of every failure that may have left the server so.
+/// Suffix for the message of every failure that may have left the server without GTIDs.
 pub(super) const BY_HAND: &str =
     " (if it has its data and no GTIDs, set gtid_purged to status.kept.gtids before it starts)";
 
-/// What a server is to have after a reset.
+/// The state to restore after a GTID reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kept {
-    /// Its `server_uuid`: an empty server at its address must not pass for one that has all that.
+    /// `server_uuid` of the server. It prevents giving the GTIDs to an empty server that has taken over the address.
     pub uuid: String,
-    /// All that it had, but for what it alone had.
+    /// The server's executed set without the errant GTIDs.
     pub gtids: GtidSet,
 }
 
@@ -49,7 +52,7 @@ impl Scene<'_> {
             None => {}
         }
         let Some(extra) = extra(seen, at_primary) else { return compared() };
-        // The primary may be committing its own.
+        // Exclude transactions that originate on the primary, which may still be committing them.
         let errant = at_primary.not_originated(&extra);
         if errant.is_empty() {
             return self.go_on(addr, seen, course);
@@ -57,7 +60,7 @@ impl Scene<'_> {
         let gtids = has.subtract(&errant);
         match (self.against_reset(addr, seen, &errant), &course.operation.kept) {
             (Some(objection), _) => return objection,
-            // Written once, so that nobody can have read an older one.
+            // The persisted set is never replaced, so no leader can act on an outdated version of it.
             (_, Some(kept)) if kept.gtids != gtids => {
                 return never("it or the primary has changed meanwhile: ask again");
             }
@@ -95,7 +98,8 @@ impl Scene<'_> {
         }))
     }
 
-    /// It has nothing of its own any more. A failover may have left it with an old primary, for which it must not acknowledge.
+    /// Restarts replication once the errant GTIDs are gone. A replica that does not lead to the current primary stays
+    /// stopped: a failover may have left it pointing to an old primary, to which it must not send ACKs.
     fn go_on(&self, addr: &ServerAddr, seen: &Observation, course: &Course) -> Next {
         let started = course.steps.iter().any(|step| step.step == Action::StartReplication.name());
         let below = |channel: &Channel| {

@@ -1,4 +1,4 @@
-//! Operations carried out on servers that do what they are told.
+//! Tests that run operations against simulated servers on which every action succeeds.
 
 mod astray;
 mod lagging;
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// What an action makes of the servers.
+/// Applies the effect of an action to the simulated servers.
 fn done(cluster: &mut Cluster, server: &str, action: &Action) {
     let seen = &mut cluster.server(server).observation;
     match action {
@@ -23,7 +23,7 @@ fn done(cluster: &mut Cluster, server: &str, action: &Action) {
             seen.channels.clear();
             let writable = !seen.settings.closed();
             cluster.follow(server, source.host());
-            // A co-primary that is one stays open.
+            // `follow` makes the server read-only. Undo that for a writable co-primary.
             let settings = &mut cluster.server(server).observation.settings;
             (settings.read_only, settings.super_read_only) = (!writable, !writable);
         }
@@ -51,7 +51,7 @@ fn course(server: &str, task: Task) -> Course {
     Course::new(Operation::new("a".to_owned(), "1".to_owned(), addr(server), task), Mono(0))
 }
 
-/// Carries an operation out to its end: how it ended, what is told, and what was done.
+/// Runs an operation to its end. Returns its final phase, its message and its steps.
 fn carry(cluster: &mut Cluster, policy: &Policy, server: &str, task: Task) -> (Phase, String, Vec<String>) {
     let mut course = course(server, task);
     course.since = cluster.snapshot.at;
@@ -142,7 +142,7 @@ fn nobody_is_taken_away_for_whom_commits_wait() {
     assert_eq!(succeeds(&mut cluster, "r1", Task::StopReplica), ["StopReplication r1:3306"]);
     assert!(refused(&mut cluster, "r2", Task::StopReplica).starts_with("commits on the primary wait"));
     assert_eq!(succeeds(&mut cluster, "r1", Task::StartReplica), ["StartReplication r1:3306"]);
-    // Of several that could go one goes first, and then none.
+    // Only one semi-sync replica is moved, and no other follows it.
     let (phase, left, steps) = carry(&mut cluster, &policy(), "p", Task::RelocateReplicas(Some(addr("r2"))));
     assert_eq!((phase, left.as_str(), steps.len()), (Phase::Succeeded, "", 1));
 }
@@ -177,13 +177,13 @@ fn threads_and_settings_become_as_they_are_asked_for() {
     assert_eq!(refused(&mut cluster, "r2", Task::SetReadOnly), "r2:3306 is fenced");
 }
 
-/// The newest failover: `old` was replaced by `new`, when the calendar showed `began_ms`.
+/// Returns the record of a failover from `old` to `new` that began at the wall-clock time `began_ms`.
 fn failover(old: &str, new: &str, began_ms: u64) -> Recovery {
     let phase = crate::recovery::Phase::Succeeded;
     Recovery { phase, new_primary: Some(addr(new)), began_ms: Some(began_ms), ..recovery(7, "a", &addr(old)) }
 }
 
-/// What `course` comes to at once.
+/// Runs one pass. Returns the name of the first due action, or else the operation's message.
 fn judged(cluster: &mut Cluster, mut course: Course, last: &Recovery) -> String {
     course.since = cluster.snapshot.at;
     let snapshot = cluster.look();
@@ -202,7 +202,7 @@ fn a_replica_that_has_become_the_primary_since_is_not_closed() {
     assert_eq!(judged(&mut cluster, asked, &failover("r1", "p", 4_000)), "SetReadOnly");
 }
 
-/// It would follow the primary, and nobody would see that it has other rows.
+/// After the injection the old primary would rejoin, and its differing rows would go unnoticed.
 #[test]
 fn what_the_old_primary_has_too_is_not_made_up_for() {
     let mut cluster = Cluster::primary_and_replicas(2);
@@ -226,7 +226,7 @@ fn only_the_primary_is_made_writable_and_not_by_an_action() {
     cluster.server("r1").observation.channels[0].received = transactions(1, 101);
     assert!(refused(&mut cluster, "p", Task::SetWritable).starts_with("r1:3306 has transactions that it lacks"));
     cluster.server("r1").observation.channels[0].received = transactions(1, 100);
-    // Asked for another server it never counts as asked for the primary.
+    // A request that names another server must never make the primary writable.
     for server in ["r1", "p"] {
         let mut course = course(server, Task::SetWritable);
         course.since = cluster.snapshot.at;
@@ -297,7 +297,7 @@ fn transactions_in_the_way_are_left_out_or_taken_by_nothing() {
     assert_eq!(succeeds(&mut cluster, "r1", Task::SkipTransaction), ["SkipTransaction r1:3306"]);
     errant(&mut cluster);
     assert_eq!(succeeds(&mut cluster, "r1", Task::InjectEmpty), ["InjectEmpty p:3306"]);
-    // Clients may have been told of what a server had that was the primary once.
+    // The server now appears to be a former primary, whose errant transactions may have been confirmed to clients.
     let again = |cluster: &mut Cluster, last| {
         let seen = &mut cluster.server("r1").observation;
         seen.executed = seen.executed.union(&transactions(2, last));

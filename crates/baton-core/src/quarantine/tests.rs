@@ -1,4 +1,4 @@
-//! What is quarantined and how it is judged: examples, and all sizes of quorums.
+//! Tests of which servers are quarantined and how they are judged, by example and for all quorum sizes.
 
 use proptest::prelude::*;
 
@@ -12,7 +12,8 @@ use crate::{
     },
 };
 
-/// A failover from `p` to `r1` under lossless semi-sync, of whose replicas `stopped` were stopped in time.
+/// Returns the record of a failover from `p` to `r1` under lossless semi-sync, in which the replicas `stopped` were
+/// stopped in time.
 fn record(ackers: &[&str], wait_count: u32, stopped: &[&str]) -> Recovery {
     let mut record = recovery(7, "baton-0", &addr("p"));
     (record.phase, record.new_primary) = (Phase::Succeeded, Some(addr("r1")));
@@ -30,7 +31,7 @@ fn step(server: &str, started_ms: u64) -> StepRecord {
     StepRecord { step, server: addr(server), started_ms, took_ms: 5, outcome: Outcome::Done }
 }
 
-/// `p` is back with three transactions of its own; `r1` is the primary.
+/// Builds a cluster in which `r1` is the primary, and the old primary `p` is back with three errant transactions.
 fn replaced() -> Cluster {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
@@ -61,7 +62,7 @@ fn extra_transactions_of_a_fenced_primary_were_not_acknowledged() {
     assert_eq!(one.acknowledged, Acknowledged::Impossible, "{}", one.reason);
 }
 
-/// It died before anybody had seen the last of them.
+/// The old primary died before any probe saw its last errant transaction.
 #[test]
 fn what_it_shows_first_when_it_is_back_is_compared_before_it_is_told() {
     let mut cluster = replaced();
@@ -89,7 +90,7 @@ fn nobody_is_judged_before_it_was_compared() {
     assert!(unjudged(&cluster.snapshot).is_empty());
 }
 
-/// A way to leave a gap in the proof, and its name.
+/// A named change to the record that breaks the proof.
 type Gap = (&'static str, fn(&mut Recovery));
 
 #[test]
@@ -127,7 +128,7 @@ fn who_comes_back_open_may_have_acknowledged() {
     let found = judged(&mut cluster, &record);
     assert_eq!(found[0].acknowledged, Acknowledged::Possible, "{}", found[0].reason);
     assert!(found[0].extra.is_some());
-    // One that wakes up and still waits for its ackers acknowledges nothing.
+    // An old primary that resumes with lossless semi-sync still on cannot confirm any commit.
     let mut cluster = replaced();
     let asleep = cluster.server("p").observation.settings.clone();
     cluster.semi_sync(1);
@@ -169,7 +170,8 @@ fn a_replica_with_transactions_of_its_own_was_written_to() {
 }
 
 proptest! {
-    /// N known ackers and some unknown, W needed, R stopped: proven exactly when R >= N - W + 1.
+    /// With N known and unknown semi-sync replicas, W required ACKs and R stopped replicas, the proof holds exactly
+    /// when R >= N - W + 1.
     #[test]
     fn the_quorum_decides(known in 1usize..6, unknown in 0u32..3, wait_count in 1u32..4, stopped in 0usize..6) {
         let names: Vec<_> = (1..=known).map(|number| format!("a{number}")).collect();
@@ -184,7 +186,8 @@ proptest! {
         prop_assert!(doubt(&record, &state).is_some());
     }
 
-    /// What is shown as extra is what the one has and the other has not, and nothing without it.
+    /// The reported errant set is the old primary's set minus the new primary's. An empty difference means no
+    /// quarantine.
     #[test]
     fn the_extra_set_is_the_difference(shared in 100u64..200, own in 0u64..50) {
         let mut cluster = replaced();

@@ -1,5 +1,4 @@
-//! How a server is while it is overwritten, and after it: found out from the server alone, so that whoever leads next
-//! goes on with it.
+//! Determines the progress of a rebuild from the server's own state, so that any leader can resume it.
 
 use crate::{
     gtid::GtidSet,
@@ -8,42 +7,44 @@ use crate::{
     snapshot::extra,
 };
 
-/// What a server says about the newest copy that it received (`performance_schema.clone_status`).
+/// The status of the latest clone that a server received, from `performance_schema.clone_status`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Copying {
     /// `Not Started`, `In Progress`, `Completed` or `Failed`.
     pub state: String,
-    /// The connection that does it, while there is one.
+    /// ID of the connection that runs the clone, while it exists.
     pub session: Option<u64>,
-    /// Since when that copy goes on, by the server's clock, in milliseconds.
+    /// Time since the clone began by the server's clock, in milliseconds.
     pub took_ms: u64,
-    /// Why it failed; data.
+    /// Error message of a failed clone. Untrusted.
     pub error: String,
 }
 
-/// How far it is.
+/// The progress of a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Course {
-    /// It is being copied, by this connection.
+    /// The clone is running on the connection with this ID.
     Copying(u64),
-    /// Nothing is copied, and it has what it had.
+    /// No clone is running, and the server still has its old data.
     Idle,
-    /// It is copied, and has nothing of its own: it can be made a replica.
+    /// The clone is complete and the server has no errant transactions, so it can be made a replica.
     Join,
-    /// It replicates from the primary.
+    /// The server replicates from the primary.
     Joined,
-    /// It is copied, and what it has does not fit to the primary.
+    /// The clone is complete, but the server has these transactions that the primary lacks.
     Astray(GtidSet),
-    /// It ended before it was done, with the reason. If that lasts: a server that shuts down after it shows the same.
+    /// The clone appears to have been interrupted, for this reason. This is conclusive only if it persists, because a
+    /// server that shuts down after a successful clone shows the same state.
     Broken(String),
-    /// Nothing can be told from these looks.
+    /// These probes allow no conclusion.
     Unknown,
 }
 
-/// How far it is, by a look at the server and one at the primary after it. `before`: what only the server had
-/// when it was written down that it is overwritten.
+/// Determines the progress from a probe of the server and a later probe of the primary. `before` is the server's errant
+/// set at the time when the rebuild was persisted.
 ///
-/// A server whose copy was broken off has lost its data and has an empty set: it seems to have nothing of its own.
+/// An interrupted clone leaves a server without data and with an empty GTID set. Such a server must not be mistaken for
+/// one that merely has no errant transactions.
 #[must_use]
 pub fn course(
     seen: &Observation,
@@ -62,7 +63,7 @@ pub fn course(
     match state {
         "Failed" | "In Progress" => broken(),
         _ if seen.executed.is_empty() => Course::Broken("it has no data any more".to_owned()),
-        // What it says may be about an earlier copy.
+        // The `Completed` state may belong to an earlier clone.
         "Completed" if !own.is_empty() => match before {
             Some(before) if own == *before => Course::Idle,
             Some(_) => Course::Astray(own),

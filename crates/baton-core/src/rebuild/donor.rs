@@ -1,5 +1,5 @@
-//! Whose data a server gets: a replica of the primary that has everything, adds nothing and can be copied; the primary
-//! itself only when no replica can be, for copying costs it disk and network.
+//! Chooses the donor for a rebuild: an up-to-date replica of the primary that has no errant transactions and can be
+//! cloned. The primary is used only if no replica qualifies, because cloning loads the donor's disk and network.
 
 use super::{Facts, Refusal, Scene, Seen, lacks, plugged, waits};
 use crate::{
@@ -9,13 +9,13 @@ use crate::{
     version::Version,
 };
 
-/// A replica that is further behind is no donor, in seconds.
+/// Maximum lag of a donor, in seconds.
 const LAG_S_MAX: u64 = 10;
 
-/// Rights that Baton's account needs where data is copied from.
+/// Privileges that Baton's account needs on the donor.
 const DONOR_RIGHTS: [&str; 1] = ["BACKUP_ADMIN"];
 
-/// The donor, and why the primary is it.
+/// Returns the donor, with an explanation if it is the primary.
 pub(super) fn choose<'a>(
     scene: &Scene<'a>,
     recipient: &Seen,
@@ -38,7 +38,7 @@ pub(super) fn choose<'a>(
         };
         reasons.push((addr, obstacle));
     }
-    // Who acknowledges has enough to do.
+    // Prefer a replica that sends no semi-sync ACKs, to keep the load of the clone away from commits.
     if let Some((.., addr)) = fit.into_iter().min() {
         return Ok((addr, String::new()));
     }
@@ -47,19 +47,20 @@ pub(super) fn choose<'a>(
     };
     let told: Vec<_> = reasons.iter().map(told).collect();
     let none = if told.is_empty() { "there is none".to_owned() } else { told.join("; ") };
-    // Its data has no channel that a replica could go on with.
+    // A clone of the primary has no replication channel, and so no stored account to replicate with.
     if !scene.account {
         return Err(waits(format!(
             "no replica can be copied ({none}), and a copy of the primary needs an account to replicate with: \
              replication-username in the Secret, or one that a replica shows"
         )));
     }
-    // A right that is missing on the replicas is missing on the primary too: say that first.
+    // A privilege that is missing on the replicas is missing on the primary too, so this check reports it first.
     copy(primary_addr, primary, recipient, primary)?;
     Ok((primary_addr, format!("it is copied from the primary, because no replica can be copied: {none}")))
 }
 
-/// Whether a server is a replica of the primary that has everything and nothing of its own; its lag in seconds.
+/// Checks that a server is a healthy, unfiltered, direct replica of the primary without errant transactions. Returns
+/// its lag in seconds.
 fn replica(
     scene: &Scene<'_>,
     addr: &ServerAddr,
@@ -101,7 +102,7 @@ fn lags(channel: &Channel) -> bool {
     channel.seconds_behind.is_none_or(|lag_s| lag_s > LAG_S_MAX)
 }
 
-/// Whether the data of a server can be copied to the recipient, which must be able to follow the primary with it.
+/// Checks that the donor can be cloned to the recipient, and that the recipient could then replicate from the primary.
 fn copy(addr: &ServerAddr, donor: &Seen, recipient: &Seen, primary: &Seen) -> Result<(), Refusal> {
     let (look, wanted) = (&donor.look, recipient.look.identity.version);
     if addr.host().contains(':') {
@@ -138,8 +139,9 @@ fn joins(donor: &Observation, primary: &Observation) -> bool {
     donor.executed.contains(&primary.purged)
 }
 
-/// Whether data of one version can be copied to another: the same release, or one of the same series from where MySQL
-/// allows it (8.0.37, 8.4 and 9). Before 8.0.27 a donor refuses changes of tables meanwhile, always.
+/// Returns whether `CLONE` can be used between two versions. They must be the same release, or belong to one series in
+/// which MySQL allows different patch levels (8.0.37 and later, 8.4, 9). Donors before 8.0.27 are rejected because they
+/// always block DDL during a clone.
 fn copies(from: Version, to: Version) -> bool {
     let patched =
         |version: Version| version.series() == (8, 0) && version.number >= (8, 0, 37) || version.series() >= (8, 4);
@@ -147,7 +149,7 @@ fn copies(from: Version, to: Version) -> bool {
     unblocked && (from == to || from.series() == to.series() && patched(from) && patched(to))
 }
 
-/// What both must have alike and have not.
+/// Returns the name of a setting that must be equal on both servers and is not.
 fn differs(one: &Facts, other: &Facts) -> Option<String> {
     let names = one.alike.keys().chain(other.alike.keys());
     names.into_iter().find(|name| one.alike.get(*name) != other.alike.get(*name)).cloned()

@@ -1,4 +1,4 @@
-//! Every reason not to overwrite a server, one change at a time.
+//! Tests every reason to refuse a rebuild, one change at a time.
 
 mod going_on;
 mod needs;
@@ -12,7 +12,8 @@ use crate::{
 
 type Change = fn(&mut World);
 
-/// Everything that is decided on; as it is made, `x` may be overwritten: `p` replaced it, `r1` and `r2` follow `p`.
+/// The inputs for a rebuild decision. In the initial state `x` may be rebuilt: `p` replaced it, and `r1` and `r2`
+/// replicate from `p`.
 struct World {
     policy: Policy,
     one: Quarantined,
@@ -110,7 +111,7 @@ impl World {
     }
 }
 
-/// Why not, after a change.
+/// Applies a change and returns the reason for the refusal.
 fn refusal(change: impl FnOnce(&mut World)) -> String {
     let mut world = world();
     change(&mut world);
@@ -122,7 +123,7 @@ fn refusal(change: impl FnOnce(&mut World)) -> String {
     }
 }
 
-/// Who is copied, after a change, and what is said about it.
+/// Applies a change and returns the chosen donor and the plan's note.
 fn donor(change: impl FnOnce(&mut World)) -> (String, String) {
     let mut world = world();
     change(&mut world);
@@ -233,7 +234,7 @@ fn a_server_that_is_not_as_it_was_judged_is_left() {
         }),
         ("r2:3306 replicates from it", |world| world.seen("r2").look.channels[0].source_uuid = Some(uuid(4))),
         ("r2:3306 replicates from it", |world| world.seen("r2").look.channels[0].source = Some(addr("x"))),
-        // Two addresses, one server.
+        // The recipient is also known under a second address.
         ("p:3306 is the same server", |world| world.seen("p").look.identity.uuid = uuid(4)),
         ("r1:3306 is the same server", |world| world.seen("r1").look.identity.uuid = uuid(4)),
         ("what it has alone is not what is saved: it has become more, or less", |world| {
@@ -353,7 +354,7 @@ fn data_is_copied_between_servers_that_are_alike() {
     assert!(of("8.0.27", "8.0.27") && of("8.0.37", "8.0.39") && of("8.4.1", "8.4.3") && of("9.7.5", "9.7.4"));
     assert!(!of("8.0.26", "8.0.26"), "it refuses changes of tables while it is copied");
     assert!(!of("8.0.36", "8.0.37") && !of("8.0.17", "8.0.18") && !of("8.4.0", "9.0.0") && !of("5.7.44", "8.0.17"));
-    // IPv6 addresses are nothing that CLONE takes.
+    // `CLONE` does not accept IPv6 addresses.
     let mut world = world();
     let v6: ServerAddr = "[2001:db8::1]:3306".parse().unwrap();
     let replica = world.looks.remove(&addr("r1")).unwrap();

@@ -1,4 +1,4 @@
-//! Replicas that ask for their source where it is no more.
+//! Tests of relocating a replica that connects to an outdated address of its source.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Replicas that lag behind on purpose, and binary logs that end before they are full.
+//! Tests of delayed replication and of binary log rotation.
 
 use super::*;
 
@@ -21,7 +21,7 @@ fn a_replica_that_runs_lags_behind_on_purpose() {
     assert_eq!(refused(&mut cluster, "r1", delay(0)), "it replicates from nobody: relocate it");
 }
 
-/// In the middle of a long transaction an applier stops later than anybody waits.
+/// An applier in a long transaction stops only after the action has timed out.
 #[test]
 fn an_applier_that_stops_in_vain_is_started_again() {
     let mut cluster = Cluster::primary_and_replicas(1);

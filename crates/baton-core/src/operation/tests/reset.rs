@@ -1,9 +1,10 @@
-//! A replica forgets the GTIDs that it alone has.
+//! Tests of removing errant GTIDs from a replica.
 
 use super::*;
 use crate::{gtid::GtidSet, testing::snapshot::uuid};
 
-/// r1 has three transactions of its own, and is under maintenance; what it has besides.
+/// Builds a cluster in which `r1` is under maintenance and has three errant transactions. Also returns the state that a
+/// reset must restore.
 fn strayed() -> (Cluster, Policy, Kept) {
     let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
     policy.maintenance.insert(addr("r1"));
@@ -13,7 +14,7 @@ fn strayed() -> (Cluster, Policy, Kept) {
     (cluster, policy, kept)
 }
 
-/// What is due after the next look.
+/// Probes all servers and returns the actions that are due.
 fn due(cluster: &mut Cluster, policy: &Policy, course: &mut Course, last: Option<&Recovery>) -> Vec<Duty> {
     cluster.advance(200);
     ["p", "r1", "r2", "p"].into_iter().for_each(|name| {
@@ -23,7 +24,8 @@ fn due(cluster: &mut Cluster, policy: &Policy, course: &mut Course, last: Option
     course.pass(&cluster.snapshot, &Topology::of(&cluster.snapshot), policy, last)
 }
 
-/// Goes on as the engine does until it ends: what is written down, and what is done.
+/// Drives the operation to its end as the engine does. Returns the sequence of status writes and actions, and the final
+/// report.
 fn told(cluster: &mut Cluster, policy: &Policy, mut course: Course) -> (Vec<String>, Report) {
     let mut told = Vec::new();
     while !course.finished() {
@@ -69,14 +71,14 @@ fn a_replica_that_was_left_without_gtids_is_never_started_so() {
         cluster.server("r1").observation.executed = if has == 0 { GtidSet::default() } else { transactions(1, has) };
         let mut course = course("r1", Task::ResetErrant);
         (course.operation.begun, course.operation.kept) = (true, read.then_some(kept));
-        // Its maintenance has ended meanwhile.
+        // The server's maintenance has ended in the meantime.
         let (told, Report { message, .. }) = told(&mut cluster, &policy(), course);
         assert_eq!(told, wanted, "{message}");
         assert!(message.starts_with(end) && message.is_empty() == end.is_empty(), "{message}");
     }
 }
 
-/// It is begun, and what is kept is written down; then something happens.
+/// Resumes a reset whose GTIDs are already persisted, after applying `change`.
 fn meanwhile(change: impl FnOnce(&mut Cluster, &Kept)) -> (Vec<String>, Report) {
     let (mut cluster, policy, kept) = strayed();
     done(&mut cluster, "r1", &Action::StopReplication);
@@ -104,7 +106,7 @@ fn what_was_written_down_is_not_replaced() {
     assert!(told.is_empty() && end.message.contains("changed meanwhile"), "{told:?} {end:?}");
 }
 
-/// It would acknowledge for that one beside the new one.
+/// The replica would otherwise send ACKs to the old primary while the new one is writable.
 #[test]
 fn it_is_not_started_towards_a_primary_that_was_replaced() {
     let (told, end) = meanwhile(|cluster, kept| {

@@ -1,9 +1,9 @@
-//! What no look has shown yet.
+//! Tests of state that the probes have not shown yet.
 
 use super::*;
 use crate::testing::snapshot::uuid;
 
-/// One that cannot go on stops a moment after it was started.
+/// An applier that cannot make progress stops shortly after it was started.
 #[test]
 fn an_applier_is_judged_a_second_after_it_was_started() {
     for task in [Task::StartReplica, Task::SkipTransaction] {
@@ -28,7 +28,8 @@ fn an_applier_is_judged_a_second_after_it_was_started() {
     }
 }
 
-/// It may come back with more than any look has shown, and would follow without those rows.
+/// The old primary may come back with more transactions than any probe showed, and would then rejoin with rows that the
+/// primary lacks.
 #[test]
 fn what_a_lost_old_primary_wrote_is_not_made_up_for() {
     let mut cluster = Cluster::primary_and_replicas(2);

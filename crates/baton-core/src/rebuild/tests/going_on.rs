@@ -1,8 +1,9 @@
-//! How a copy goes on and ends, by what the server shows.
+//! Tests of determining a rebuild's progress from the server's state.
 
 use super::*;
 
-/// How it goes, by what the server says about copies and a change of it; what only it had was saved.
+/// Returns the progress for the given clone state after applying `change`. The persisted errant set is the server's
+/// initial one.
 fn course_of(state: &str, session: Option<u64>, change: impl FnOnce(&mut World)) -> Course {
     let mut world = world();
     change(&mut world);
@@ -22,7 +23,7 @@ fn how_it_goes_is_found_out_from_the_server() {
     for state in ["In Progress", "Failed"] {
         assert_eq!(course_of(state, None, |_| {}), Course::Broken("error 1".to_owned()));
     }
-    // What a server is like whose copy was broken off: it seems to have nothing of its own.
+    // An interrupted clone leaves an empty server, which appears to have no errant transactions.
     for state in ["", "Not Started", "Completed"] {
         let empty = course_of(state, None, |world| world.seen("x").look.executed = GtidSet::default());
         assert_eq!(empty, Course::Broken("it has no data any more".to_owned()));

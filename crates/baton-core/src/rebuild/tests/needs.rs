@@ -1,8 +1,8 @@
-//! What must be there before, and what nobody can make up for later.
+//! Tests of preconditions that must be in place before the failover and cannot be fixed afterwards.
 
 use super::*;
 
-/// No server is opened for that: neither the one that is overwritten nor the one that is copied.
+/// Baton makes neither the recipient nor the donor writable to install the plugin.
 #[test]
 fn the_plugin_must_be_there() {
     let told = refusal(|world| world.seen("x").facts.plugin = false);
@@ -17,12 +17,13 @@ fn the_plugin_must_be_there() {
     assert!(told.contains("INSTALL PLUGIN clone SONAME 'mysql_clone.so'"), "{told}");
 }
 
-/// It may have taken writes since it was replaced and closed again since, and nothing else tells of it.
+/// The server may have accepted writes after it was replaced and become read-only again, which leaves no other
+/// evidence.
 #[test]
 fn a_server_that_was_not_closed_from_its_start_on_is_in_doubt() {
     let told = refusal(|world| world.seen("x").facts.closed_since_start = false);
     assert!(told.starts_with("doubt: its own configuration does not prove that it refused writes"), "{told}");
-    // It was a replica of the new primary since.
+    // The server has replicated from the new primary since the failover.
     let told = refusal(|world| world.promoted = transactions(1, 1));
     assert!(told.starts_with("doubt: it has got transactions since it was replaced"), "{told}");
     let told = refusal(|world| world.seen("x").facts.stopped = true);
