@@ -1,10 +1,15 @@
-//! What becomes of the replicas of an intermediate primary that is lost: each gets another source.
+//! Plans a relocation: a new source for each replica of a failed intermediate primary.
 //!
-//! In this order: a sibling of the lost one in the replica's own zone and region; the most advanced of the
-//! replicas there, which is moved first and followed by the others (by then it is such a sibling); a sibling
-//! elsewhere; the nearest source above the lost one, in the end the primary. Worked out anew from what the
-//! servers show at every pass, so that anybody can go on with it at any point. The primary stays, and its
-//! reign with it.
+//! Sources are tried in this order:
+//!
+//! 1. A sibling of the failed server in the replica's own zone and region.
+//! 2. The most advanced of the affected replicas in that zone and region. It is moved first, and then counts as such a
+//!    sibling for the others.
+//! 3. A sibling elsewhere.
+//! 4. The nearest source above the failed server, and finally the primary.
+//!
+//! Each pass derives the plan from the servers' current state, so any leader can resume at any point. The primary and
+//! the epoch do not change.
 
 pub mod course;
 mod follow;
@@ -30,18 +35,18 @@ use super::{
     topology::Topology,
 };
 
-/// Name of the record of a cluster's recovery number `number` of an intermediate primary: the same for
-/// everybody, so it exists at most once.
+/// Returns the record name for a cluster's relocation number `number`. Every operator derives the same name, so the
+/// record is created at most once.
 #[must_use]
 pub fn record_name(cluster: &str, number: u64) -> String {
     format!("{cluster}-relocation-{number}")
 }
 
-/// How long replicas must have failed to connect to a server that answers before they are moved away from
-/// it, in milliseconds: after a restart of it they may be about to try again.
+/// Time for which replicas must have failed to connect to a responding source before they are moved, in milliseconds.
+/// After a restart of the source they may be about to reconnect.
 const PATIENCE_MS: u64 = 30_000;
 
-/// Whether an analysis says that the replicas of a server are to be moved away from it.
+/// Returns whether a diagnosis calls for moving the server's replicas to another source.
 #[must_use]
 pub fn called_for(snapshot: &Snapshot, analysis: &Analysis) -> bool {
     let lost = matches!(
@@ -58,7 +63,7 @@ pub fn called_for(snapshot: &Snapshot, analysis: &Analysis) -> bool {
     lost && analysis.act == Act::Repair && analysis.actionable() && sure
 }
 
-/// Whether no replica of a server that answers has heard it for a while.
+/// Returns whether no replica has received anything from the server for `PATIENCE_MS`.
 fn unheard(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
     let heard = |state: &ServerState| state.hearing.values().filter_map(|hearing| hearing.heard_at).max();
     let long = |state: &ServerState| {
@@ -68,27 +73,27 @@ fn unheard(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
     snapshot.replicas_of(addr).iter().all(|(_, state)| long(state))
 }
 
-/// What becomes of one replica of the lost server.
+/// The planned outcome for one replica of the failed server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fate {
-    /// It is to follow this server.
+    /// The replica is repointed to this server.
     Moves(ServerAddr),
-    /// Something else is to happen first.
+    /// The replica must wait, for this reason.
     Waits(String),
-    /// It does not answer, or is to be left alone.
+    /// The replica does not respond, is under maintenance or is being rebuilt.
     Absent(String),
-    /// It cannot follow anybody.
+    /// The replica cannot follow any available source.
     Lost(String),
 }
 
 impl Fate {
-    /// Whether it is going to be moved.
+    /// Returns whether the replica will be moved, now or later.
     #[must_use]
     pub fn movable(&self) -> bool {
         matches!(self, Self::Moves(_) | Self::Waits(_))
     }
 
-    /// Why it is not moved now.
+    /// Returns the reason why the replica is not moved now.
     #[must_use]
     pub fn reason(&self) -> Option<&str> {
         match self {
@@ -98,52 +103,53 @@ impl Fate {
     }
 }
 
-/// What has been tried and must not be again.
+/// The results of earlier attempts in one relocation.
 #[derive(Debug, Clone, Default)]
 pub struct Tried {
-    /// Moves (replica, source) that were refused or came to nothing.
+    /// Moves, as (replica, source), that were refused or failed and must not be retried.
     pub in_vain: BTreeSet<(ServerAddr, ServerAddr)>,
-    /// Replicas that were moved, and are siblings of the lost server since.
+    /// Replicas that have been moved. They count as siblings of the failed server.
     pub moved: BTreeSet<ServerAddr>,
-    /// Replicas that were moved and cannot replicate from where they are.
+    /// Replicas that have been moved but cannot replicate from their new source.
     pub astray: BTreeSet<ServerAddr>,
-    /// Nobody waits for another replica to be moved first.
+    /// Whether to move all replicas directly, without waiting for one of them to be moved first.
     pub direct: bool,
 }
 
-/// What is to be done.
+/// The plan for one pass of a relocation.
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
-    /// Every replica of the lost server.
+    /// The outcome for every replica of the failed server.
     pub orphans: BTreeMap<ServerAddr, Fate>,
     /// Due actions, at most one for each server, with the reason.
     pub due: Vec<(ServerAddr, Action, &'static str)>,
-    /// Every server that was thought of as a source, with the decision about it.
+    /// Every server that was considered as a source, with its verdict.
     pub candidates: Vec<CandidateRecord>,
 }
 
 impl Plan {
-    /// Replicas that can be moved.
+    /// Returns the replicas that can be moved.
     #[must_use]
     pub fn movable(&self) -> BTreeSet<ServerAddr> {
         self.orphans.iter().filter(|(_, fate)| fate.movable()).map(|(addr, _)| addr.clone()).collect()
     }
 }
 
-/// Plans for the replicas of `lost`; empty while the primary does not answer: then there are more urgent
-/// questions than theirs.
+/// Plans new sources for the replicas of `lost`. The plan is empty while the primary does not respond, because that
+/// problem comes first.
 #[must_use]
 pub fn plan(snapshot: &Snapshot, topology: &Topology, policy: &Policy, lost: &ServerAddr, tried: &Tried) -> Plan {
     let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
     let Some(primary) = primary.filter(|(addr, _)| *addr != lost) else { return Plan::default() };
-    // A co-primary's replica may be the primary itself.
+    // The primary itself can be a replica of a failed co-primary.
     let orphans = topology.replicas(lost).chain(&tried.astray).filter(|addr| *addr != primary.0);
     let orphans: BTreeSet<_> = orphans.cloned().collect();
     let scene = Scene { snapshot, topology, policy, primary, lost, orphans: &orphans };
     Planner { scene, tried }.plan()
 }
 
-/// Why nobody should replicate from a server; `None`: it is a source to rely on. `primary`: it answers.
+/// Returns the reason why a server should not be used as a source, or `None` if it is a reliable one. `primary` must be
+/// responding.
 #[must_use]
 pub fn unfit(
     snapshot: &Snapshot,
@@ -153,7 +159,7 @@ pub fn unfit(
     addr: &ServerAddr,
 ) -> Option<String> {
     let nobody = BTreeSet::new();
-    // No server is lost.
+    // No server has failed here, so the primary serves as a placeholder for `lost`.
     Scene { snapshot, topology, policy, primary, lost: primary.0, orphans: &nobody }.unfit(addr)
 }
 
@@ -162,7 +168,7 @@ struct Planner<'a> {
     tried: &'a Tried,
 }
 
-/// Sources that can be relied on, in the two places they can be in.
+/// The reliable sources: siblings of the failed server, and the nearest source above it.
 struct Sources<'a> {
     siblings: Vec<&'a ServerAddr>,
     above: &'a ServerAddr,
@@ -231,7 +237,8 @@ impl<'a> Planner<'a> {
         fates
     }
 
-    /// What can be said of a replica without looking far; `None`: nobody near is a source for it.
+    /// Decides the outcome for a replica that cannot be moved at all, or that can follow a sibling in its own zone and
+    /// region. Returns `None` if another source must be found.
     fn nearby(&self, addr: &ServerAddr, sources: &Sources<'a>) -> Option<Fate> {
         let Some(seen) = self.scene.answering(addr) else {
             return Some(Fate::Absent("it does not answer".to_owned()));
@@ -246,7 +253,8 @@ impl<'a> Planner<'a> {
         self.best(addr, seen, near.copied()).ok().map(Fate::Moves)
     }
 
-    /// Whether a replica near this one was moved a moment ago, and is about to be its sibling of choice.
+    /// Makes a replica wait if another replica in its zone and region has just been moved and will be its source once
+    /// connected.
     fn joins(&self, addr: &ServerAddr) -> Option<Fate> {
         let leads = |moved: &&ServerAddr| {
             self.scene.near(addr, moved) && self.can_lead(moved) && self.could_follow(addr, moved)
@@ -255,7 +263,7 @@ impl<'a> Planner<'a> {
         Some(Fate::Waits(format!("{leader} is to be connected first")))
     }
 
-    /// A sibling elsewhere, or the nearest source above the lost one, in the end the primary.
+    /// Chooses a sibling in any location, else the nearest source above the failed server, else the primary.
     fn elsewhere(&self, addr: &ServerAddr, sources: &Sources<'a>) -> Fate {
         let Some(seen) = self.scene.answering(addr) else { return Fate::Absent("it does not answer".to_owned()) };
         let siblings = self.best(addr, seen, sources.siblings.iter().copied());
@@ -269,7 +277,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// The best of some sources for a replica; else what keeps it from the last of them.
+    /// Returns the best of the given sources for a replica. If none is usable, returns the obstacle of the last one
+    /// checked.
     fn best(
         &self,
         addr: &ServerAddr,
@@ -288,8 +297,9 @@ impl<'a> Planner<'a> {
         open.into_iter().min_by_key(|source| (self.scene.rank(addr, source), *source)).cloned().ok_or(keeps)
     }
 
-    /// Of replicas that have nobody near, place by place: the most advanced, and who can follow it once it is
-    /// moved.
+    /// Groups the replicas that have no nearby source by zone and region. For each group, returns the replica to move
+    /// first and the replicas that can then follow it. The one with the most possible followers is moved first, and
+    /// ties go to the most advanced.
     fn regrouped<'b>(&self, far: &BTreeMap<&'b ServerAddr, Fate>) -> Vec<(&'b ServerAddr, Vec<&'b ServerAddr>)> {
         let mut groups = Vec::new();
         let mut open: Vec<&ServerAddr> = far.keys().copied().filter(|_| !self.tried.direct).collect();
@@ -304,7 +314,7 @@ impl<'a> Planner<'a> {
             let moves = |addr: &&ServerAddr| matches!(far.get(addr), Some(Fate::Moves(_))) && self.can_lead(addr);
             let count = |addr: &ServerAddr| self.scene.answering(addr).map_or(0, |seen| seen.total().count());
             let key = |addr: &&ServerAddr| (followers(addr).len(), count(addr));
-            // Of equals the first by address.
+            // Remaining ties go to the lowest address.
             if let Some(leader) = group.iter().rev().copied().filter(moves).max_by_key(key) {
                 groups.push((leader, followers(leader)));
             }
@@ -312,9 +322,9 @@ impl<'a> Planner<'a> {
         groups
     }
 
-    /// Whether a replica is a source to rely on as soon as it is connected to another than the lost one.
+    /// Returns whether a replica will be a reliable source once it is connected to a new source itself.
     fn can_lead(&self, addr: &ServerAddr) -> bool {
-        // One that was moved a moment ago may be seen before its applier has started.
+        // A replica that was just moved may be probed before its applier has started.
         let starts = |channel: &Channel| self.tried.moved.contains(addr) && channel.applier_error.is_none();
         self.scene.answering(addr).is_some_and(|seen| {
             let plain = seen.channels.iter().all(|channel| !channel.filtered && channel.delay_s == 0);

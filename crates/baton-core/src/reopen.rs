@@ -1,5 +1,5 @@
-//! A primary that refuses writes, as all servers do after they were restarted: whether it may accept them again
-//! without an election, because nobody has anything that it lacks.
+//! Decides whether a read-only primary may be made writable again without choosing a new one. This is the usual state
+//! after a restart. It is allowed only if no other server has a transaction that the primary lacks.
 
 use std::collections::BTreeMap;
 
@@ -16,24 +16,24 @@ use super::{
     version::Flavor,
 };
 
-/// A primary must have refused writes for so long, in milliseconds: a person may be at it.
+/// Minimum time for which the primary must have been read-only, in milliseconds. A user may be working on it.
 const PATIENCE_MS: u64 = 3000;
-/// Attempts before a person has to look.
+/// Maximum number of attempts within the cooldown before a user must intervene.
 const ATTEMPTS_MAX: usize = 3;
-/// Pause after one that failed, in milliseconds.
+/// Backoff after a failed attempt, in milliseconds.
 const REST_MS: u64 = 30_000;
 
-/// What is to be done about a primary that refuses writes.
+/// The decision about a read-only primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reopening {
-    /// It is to accept them again.
+    /// Make the primary writable.
     Due(Box<Analysis>),
-    /// Nothing, for this reason.
+    /// Leave the primary read-only, for this reason.
     Held(ServerAddr, String),
 }
 
-/// What is to be done; `None`: no primary refuses writes, or not for long. `asked`: a person wants it now, whatever the
-/// owner has Baton do by itself.
+/// Decides about a read-only primary. Returns `None` if the primary is not read-only, or has only just become so.
+/// `asked` means that a user explicitly requested the change, which overrides the spec's settings for automatic action.
 #[must_use]
 pub fn find(
     snapshot: &Snapshot,
@@ -63,7 +63,8 @@ pub fn find(
     })
 }
 
-/// What speaks against carrying on with it, whoever began it and when. `asked` as for [`find`].
+/// Returns the reason not to continue making the primary writable, if any. The check does not depend on which leader
+/// started the recovery, or when. `asked` is as for [`find`].
 #[must_use]
 pub fn objection(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr, asked: bool) -> Option<String> {
     let unsure = || {
@@ -74,7 +75,7 @@ pub fn objection(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr, ask
     unwanted.or_else(unsure).or_else(|| proof(snapshot, policy, primary).err())
 }
 
-/// Why the owner does not want it.
+/// Returns the setting in the spec that forbids making the primary writable automatically, if any.
 fn unwanted(primary: &ServerAddr, policy: &Policy) -> Option<String> {
     match () {
         () if policy.failover.read_only == Mode::DetectOnly => {
@@ -86,7 +87,8 @@ fn unwanted(primary: &ServerAddr, policy: &Policy) -> Option<String> {
     }
 }
 
-/// Why not again: whoever closes it again meant it, and what fails again and again needs a person.
+/// Returns the reason why earlier attempts forbid another one. If the primary is read-only again after a success, that
+/// is presumably deliberate. Repeated failures need a user's attention.
 fn tried(policy: &Policy, past: &[Past]) -> Option<String> {
     let recent = |past: &&Past| past.reopened && !past.acknowledged && past.age_ms < policy.failover.block_ms;
     let recent: Vec<_> = past.iter().filter(recent).collect();
@@ -97,19 +99,20 @@ fn tried(policy: &Policy, past: &[Past]) -> Option<String> {
     failed(past)
 }
 
-/// Why not at once again, whoever wants it.
+/// Returns the reason to back off after a recent failed attempt. This also applies to explicit requests.
 fn failed(past: &[Past]) -> Option<String> {
     let just = |past: &&Past| past.reopened && !past.phase.promoted() && !past.acknowledged && past.age_ms < REST_MS;
     past.iter().find(just).map(|past| format!("{} has just failed", past.name))
 }
 
-/// That nothing acknowledged can be elsewhere and not here: with semi-sync as many ackers answer as a failover
-/// would have to stop, else everybody does, and none of them has anything that the primary lacks.
+/// Proves that the primary has every confirmed commit, and returns the evidence.
 ///
-/// Each was looked at after the primary had closed, and nobody but the primary feeds them.
+/// With lossless semi-sync, as many semi-sync replicas must respond as a failover would have to stop. Otherwise all
+/// servers must respond. Each must have been probed after the primary became read-only, must have no transaction that
+/// the primary lacks, and must receive only from the primary, directly or indirectly.
 ///
 /// # Errors
-/// What is not proven.
+/// The first condition that could not be proven.
 fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<Vec<Evidence>, String> {
     if !holds(Rule::ReopenProof) {
         return Ok(Vec::new());
@@ -149,7 +152,8 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
     if !silent.is_empty() && !enough {
         return Err(format!("{} may have more than it", silent.join(", ")));
     }
-    // Who is stopped below another server is not started for this.
+    // Count only direct replicas of the primary. Exclude those with a stopped channel to another server, which this
+    // recovery does not start.
     answering.retain(|_, other| {
         let fed = |channel: &Channel| snapshot.source_of(channel) == Some(primary);
         let stays = |channel: &Channel| channel.receiver == Receiver::Stopped && !fed(channel);
@@ -178,7 +182,8 @@ fn lacks_nothing_of(
     if lacking.is_empty() { Ok(()) } else { Err(format!("{addr} has transactions that it lacks ({lacking})")) }
 }
 
-/// That a commit on it would not wait for more ackers than answer.
+/// Checks that enough semi-sync replicas respond for a commit on the primary to complete, and that commits would still
+/// wait for as many ACKs as before.
 fn commits(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -213,8 +218,8 @@ fn commits(
     Err(format!("a commit would wait for {needs} replicas, and {have} answer that acknowledge"))
 }
 
-/// Who acknowledges for `primary` as it is written down, where Baton keeps semi-sync, and what a commit there waits
-/// for: not fewer than what is written or wished for.
+/// Returns the persisted semi-sync membership of `primary`, if Baton manages semi-sync. The ACK count is the higher of
+/// the persisted and the configured one, or 1 if the server supports no other.
 #[must_use]
 pub fn kept(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Option<Membership> {
     let wish = policy.semi_sync?;
@@ -234,12 +239,13 @@ mod tests {
         testing::snapshot::{Cluster, addr, policy, transactions},
     };
 
-    /// A cluster whose servers all came back read-only, after `change`, some looks later.
+    /// Simulates a restart after which the primary is read-only, applies `change`, and returns the decision a few
+    /// probes later.
     fn closed(past: &[Past], change: impl Fn(&mut Cluster, &mut Policy)) -> Option<Reopening> {
         closed_with(1, 2, past, change)
     }
 
-    /// The same with so many acknowledgements and replicas.
+    /// Like `closed`, with the given ACK count and number of replicas.
     fn closed_with(
         acks: u32,
         replicas: usize,
@@ -357,8 +363,8 @@ mod tests {
         assert!(reason(closed(&[], elsewhere)).contains("r2:3306 replicates from elsewhere"));
     }
 
-    /// Both ackers could have acknowledged, so both must answer; with more acknowledgements fewer would be enough to
-    /// prove it, but not to commit.
+    /// With one required ACK, either replica may have sent it, so both must respond. With two required ACKs, one
+    /// replica is enough for the proof but not for a commit.
     #[test]
     fn as_many_ackers_answer_as_a_failover_would_stop() {
         let away = |cluster: &mut Cluster, _: &mut Policy| cluster.fail("r2", FailureKind::Refused);

@@ -1,8 +1,9 @@
-//! Repairs of replicas that the owner asks for: those that stopped without a reason of their own, that
-//! follow a server which does not get the primary's writes, or that accept writes.
+//! Plans the replica repairs that the spec enables. Repairs start threads that stopped without an error of their own,
+//! repoint replicas whose source does not receive the primary's writes, and make writable replicas read-only.
 //!
-//! They are the last thing that is done: never about a server under maintenance, an old primary or one with
-//! transactions of its own, and a few times only, so that what a person stopped again and again stays so.
+//! Repairs have the lowest priority. They never touch a server under maintenance, an old primary, or a server with
+//! errant transactions. The number of attempts is limited, so a thread that a user keeps stopping eventually stays
+//! stopped.
 
 pub mod attempts;
 
@@ -22,16 +23,16 @@ use super::{
     version::Flavor,
 };
 
-/// What could be repaired now, and why other things cannot.
+/// The repairs that are possible now, and the reasons why others are not.
 #[derive(Debug, Clone, Default)]
 pub struct Repairs {
     /// Due actions, at most one for each server.
     pub due: Vec<Duty>,
-    /// What is wrong with a server and stays.
+    /// For each server that cannot be repaired, the reason.
     pub reasons: BTreeMap<ServerAddr, String>,
 }
 
-/// Looks for what is to be repaired; nothing while the primary does not accept writes.
+/// Finds the replicas to repair. Returns nothing while the primary is not writable.
 #[must_use]
 pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Option<&Recovery>) -> Repairs {
     let mut repairs = Repairs::default();
@@ -57,12 +58,13 @@ pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Opt
     repairs
 }
 
-/// Whether a server has transactions of its own; those of the primary may be on their way to it.
+/// Returns whether a server has errant transactions. Excludes those that originate on the primary, which may still be
+/// committing them.
 fn errant(state: &ServerState, primary: &Observation) -> bool {
     !primary.not_originated(&state.errant).is_empty()
 }
 
-/// One replica.
+/// The inputs for repairing one replica.
 struct Case<'a> {
     snapshot: &'a Snapshot,
     topology: &'a Topology,
@@ -92,10 +94,10 @@ impl Case<'_> {
         }
     }
 
-    /// It follows a server that is not below the primary.
+    /// Plans the repair of a replica whose source is not below the primary.
     fn misled(&self) -> Result<Due, String> {
         let ring = self.topology.rings.iter().any(|ring| ring.contains(self.addr));
-        // Who only came by discovery may belong elsewhere; a co-primary is no replica.
+        // A server that was only discovered may belong to another cluster. Rings and co-primaries are not repaired.
         if !self.state.named || ring || self.topology.co_primary(self.addr).is_some() {
             return Ok(None);
         }
@@ -107,7 +109,7 @@ impl Case<'_> {
     }
 
     fn receiver(&self, channel: &Channel) -> Result<Due, String> {
-        // A source that is away is another matter.
+        // Do not start the receiver while its source is unresponsive. That is a failure of the source.
         let source = self.snapshot.source_of(channel).and_then(|addr| self.snapshot.servers.get(addr));
         if source.is_none_or(|source| source.answering().is_none()) {
             return Ok(None);
@@ -115,7 +117,7 @@ impl Case<'_> {
         if let Some(error) = channel.receiver_error.as_ref().filter(|error| !no_connection(error)) {
             return Err(format!("its receiver stopped with {}", words(error)));
         }
-        // Starting it discards relay logs there.
+        // On MariaDB, starting the receiver can discard unapplied relay logs.
         let discards = self.seen.identity.version.flavor == Flavor::MariaDb && !channel.drained(&self.seen.executed);
         Ok((!discards).then_some((Action::StartReceiver, "its receiver is stopped without a reason of its own")))
     }
@@ -143,7 +145,7 @@ mod tests {
         },
     };
 
-    /// What is due on `r1` after `change`, else why it is left.
+    /// Applies `change` and returns the repair for `r1`, or the reason why it cannot be repaired.
     fn found(change: impl Fn(&mut Cluster, &mut Policy)) -> Result<Option<Action>, String> {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
         policy.repair_replicas = true;
@@ -253,13 +255,13 @@ mod tests {
             seen.executed = seen.executed.union(&transactions(9, 1));
         };
         assert_eq!(found(errant), Ok(None));
-        // Nothing is done while the primary does not take writes.
+        // Nothing is repaired while the primary is read-only.
         let read_only = |cluster: &mut Cluster, _: &mut Policy| {
             stop(cluster);
             cluster.server("p").observation.settings.read_only = true;
         };
         assert_eq!(found(read_only), Ok(None));
-        // An old primary is another's concern.
+        // Housekeeping handles an old primary, so repair skips it.
         let mut cluster = Cluster::primary_and_replicas(1);
         stop(&mut cluster);
         let mut wants = policy();

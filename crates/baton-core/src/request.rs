@@ -1,7 +1,7 @@
-//! A failover or switchover that a person asks for: whether it can be begun, before anything is touched.
+//! Decides whether a failover or switchover that a user requested can start, before any server is changed.
 //!
-//! It is not automatic: mode, pause, block and maintenance of the primary do not hold it back. What
-//! would lose data or make two writable servers does.
+//! The limits on automatic action do not apply: `failover.mode`, a pause, the cooldown and maintenance of the primary.
+//! A request is refused if it would lose data or leave two writable servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,59 +17,59 @@ use super::{
     switchover::{self, Checked, Wish},
 };
 
-/// How long it is waited for looks to tell whether a silent primary is dead, in milliseconds.
+/// Maximum wait for probes to show whether an unresponsive primary is dead, in milliseconds.
 const TELL_MS: u64 = 5000;
 
-/// How long what speaks against every candidate must hold, in milliseconds: looks at two servers are
-/// not of one moment.
+/// Minimum age of a request before it is refused for lack of a candidate, in milliseconds. Servers are probed at
+/// different times, so a single snapshot can be misleading.
 const SURE_MS: u64 = 2000;
 
-/// What a person asks for.
+/// A user's request for a failover or switchover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// Name of the object.
+    /// Name of the requesting object.
     pub record: String,
-    /// Its UID.
+    /// UID of the requesting object.
     pub uid: String,
-    /// The server to be replaced; `None`: the primary there is.
+    /// The server to replace. `None` means the current primary.
     pub server: Option<ServerAddr>,
-    /// The server to be promoted; `None`: chosen by the rules.
+    /// The server to promote. If `None`, the promotion rules choose it.
     pub candidate: Option<ServerAddr>,
-    /// The reason given.
+    /// The reason that the user gave.
     pub reason: String,
-    /// Who wants it, as far as that is said.
+    /// The requesting user, if stated.
     pub requested_by: String,
-    /// No hook runs for it.
+    /// Whether to skip all hooks.
     pub skip_hooks: bool,
-    /// Servers that are gone for good, as that person vouches.
+    /// Servers that the user declares permanently gone.
     pub gone: Vec<ServerAddr>,
-    /// The check that it fails before any server is looked at, and why.
+    /// The name and message of a check that the request fails regardless of the servers' state.
     pub problem: Option<(&'static str, String)>,
-    /// It is a switchover, from the primary there is; `None`: a failover.
+    /// The switchover options, or `None` for a failover.
     pub switchover: Option<Wish>,
 }
 
-/// What is to be done about a request.
+/// The decision about a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// Too little was seen yet, or a server is moved first: see [`to_move`].
+    /// Wait for more probes, or for the target to be repointed first (see [`to_move`]).
     Wait,
-    /// A switchover cannot begin for what the checks tell, which may pass: others that are asked for come first.
+    /// The switchover's checks fail now but may pass later. Other requests go first in the meantime.
     PutOff(Box<Checked>),
-    /// It cannot be done, for this reason.
+    /// Refuse the request, for this reason.
     Refuse(String),
-    /// Begin.
+    /// Start the failover.
     Begin {
-        /// The server to be replaced.
+        /// The server to replace.
         old_primary: ServerAddr,
-        /// It is dead, as far as looks can tell.
+        /// Whether the old primary counts as dead.
         dead: bool,
     },
-    /// Tell what the checks of a switchover came to, and begin it if they passed.
+    /// Report the results of the switchover's checks, and start the switchover if they passed.
     SwitchOver(Box<Checked>),
 }
 
-/// Answers a request that is `open_ms` old.
+/// Decides about a request that has been open for `open_ms`.
 #[must_use]
 pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Answer {
     if let Some((wish, None)) = request.switchover.map(|wish| (wish, &request.problem)) {
@@ -95,7 +95,7 @@ pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Pol
         Err(reason) => Answer::Refuse(reason),
         Ok(None) => Answer::Wait,
         Ok(Some(old)) if snapshot.primary.is_none() => {
-            // A person says that it is the primary.
+            // No primary is known, so analyze the snapshot with the server that the user named as the primary.
             let named = Snapshot { primary: Some(old.clone()), ..snapshot.clone() };
             judge(request, open_ms, &named, policy, &analyse(&named, policy), old)
         }
@@ -103,7 +103,7 @@ pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Pol
     }
 }
 
-/// The server that is to be moved below the primary before a switchover to it can be begun.
+/// Returns the switchover's target if it must first be repointed to replicate directly from the primary.
 #[must_use]
 pub fn to_move<'a>(request: &'a Request, snapshot: &Snapshot, policy: &Policy) -> Option<&'a ServerAddr> {
     let wanted = request.candidate.as_ref().filter(|_| request.switchover.is_some_and(|wish| !wish.dry_run))?;
@@ -111,7 +111,8 @@ pub fn to_move<'a>(request: &'a Request, snapshot: &Snapshot, policy: &Policy) -
     checked.servers().is_some().then_some(wanted)
 }
 
-/// The server to be replaced, `None`: not known yet.
+/// Validates a failover request and returns the server to replace, or `None` until every server has been probed. The
+/// error is the reason for refusing the request.
 fn refusal(request: &Request, snapshot: &Snapshot) -> Result<Option<ServerAddr>, String> {
     if let Some((_, reason)) = &request.problem {
         return Err(reason.clone());
@@ -131,7 +132,8 @@ fn refusal(request: &Request, snapshot: &Snapshot) -> Result<Option<ServerAddr>,
     }
 }
 
-/// Why one of these servers cannot be gone for good.
+/// Returns the reason why one of these servers cannot be declared permanently gone: it is unknown, or it is not failing
+/// like a dead server.
 #[must_use]
 pub fn not_gone(gone: &[ServerAddr], snapshot: &Snapshot) -> Option<String> {
     let there = |addr: &ServerAddr| match snapshot.servers.get(addr).map(ServerState::reach) {
@@ -142,7 +144,8 @@ pub fn not_gone(gone: &[ServerAddr], snapshot: &Snapshot) -> Option<String> {
     gone.iter().find_map(there)
 }
 
-/// The answer where a replica hears a server that is said to be gone: it is not, or looks do not tell yet.
+/// Checks the replicas of a server that was declared gone. Refuses the request if one still receives from that server,
+/// and waits if the probes are not conclusive yet.
 fn heard(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
     let since = snapshot.servers.get(gone)?.mute_since?;
     let answer = |(replica, state): (&ServerAddr, &ServerState)| {
@@ -196,7 +199,8 @@ fn judge(
     })
 }
 
-/// Why nobody could be promoted. What the replicas have is compared once they are stopped.
+/// Returns the reason why no server, or not the requested one, could be promoted. GTID sets are compared later, after
+/// the receivers are stopped.
 fn no_candidate(
     request: &Request,
     snapshot: &Snapshot,

@@ -1,8 +1,8 @@
-//! All that is known of one cluster at one moment: the newest observation of every server, how the
-//! newest look went, and how long each replica has heard nothing from its source.
+//! The known state of one cluster at one moment: each server's latest observation, the result of its latest probe, and
+//! the time for which each replica has received nothing from its source.
 //!
-//! A snapshot is folded from looks in the order they arrive and is never changed by anything else.
-//! "Never seen", "not reached" and "seen long ago" stay different things.
+//! A snapshot is built by applying probe results in the order of their arrival. It distinguishes a server that was
+//! never probed, a server that cannot be reached, and an observation that is old.
 
 pub mod awaited;
 pub mod forgot;
@@ -30,72 +30,77 @@ use super::{
     version::Flavor,
 };
 
-/// Looks that must have found nobody before a server counts as back.
+/// Minimum number of consecutive probes without a sign of life before a response counts as a return from an outage.
 const BACK_LOOKS: u32 = 2;
 
-/// The newest knowledge of one server.
+/// The known state of one server.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct ServerState {
-    /// The owner named it, or it is a pod of the owner's: it leaves when the owner says so.
+    /// Whether the server has been listed in the spec or selected as a pod. Such a server leaves the cluster when it is
+    /// no longer listed or selected.
     pub named: bool,
-    /// The newest successful look.
+    /// The latest successful probe.
     pub last: Option<Observation>,
-    /// The newest failed look, when it is newer than `last`.
+    /// The latest failed probe, if it is newer than `last`.
     pub failure: Option<Failure>,
-    /// Since when looks fail without a success in between.
+    /// Start of the current run of failed probes.
     pub failing_since: Option<Mono>,
-    /// Failed looks in a row.
+    /// Number of consecutive failed probes.
     pub failures: u32,
-    /// When a sign of the source was last seen by a look (heartbeat, transaction, connection).
+    /// Time of the latest probe that showed a sign of the server's source: a heartbeat, a transaction or a new
+    /// connection.
     pub heard_at: Option<Mono>,
-    /// The same for each channel by name, and when the channel lost its source by itself.
+    /// The signs of the source and the connection losses of each channel, by channel name.
     pub hearing: BTreeMap<String, Hearing>,
-    /// Since when looks find nobody there (no failure among them that only a living server causes).
+    /// Start of the current run of probes without a sign of life. An error that only a running server can return ends
+    /// the run.
     pub mute_since: Option<Mono>,
-    /// Number of those looks.
+    /// Number of consecutive probes without a sign of life.
     pub mute_looks: u32,
-    /// When it was last there again after looks had found nobody: what it shows of its source may be of the time in which
-    /// it was cut off itself.
+    /// Time at which the server last returned from an outage. Its replication errors may date from the time when it was
+    /// cut off itself.
     pub back_at: Option<Mono>,
-    /// When it last proved to be alive: it answered, or refused as only a living server can.
+    /// Time of the latest sign of life: a successful probe, or an error that only a running server can return.
     pub alive_at: Option<Mono>,
-    /// Since when every look was answered by a server that refuses writes.
+    /// Time since which every probe has shown the server as not writable.
     pub closed_since: Option<Mono>,
-    /// While it refuses writes: when it was last seen to accept them, and with which source side of semi-sync. What it
-    /// acknowledged was acknowledged with that, whatever a restart left of it.
+    /// For a server that returned from an outage not writable: the time when it was last seen writable, and its
+    /// source-side semi-sync settings then. Its commits were confirmed under those settings, whatever a restart has
+    /// left of them.
     pub opened_with: Option<(Mono, Option<SemiSyncSource>)>,
-    /// Since when looks show sessions that wait for acknowledgements and no transaction executed.
+    /// Time since which sessions have waited for semi-sync ACKs while no transaction was committed.
     pub stuck_since: Option<Mono>,
-    /// Commits hang, though none waits for an acknowledgement.
+    /// Set while commits hang although none waits for a semi-sync ACK.
     pub stall: Option<Stall>,
-    /// Transactions here that a later look at the primary did not show.
+    /// Errant transactions: those on this server that a later probe of the primary did not show.
     pub errant: GtidSet,
-    /// Since when those are the same.
+    /// Time since which `errant` is unchanged, or `None` if the server has not been compared with the primary.
     pub errant_since: Option<Mono>,
-    /// While it was not the primary it accepted writes that waited for no replica.
+    /// Whether the server was seen writable without lossless semi-sync while it was not the primary. It may then have
+    /// confirmed commits that no other server has.
     pub loose: bool,
-    /// Who may acknowledge for it again, though it does not name them now.
+    /// Semi-sync replicas that were connected before this server's outage and may still reconnect.
     pub awaited: Awaited,
-    /// It lost transactions that it had, and may have acknowledged, and has not made up for it.
+    /// Set if the server lost transactions that it may have acknowledged, and has not caught up yet.
     pub forgot: Option<Forgot>,
     /// Discovery added the address only because a client at that host reads a binary log.
     #[serde(default)]
     pub listed: bool,
 }
 
-/// Whether a server can be talked to now.
+/// The reachability of a server according to its latest probe.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reach<'a> {
-    /// Not looked at yet.
+    /// The server has not been probed yet.
     Unknown,
-    /// The newest look succeeded.
+    /// The latest probe succeeded.
     Answering(&'a Observation),
-    /// The newest look failed; what was seen before, if anything, may be long ago.
+    /// The latest probe failed. Any earlier observation may be old.
     Failing(&'a Failure),
 }
 
 impl ServerState {
-    /// Whether the server answered the newest look.
+    /// Returns the result of the latest probe.
     #[must_use]
     pub fn reach(&self) -> Reach<'_> {
         match (&self.failure, &self.last) {
@@ -112,7 +117,7 @@ impl ServerState {
         self.listed && !self.named && self.last.is_none() && self.failure.as_ref().is_some_and(no_server)
     }
 
-    /// The newest observation if the newest look succeeded.
+    /// Returns the latest observation, provided that the latest probe succeeded.
     #[must_use]
     pub fn answering(&self) -> Option<&Observation> {
         match self.reach() {
@@ -121,8 +126,8 @@ impl ServerState {
         }
     }
 
-    /// Folds in one look. One that ended, or began, before the newest known is left out: an action's look
-    /// may overtake one of the watch, which shows the server as it was before the action.
+    /// Applies one probe result. A result is ignored if it ended or began before the latest known one. The probe that
+    /// follows an action can overtake a periodic probe, which then shows the state from before the action.
     pub fn apply(&mut self, look: Look) {
         let at = look.as_ref().map_or_else(|failure| failure.at, |seen| seen.at);
         let overtaken = |seen: &Observation| self.last.as_ref().is_some_and(|last| seen.began() < last.began());
@@ -164,8 +169,8 @@ impl ServerState {
         }
     }
 
-    /// Another process made it the primary. What was seen of it before shows a replica, which it is no more: it would look
-    /// as if it followed, and as if it had refused its clients for long.
+    /// Notes that another process promoted this server. The stored observation still shows a replica, so the server
+    /// would otherwise appear to have a source and to have been read-only for a long time.
     pub fn made_primary(&mut self) {
         self.last.iter_mut().for_each(|seen| seen.channels.clear());
         self.closed_since = None;
@@ -180,18 +185,20 @@ impl ServerState {
         self.mute_looks = 0;
     }
 
-    /// It counts as closed since `now` at the earliest.
+    /// Restarts the time for which the server counts as read-only at `now`.
     pub fn count_closed_from(&mut self, now: Mono) {
         self.closed_since = self.closed_since.map(|since| since.max(now));
     }
 
-    /// A replica is closed on purpose: one that has just left its source has not been closed for long.
+    /// Returns the time since which a server that is not writable counts as such. A replica is read-only on purpose, so
+    /// the time restarts when its channel is removed.
     fn closed_since(&self, now: &Observation) -> Mono {
         let left = now.channels.is_empty() && self.last.as_ref().is_some_and(|last| !last.channels.is_empty());
         self.closed_since.filter(|_| !left).unwrap_or(now.at)
     }
 
-    /// Only where it was away: what somebody changed before our eyes may have been changed before it closed.
+    /// Returns the new value of `opened_with`. It is set only after an outage. Without an outage, a change of the
+    /// semi-sync settings between two probes may have been made while the server was still writable.
     fn opened_with(&mut self, closed: bool, returned: bool) -> Option<(Mono, Option<SemiSyncSource>)> {
         let open = self.last.as_ref().filter(|last| returned && last.settings.writable());
         let just_closed = open.map(|last| (last.at, last.semi_sync.source.clone()));
@@ -204,15 +211,15 @@ impl ServerState {
         waiting.then(|| self.stuck_since.filter(|_| unchanged).unwrap_or(now.at))
     }
 
-    /// When the newest look ended, whichever way.
+    /// Returns the end time of the latest probe, whether it succeeded or failed.
     #[must_use]
     pub fn looked_at(&self) -> Option<Mono> {
         let failed = self.failure.as_ref().map(|failure| failure.at);
         failed.max(self.last.as_ref().map(|seen| seen.at))
     }
 
-    /// For how long looks at this replica have shown no sign of its source, in milliseconds. Both ends
-    /// are looks, so the silence is proven, not assumed. `None`: it does not answer.
+    /// Returns the time for which this replica has shown no sign of its source, in milliseconds. The interval lies
+    /// between two probes, so the silence is observed and not assumed. Returns `None` if the replica does not respond.
     #[must_use]
     pub fn silence_ms(&self) -> Option<u64> {
         let observation = self.answering()?;
@@ -220,22 +227,25 @@ impl ServerState {
     }
 }
 
-/// Whether the look at the primary began after the look `seen` had ended: sets only grow, so only then
-/// does it prove what the other server has alone.
+/// Returns whether the probe of the primary began after the probe `seen` ended. GTID sets only grow, so only this order
+/// proves that a transaction in `seen` is errant.
 #[must_use]
 pub fn in_order(seen: &Observation, primary: &Observation) -> bool {
     primary.began() >= seen.at
 }
 
-/// Transactions of `seen` that `primary` lacks; `None` unless they were looked at [`in_order`], or where
-/// MariaDB's binary logs cannot tell. Of MariaDB by domain and server, with numbers that others may have used.
+/// Returns the transactions of `seen` that `primary` lacks.
+///
+/// Returns `None` if the probes are not [`in_order`], if the flavors differ, or if MariaDB's binary log settings make
+/// the comparison impossible. On MariaDB the result is keyed by domain and server ID, and its intervals may include
+/// sequence numbers that other servers used.
 #[must_use]
 pub fn extra(seen: &Observation, primary: &Observation) -> Option<GtidSet> {
     let flavor = |seen: &Observation| seen.identity.version.flavor;
     match (flavor(seen), flavor(primary)) {
         _ if !in_order(seen, primary) => None,
         (Flavor::MySql, Flavor::MySql) => Some(seen.executed.subtract(&primary.executed)),
-        // What the primary replicated must be in its binary log, or it would seem to lack it.
+        // The primary must log replicated transactions, or it would appear to lack them.
         (Flavor::MariaDb, Flavor::MariaDb)
             if seen.settings.log_bin && primary.settings.log_bin && primary.settings.log_replica_updates =>
         {
@@ -245,7 +255,7 @@ pub fn extra(seen: &Observation, primary: &Observation) -> Option<GtidSet> {
     }
 }
 
-/// Whether any channel shows that its source lives.
+/// Returns whether any channel shows a sign of a live source since `before`.
 fn heard(before: &Observation, now: &Observation) -> bool {
     let heard_on = |channel: &Channel| match before.channels.iter().find(|old| old.name == channel.name) {
         Some(old) => channel.heard_since(old),
@@ -254,18 +264,19 @@ fn heard(before: &Observation, now: &Observation) -> bool {
     now.channels.iter().any(heard_on)
 }
 
-/// All that is known of one cluster at one moment.
+/// The known state of one cluster at one moment.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// When the snapshot was taken.
+    /// Time of the snapshot.
     pub at: Mono,
     /// Every server of the cluster by the address Baton uses for it.
     pub servers: BTreeMap<ServerAddr, ServerState>,
-    /// The primary that was last seen writable with this cluster's replicas, or that a recovery made.
+    /// The server that was last seen writable with this cluster's replicas, or that a recovery promoted.
     pub primary: Option<ServerAddr>,
-    /// Since when the operator has been looking without a gap in its own running.
+    /// Start of uninterrupted monitoring: the time when the operator began to probe, or resumed after a pause of its
+    /// own process.
     pub watching_since: Mono,
-    /// Who may acknowledge, as it is written down.
+    /// The persisted semi-sync membership.
     pub ledger: Ledger,
     /// The boundary of the cluster. It has been applied to all stored observations.
     #[serde(default)]
@@ -276,7 +287,7 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Folds in one look; a server that is not part of the cluster is left out.
+    /// Applies one probe result. A result for a server that is not a member is ignored.
     pub fn apply(&mut self, addr: &ServerAddr, mut look: Look) {
         if let Ok(seen) = &mut look {
             self.scope.apply(addr, seen);
@@ -296,8 +307,8 @@ impl Snapshot {
         }
     }
 
-    /// From now on `primary` is the primary. What others have alone is worked out anew: it was compared with another one. Where
-    /// the new one was never seen, what is known stays until it is.
+    /// Sets the primary. If it has changed, the errant sets of the other servers are computed again against it. If the
+    /// new primary has never been seen, the old sets stay until it is.
     pub fn follow(&mut self, primary: Option<ServerAddr>) {
         let changed = primary != self.primary;
         self.primary = primary;
@@ -306,22 +317,22 @@ impl Snapshot {
         }
     }
 
-    /// Notes whether a server that is not the primary takes writes and acknowledges them alone.
+    /// Records whether a server other than the primary is writable without lossless semi-sync.
     fn judge_openness(&mut self, addr: &ServerAddr) {
         let Some(state) = self.servers.get_mut(addr) else { return };
         let alone = |seen: &Observation| !seen.semi_sync.source.as_ref().is_some_and(SemiSyncSource::lossless);
         state.loose |= state.last.as_ref().is_some_and(|seen| seen.settings.writable() && alone(seen));
     }
 
-    /// Takes in the servers that the owner names; those it has already are marked as named.
+    /// Adds the servers from the spec, and marks new and existing ones as `named`.
     pub fn adopt<'a>(&mut self, named: impl IntoIterator<Item = &'a ServerAddr>) {
         for addr in named {
             self.servers.entry(addr.clone()).or_default().named = true;
         }
     }
 
-    /// Works out what each replica has that this look at the primary, begun after the look at the
-    /// replica had ended, did not show: sets only grow, so only this order proves anything.
+    /// Updates each server's errant set from the primary's latest probe. A server is compared only if that probe began
+    /// after the server's own probe ended, because GTID sets grow between probes.
     fn compare_with_primary(&mut self, addr: &ServerAddr) {
         let Some(own) = self.servers.remove(addr) else { return };
         if let Some(primary) = &own.last {
@@ -348,14 +359,15 @@ impl Snapshot {
         self.servers.insert(addr.clone(), own);
     }
 
-    /// The server's newest observation, even if it does not answer now.
+    /// Returns the server's latest observation, even if the server does not respond now.
     #[must_use]
     pub fn last(&self, addr: &ServerAddr) -> Option<&Observation> {
         self.servers.get(addr)?.last.as_ref()
     }
 
-    /// Whether a server could replicate: it does, the Secret names an account (`named`), or a server shows its own, as it is
-    /// taken to before it was asked.
+    /// Returns whether a replication account is available for a server. That is so if the server has a channel, if the
+    /// Secret has an account (`named`), or if Baton can read one from any member. A member that has not been checked
+    /// yet is assumed to have one.
     #[must_use]
     pub fn has_account(&self, addr: &ServerAddr, named: bool) -> bool {
         let replicates = self.last(addr).is_some_and(|seen| !seen.channels.is_empty());
@@ -363,7 +375,7 @@ impl Snapshot {
         named || replicates || self.servers.values().any(shows)
     }
 
-    /// The address by which Baton knows a server that others name by `addr` or by UUID.
+    /// Returns Baton's address for a server that another server refers to by `addr` or by UUID.
     #[must_use]
     pub fn resolve(&self, addr: Option<&ServerAddr>, uuid: Option<&str>) -> Option<&ServerAddr> {
         let by_uuid = |(_, state): &(&ServerAddr, &ServerState)| {
@@ -379,13 +391,14 @@ impl Snapshot {
         by_uuid.or_else(by_addr).or_else(by_report)
     }
 
-    /// The server a channel replicates from, as Baton knows it.
+    /// Returns Baton's address for the source of a channel.
     #[must_use]
     pub fn source_of<'a>(&'a self, channel: &Channel) -> Option<&'a ServerAddr> {
         self.resolve(channel.source.as_ref(), channel.source_uuid.as_deref())
     }
 
-    /// Whether a server replicates from another, directly or not, by the newest looks.
+    /// Returns whether `from` is `to` or replicates from it, directly or indirectly, according to the latest
+    /// observations.
     #[must_use]
     pub fn leads_to(&self, from: &ServerAddr, to: &ServerAddr) -> bool {
         let sources = |addr: &ServerAddr| {
@@ -399,7 +412,7 @@ impl Snapshot {
         known.contains(to)
     }
 
-    /// Direct replicas of a server that do not answer, each with the reason.
+    /// Returns the direct replicas of a server that do not respond, each with the reason.
     #[must_use]
     pub fn absent_replicas_of(&self, source: &ServerAddr) -> BTreeMap<ServerAddr, String> {
         let replicas = self.replicas_of(source).into_iter();
@@ -407,7 +420,7 @@ impl Snapshot {
         absent.map(|(addr, failure)| (addr.clone(), format!("it does not answer: {}", failure.shown()))).collect()
     }
 
-    /// Direct replicas of a server by their last known channels, answering or not.
+    /// Returns the direct replicas of a server according to their last known channels, whether or not they respond.
     #[must_use]
     pub fn replicas_of(&self, source: &ServerAddr) -> Vec<(&ServerAddr, &ServerState)> {
         let follows = |state: &ServerState| {

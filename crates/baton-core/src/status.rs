@@ -1,6 +1,7 @@
-//! What is shown of a cluster: worked out from the snapshot, without values that tick.
+//! The reported status of a cluster, derived from its snapshot.
 //!
-//! Two equal views mean that nothing has to be written (I12).
+//! The status has no constantly changing values, so an idle cluster yields equal views and causes no write to the API
+//! server (I12).
 
 use std::collections::BTreeSet;
 
@@ -15,183 +16,184 @@ use super::{
     version::Version,
 };
 
-/// Part a server plays.
+/// A server's role in the topology.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
     /// The primary.
     Primary,
-    /// A replica that others replicate from.
+    /// A replica that has replicas of its own.
     IntermediatePrimary,
     /// One of two primaries that replicate from each other.
     CoPrimary,
     /// A replica.
     Replica,
-    /// Belongs to the cluster but replicates from none of it.
+    /// A member that replicates from no other member and is not the primary.
     Detached,
-    /// Not seen yet.
+    /// The server has not been probed successfully yet.
     Unknown,
 }
 
-/// Whether a server can be talked to.
+/// The reachability of a server according to its latest probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reachability {
-    /// Not looked at yet.
+    /// The server has not been probed yet.
     Unknown,
-    /// Answers.
+    /// The latest probe succeeded.
     Answering,
-    /// Does not.
+    /// The latest probe failed.
     Unreachable,
 }
 
-/// One server as it is shown.
+/// The reported status of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerView {
-    /// Its address.
+    /// Server address.
     pub addr: ServerAddr,
-    /// Other servers name it, the owner does not.
+    /// Whether the server was found by discovery, and is not in the spec.
     pub discovered: bool,
-    /// Its part.
+    /// Role in the topology.
     pub role: Role,
-    /// Where it replicates from.
+    /// The server that this one replicates from.
     pub source: Option<ServerAddr>,
-    /// Its version.
+    /// Server version.
     pub version: Option<String>,
-    /// Its promotion rule.
+    /// Effective promotion rule.
     pub promotion: PromotionRule,
-    /// Its name for people, where its query tells one.
+    /// Display name from `queries.serverAlias`.
     pub alias: Option<String>,
-    /// Its environment, where its query tells one.
+    /// Environment from `queries.environment`.
     pub environment: Option<String>,
-    /// Its failure domain.
+    /// Zone of the server.
     pub zone: Option<String>,
-    /// Its region.
+    /// Region of the server.
     pub region: Option<String>,
-    /// Whether it answers.
+    /// Result of the latest probe.
     pub state: Reachability,
-    /// Clients can write to it.
+    /// Whether clients can write to the server.
     pub writable: bool,
-    /// Under maintenance.
+    /// Whether the server is under maintenance.
     pub maintenance: bool,
-    /// Being overwritten with the data of another server: nothing else is done to it.
+    /// Whether the server is being rebuilt from another server's data, which excludes it from other actions.
     pub rebuilding: bool,
-    /// What is wrong with it, as sentences without ticking values.
+    /// The server's problems, as sentences without constantly changing values.
     pub problems: Vec<String>,
 }
 
-/// One analysis as it is shown.
+/// One diagnosis in the reported status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AnalysisView {
-    /// Baton's name for it.
+    /// Baton's analysis code.
     pub code: String,
-    /// The server it is about.
+    /// The affected server.
     pub server: ServerAddr,
-    /// One sentence.
+    /// One-sentence description.
     pub message: String,
 }
 
-/// Whether anybody can have been told that the extra transactions are committed.
+/// The judgment on whether errant transactions may have been confirmed to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acknowledged {
-    /// Nobody was, provably.
+    /// The transactions were provably never confirmed.
     Impossible,
-    /// Somebody may have been.
+    /// The transactions may have been confirmed.
     Possible,
 }
 
-/// A server that has transactions which the primary lacks. It follows nobody, or must not be followed, until a
-/// person or the policy decides.
+/// A server with errant transactions. It is not rejoined or used as a source until a user or the rebuild policy
+/// resolves them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quarantined {
-    /// The server.
+    /// Server address.
     pub server: ServerAddr,
-    /// Its version.
+    /// Server version.
     pub version: Version,
-    /// Name of the record of the failover that replaced it; `None`: it was a replica.
+    /// Name of the record of the failover that replaced this server, or `None` if it was a replica.
     pub record: Option<String>,
-    /// The transactions (MariaDB: by domain and server, with numbers that others may have used); `None`: they
-    /// may still become more.
+    /// The errant transactions, or `None` while the set may still grow. On MariaDB the set is keyed by domain and
+    /// server ID, and may include sequence numbers that other servers used.
     pub extra: Option<GtidSet>,
-    /// Whether anybody can have been told that they are committed.
+    /// Whether the transactions may have been confirmed to a client.
     pub acknowledged: Acknowledged,
-    /// Why that is so, as a sentence.
+    /// A sentence that explains `acknowledged`.
     pub reason: String,
 }
 
-/// A three-valued answer with its reason, as conditions need it.
+/// The status, reason and message of a Kubernetes condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
-    /// Yes, no or not known.
+    /// True, false, or `None` for unknown.
     pub value: Option<bool>,
-    /// One word.
+    /// Machine-readable reason.
     pub reason: &'static str,
-    /// One sentence.
+    /// Human-readable explanation.
     pub message: String,
 }
 
 impl Answer {
-    /// An answer.
+    /// Creates the value of a condition.
     #[must_use]
     pub fn new(value: Option<bool>, reason: &'static str, message: impl Into<String>) -> Self {
         Self { value, reason, message: message.into() }
     }
 }
 
-/// Where writing clients belong.
+/// The routing target for writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Writer {
-    /// The server.
+    /// Server address.
     pub server: ServerAddr,
-    /// Its reign.
+    /// The epoch in which the server is the primary.
     pub epoch: Epoch,
-    /// It accepts writes, as far as can be seen. Else clients that are there stay, and none is led there.
+    /// Whether the server is known to be the writable primary. If false, existing routes to it stay, but no new route
+    /// is pointed at it.
     pub sure: bool,
 }
 
-/// A cluster as it is shown.
+/// The reported status of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterView {
-    /// Name of the cluster, where the primary's query tells one.
+    /// Cluster name from `queries.clusterName` on the primary.
     pub name: Option<String>,
-    /// Domain of the cluster, where the primary's query tells one.
+    /// Cluster domain from `queries.domain` on the primary.
     pub domain: Option<String>,
     /// The primary.
     pub primary: Option<ServerAddr>,
-    /// The reign.
+    /// The current epoch.
     pub epoch: Epoch,
     /// All servers by address.
     pub servers: Vec<ServerView>,
-    /// Hosts of clients that read a binary log and are not replicas. They count for nothing.
+    /// Hosts of clients that read a binary log and are not replicas. They affect no decision.
     pub binlog_readers: BTreeSet<String>,
     /// The primary's feeds and events, if it has any.
     pub workload: Option<Recorded>,
     /// Servers with transactions that the primary lacks.
     pub quarantined: Vec<Quarantined>,
-    /// Servers of which that is not known yet: what was shown of them before stays.
+    /// Servers that have not been compared with the primary yet. Their previous quarantine status is kept.
     pub unjudged: BTreeSet<ServerAddr>,
-    /// What is wrong, most urgent first.
+    /// The diagnosed problems, most urgent first.
     pub analyses: Vec<AnalysisView>,
     /// Parts of the spec that probably do not have their intended effect, the most important first.
     pub warnings: Vec<Answer>,
-    /// The failure that a failover would follow now if the owner, or the block period, did not hold it back.
+    /// The failure that would trigger a failover now if the user's settings or the cooldown did not block it.
     pub held_back: Option<AnalysisView>,
-    /// What would happen if the primary died now.
+    /// The predicted result of a failover that starts now.
     pub readiness: Readiness,
-    /// The primary accepts writes.
+    /// Condition: the primary accepts writes.
     pub writable: Answer,
-    /// Every replica replicates.
+    /// Condition: every replica replicates.
     pub replicating: Answer,
-    /// What an acknowledged write survives.
+    /// Condition: the failures that a confirmed commit survives.
     pub durable: Answer,
-    /// All is well.
+    /// Condition: the cluster is healthy.
     pub ready: Answer,
-    /// No automatic action.
+    /// Condition: automatic actions are paused.
     pub paused: Answer,
-    /// Baton's connections are encrypted, and the servers' certificates are checked.
+    /// Condition: Baton's connections are encrypted, and the servers' certificates are verified.
     pub tls_verified: Answer,
-    /// The recovery that is under way, by epoch.
+    /// Epoch of the running recovery, if any.
     pub recovering: Option<Epoch>,
-    /// Where writing clients belong; `None`: nobody accepts writes.
+    /// The routing target for writes, or `None` if no server should receive writes.
     pub writer: Option<Writer>,
-    /// Replicas that clients may read from; `None`: nobody can say yet.
+    /// Replicas that clients may read from, or `None` if that is not known yet.
     pub readers: Option<BTreeSet<ServerAddr>>,
 }

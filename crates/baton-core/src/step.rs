@@ -1,8 +1,8 @@
-//! The things Baton can do to one server, as values: what a plan is made of and what the MySQL shell
-//! turns into SQL.
+//! The actions that Baton can execute on one server, as plain values. Plans consist of actions, and the MySQL adapter
+//! translates them into SQL.
 //!
-//! Each action is one purpose and safe to do twice. What an action needs beyond the session (deadlines
-//! the server evaluates, sets to wait for) is part of it, so that a plan can be printed and compared.
+//! Each action has one purpose, and most are safe to repeat. An action carries all its parameters, such as deadlines
+//! and GTID sets to wait for, so that plans can be printed and compared.
 
 use std::collections::BTreeSet;
 
@@ -14,141 +14,144 @@ use super::{
     observation::{EventName, Events, Failure, FailureKind, Lock},
 };
 
-/// One thing to do to one server.
+/// One action on one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
-    /// Look at the server now.
+    /// Probe the server now.
     Look,
-    /// Stop the receiver threads of this cluster's channels, also while they connect, then look: the answer
-    /// proves what this server can have acknowledged.
+    /// Stop the receivers of this cluster's channels, including those that are still connecting, and then probe. The
+    /// result is an upper bound on the transactions that this replica has acknowledged.
     StopReceiver,
-    /// Start the receivers again towards the source they have.
+    /// Start the receivers with their configured source.
     StartReceiver,
-    /// Stop and start the receivers, so that they have to connect anew.
+    /// Stop and start the receivers, which forces them to reconnect.
     RestartReceiver,
     /// Start the applier threads.
     StartApplier,
-    /// Start receivers and appliers, towards the source they have.
+    /// Start the receivers and appliers with their configured source.
     StartReplication,
-    /// Stop receivers and appliers; what was received stays where it is.
+    /// Stop the receivers and appliers. The relay logs are kept.
     StopReplication,
-    /// Wait until `set` is applied, at most `wait_ms`; then look, so that progress is seen.
+    /// Wait at most `wait_ms` until `set` is applied, and then probe to show the progress.
     WaitApplied {
-        /// Transactions to be applied.
+        /// The transactions to wait for.
         set: GtidSet,
-        /// Longest wait in milliseconds.
+        /// Maximum wait in milliseconds.
         wait_ms: u64,
     },
-    /// Make it impossible to acknowledge writes, in the one safe order: `offline_mode` on, semi-sync
-    /// source off, `super_read_only` on, remaining client sessions killed (safety.md, "Failing over", 6).
+    /// Prevent the server from confirming any write. The only safe order is: enable `offline_mode`, disable source-side
+    /// semi-sync, enable `super_read_only`, kill the remaining client sessions (safety.md, "Failing over", 6).
     Fence,
-    /// `read_only` (and `super_read_only` where there is one) on; `offline_mode` off again.
+    /// Enable `read_only`, and `super_read_only` where it exists. Then disable `offline_mode`.
     SetReadOnly,
-    /// Refuse writes from a healthy primary, unless a statement that runs there would hold that up, and with it all
-    /// clients: then everything stays as it is.
+    /// Make a healthy primary read-only. Fails without a change if a running statement would block that, because all
+    /// other writes would queue behind it.
     BlockWrites,
-    /// Switch the source side of semi-sync on or off, with the acknowledgements to wait for.
+    /// Enable or disable source-side semi-sync.
     SemiSyncSource {
-        /// On or off.
+        /// Whether to enable it.
         on: bool,
-        /// Acknowledgements a commit waits for; ignored when off.
+        /// Number of ACKs that a commit waits for. Ignored when disabling.
         wait_count: u32,
     },
-    /// Set the source side of semi-sync so that it does not fall back; with `on` also such that commits wait
-    /// for `acks` replicas, however few are connected, and switch it on.
+    /// Configure source-side semi-sync so that it never falls back to asynchronous replication. With `on`, also enable
+    /// it and make commits wait for `acks` replicas even if fewer are connected.
     LosslessSemiSync {
-        /// Acknowledgements a commit waits for.
+        /// Number of ACKs that a commit waits for.
         acks: u32,
-        /// Enough ackers are attached.
+        /// Whether to enable semi-sync. Set only when enough semi-sync replicas are connected.
         on: bool,
     },
-    /// Make a replica acknowledge, or not, at once: its receiver connects anew.
+    /// Enable or disable replica-side semi-sync, and restart the receiver so that the change takes effect at once.
     Acknowledge {
-        /// Whether it does.
+        /// Whether the replica sends ACKs.
         on: bool,
     },
-    /// Load the semi-sync plugins that are missing, both sides, switched off.
+    /// Load any missing source and replica semi-sync plugins, disabled.
     LoadSemiSync,
-    /// Commit something that changes nothing: replicas acknowledge it, and with it all that came before.
+    /// Commit a transaction that changes nothing. Its semi-sync ACK also covers all earlier transactions.
     EmptyCommit,
-    /// Raise `max_connections`, until the server starts anew.
+    /// Raise `max_connections` until the server restarts.
     AllowConnections {
-        /// By how many.
+        /// Number of connections to add.
         more: u32,
     },
-    /// Switch the replica side of semi-sync on or off; takes effect with the next receiver start.
+    /// Enable or disable replica-side semi-sync. The change takes effect when the receiver next starts.
     SemiSyncReplica {
-        /// On or off.
+        /// Whether to enable it.
         on: bool,
     },
-    /// Take the per-server lock, kill sessions of lower epochs, note the server's clock: opens the
-    /// promotion on this server (safety.md, "Failing over", 7). Fails when a higher epoch was here.
+    /// Begin the promotion of this server: take its promotion lock, kill sessions of lower epochs, and read its clock
+    /// for the deadline (safety.md, "Failing over", 7). Fails if the server has seen a higher epoch.
     Claim {
-        /// The reign that claims.
+        /// The epoch of the promotion.
         epoch: Epoch,
-        /// How long the claim may still unfence, in milliseconds of the *server's* clock from now.
+        /// Time from now during which `Unfence` is allowed under this lock, in milliseconds on the server's clock.
         valid_ms: u64,
     },
-    /// Stop replication for good, drop `super_read_only`, write the epoch row, forget the old source; the server still
-    /// refuses ordinary clients.
+    /// Stop replication, disable `super_read_only`, write the epoch row and remove the channel to the old source.
+    /// `read_only` stays on, so ordinary clients still cannot write.
     WriteEpoch {
-        /// The reign that begins.
+        /// The new epoch.
         epoch: Epoch,
-        /// Who was primary before.
+        /// The previous primary.
         old_primary: Option<ServerAddr>,
-        /// Longest wait for the commit in milliseconds.
+        /// Maximum wait for the commit, in milliseconds.
         wait_ms: u64,
     },
-    /// The one statement that lets clients write; the server itself refuses it after the claim's
-    /// deadline. Same session as the claim.
+    /// Make the server writable, with a single statement on the session that holds the promotion lock. The server
+    /// itself refuses the change after the lock's deadline.
     Unfence,
-    /// Forget the old source (`RESET REPLICA ALL`) on the new primary, where that was not done with its epoch.
+    /// Remove the channel to the old source (`RESET REPLICA ALL`). On a new primary this is needed only if `WriteEpoch`
+    /// did not do it.
     ForgetSource,
-    /// Replicate from `source` by GTID, TLS and credentials restated, and start.
+    /// Change the source to `source` with GTID auto-positioning, restate the TLS options and credentials, and start
+    /// replication.
     Repoint {
         /// The new source.
         source: ServerAddr,
-        /// Semi-sync replica side while connected to it; `None`: as found.
+        /// The replica-side semi-sync setting for the new connection. `None` leaves it unchanged.
         semi_sync: Option<bool>,
     },
-    /// Acknowledge for the server that is to be the new primary, and no more for the old one: replicate from that one, if nothing is
-    /// here that it has not.
+    /// Repoint a replica to the chosen server with semi-sync enabled, so that its ACKs go to that server and no longer
+    /// to the old primary. Requires that the replica has no transaction that the chosen server lacks.
     Join {
-        /// The server that is to be the new primary.
+        /// The server that is being promoted.
         source: ServerAddr,
-        /// All that it has.
+        /// All transactions of that server.
         has: GtidSet,
     },
-    /// Leave out the transaction at which the applier stopped, and start that again.
+    /// Skip the transaction at which the applier stopped, and start the applier again.
     SkipTransaction,
-    /// Commit nothing in the place of each of these transactions.
+    /// Commit an empty transaction for each of these GTIDs.
     InjectEmpty {
-        /// Transactions that are nowhere in the binary log.
+        /// GTIDs that the server has not executed.
         set: GtidSet,
     },
-    /// Remove all binary logs of a stopped replica, and have it count other transactions as executed.
+    /// Delete all binary logs of a stopped replica and replace its executed GTID set.
     ResetGtids {
-        /// What it has; with anything else nothing is done.
+        /// The expected current set. Nothing is changed if the server has a different one.
         from: GtidSet,
-        /// What it is to have.
+        /// The new set.
         to: GtidSet,
     },
-    /// Remove the binary logs before this one.
+    /// Purge the binary logs before the given file.
     PurgeBinaryLogs {
-        /// File name of the first that stays.
+        /// Name of the first file to keep.
         to: String,
     },
-    /// Go on in a new binary log.
+    /// Rotate the binary log.
     FlushBinaryLogs {
-        /// File name of the one to go on to; `None`: the next.
+        /// Name of the file to rotate to. `None` rotates once.
         to: Option<String>,
     },
-    /// Have the appliers lag behind on purpose, and run.
+    /// Set the replication delay and start the appliers.
     DelayReplication {
-        /// By how many seconds.
+        /// The delay in seconds.
         seconds: u32,
     },
-    /// Set heartbeat, connect retry and net timeout so that silence is noticed.
+    /// Set the heartbeat interval, the connect retry interval and the net timeout, so that the replica notices a silent
+    /// source.
     EnforceReplicationSettings {
         /// Heartbeat interval in milliseconds.
         heartbeat_ms: u64,
@@ -224,29 +227,29 @@ impl Action {
     }
 }
 
-/// Something due on a server, with the reason in words.
+/// A planned action on a server, with its reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Duty {
-    /// The server.
+    /// The target server.
     pub server: ServerAddr,
-    /// What.
+    /// The action to execute.
     pub action: Action,
-    /// Why.
+    /// Human-readable reason for the action.
     pub reason: &'static str,
 }
 
-/// Why an action failed.
+/// The reason why an action failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ActionError {
-    /// The server could not be talked to, or did not answer in time: whether it happened is unknown.
+    /// The connection failed or timed out. The action may or may not have taken effect.
     #[error("{server}: {}", failure.message)]
     Contact {
         /// The server.
         server: ServerAddr,
-        /// How contact failed.
+        /// The connection failure.
         failure: Failure,
     },
-    /// The server refused the statement: it did not happen.
+    /// The server rejected a statement, which therefore had no effect.
     #[error("{server}: {statement}: {code} {message}")]
     Refused {
         /// The server.
@@ -255,15 +258,15 @@ pub enum ActionError {
         statement: &'static str,
         /// MySQL error number.
         code: u16,
-        /// The server's words, redacted.
+        /// The server's error message, with passwords redacted.
         message: String,
     },
-    /// A precondition read in the same session did not hold: nothing was done.
+    /// A precondition that was checked in the same session did not hold. Nothing was changed.
     #[error("{server}: {reason}")]
     Precondition {
         /// The server.
         server: ServerAddr,
-        /// What did not hold.
+        /// The precondition that failed.
         reason: String,
     },
     /// A write waited for another session's lock and was cancelled.
@@ -277,7 +280,7 @@ pub enum ActionError {
 }
 
 impl ActionError {
-    /// Whether no process served the server's port.
+    /// Returns whether the connection was refused, which means that no process serves the server's port.
     #[must_use]
     pub fn found_no_process(&self) -> bool {
         matches!(self, Self::Contact { failure, .. } if failure.kind == FailureKind::Refused)

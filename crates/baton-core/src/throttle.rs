@@ -1,10 +1,14 @@
-//! When an automatic failover is held back: one was done not long ago and nobody took note.
+//! The failover cooldown: blocks an automatic failover after a recent one that no user has acknowledged.
 //!
-//! Flapping is worse than waiting for a person: a network that comes and goes makes one primary after
-//! another look dead. A new primary whose process is gone is another, proven failure: it is replaced all
-//! the same, a few times. So is, once, one whose commits hang after a death, and one that died after
-//! another one's commits hung: no network makes the one look like the other. A failover that a person
-//! acknowledged, or that never promoted anybody, holds nothing back; forced ones are never held back.
+//! Flapping is worse than waiting for a user, and an unstable network makes one primary after another appear dead. The
+//! cooldown has two exceptions, for failures that a network cannot explain:
+//!
+//! - A new primary whose process is gone is replaced, until `BUDGET` failovers have happened within the cooldown.
+//! - A new primary is replaced once if its commits hang after a failover for a dead primary, or if it goes silent after
+//!   a failover for hanging commits.
+//!
+//! A failover that was acknowledged, or that promoted no server, starts no cooldown. Forced failovers are never
+//! blocked.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,51 +19,52 @@ use super::{
     rules::{Rule, holds},
 };
 
-/// Failovers within the block period, of which nobody took note, before the next waits whatever happened.
+/// Number of unacknowledged failovers within the cooldown after which no exception applies.
 const BUDGET: usize = 3;
 
-/// A recovery of this cluster as it is remembered.
+/// Summary of an earlier recovery of this cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Past {
-    /// Name of its record.
+    /// Name of the record.
     pub name: String,
-    /// How it ended.
+    /// Final or current phase.
     pub phase: Phase,
-    /// Milliseconds since it began.
+    /// Time since the recovery began, in milliseconds.
     pub age_ms: u64,
-    /// Somebody took note.
+    /// Whether a user has acknowledged the recovery.
     pub acknowledged: bool,
-    /// The primary that it made.
+    /// The new primary.
     pub made: Option<ServerAddr>,
-    /// The primary that it was about.
+    /// The old primary.
     pub old: Option<ServerAddr>,
-    /// It opened the primary there was.
+    /// Whether the recovery only made the existing primary writable again.
     pub reopened: bool,
 }
 
-/// The primary that fails now.
+/// The current failure of a primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Failing<'a> {
-    /// Which.
+    /// The failing primary.
     pub server: &'a ServerAddr,
-    /// What shows it.
+    /// The symptom of the failure.
     pub sign: Sign,
 }
 
-/// What shows that a primary fails.
+/// The symptom of a primary's failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sign {
-    /// Its host answers and says that there is no process.
+    /// The host refuses connections, so the server process is gone.
     Gone,
-    /// Neither Baton nor its replicas hear it.
+    /// The primary responds neither to Baton nor to its replicas.
     Silent,
-    /// It answers, and its commits hang.
+    /// The primary responds, but its commits hang.
     Stalled,
 }
 
 impl Sign {
-    /// The other of silence and a stall than what a recovery was begun for, with what shows it; `None`: a person
-    /// began it, and may have known of either.
+    /// Returns the symptom that counts as a different failure after the recovery `last`, with its description: silence
+    /// after a stall, or a stall after any other failure. Returns `None` after a forced failover, because the user may
+    /// have reacted to either symptom.
     fn after(last: &Recovery) -> Option<(Self, &'static str)> {
         match last.cause.analysis == Code::StalledPrimary.name() {
             _ if last.cause.is_forced() => None,
@@ -69,7 +74,7 @@ impl Sign {
     }
 }
 
-/// Recoveries because of which the next automatic failover is held back, unless another failure is proven.
+/// Returns the recoveries whose cooldown blocks the next automatic failover, unless a different failure is proven.
 pub fn blocking(history: &[Past], block_ms: u64) -> impl Iterator<Item = &Past> {
     history.iter().filter(move |past| {
         holds(Rule::BlockPeriod)
@@ -80,8 +85,9 @@ pub fn blocking(history: &[Past], block_ms: u64) -> impl Iterator<Item = &Past> 
     })
 }
 
-/// Why the next automatic failover is held back; `None`: it is not. Without `failing`, why one would be
-/// if the primary failed as the last one did. `last`: the newest recovery that promoted somebody.
+/// Returns the reason why the cooldown blocks an automatic failover, or `None` if it does not. Without `failing`,
+/// assumes that the primary fails in the same way as the previous one. `last` is the latest recovery that promoted a
+/// server.
 #[must_use]
 pub fn blocked(
     history: &[Past],
@@ -92,14 +98,14 @@ pub fn blocked(
     let recent: Vec<_> = blocking(history, block_ms).collect();
     let newest = recent.iter().min_by_key(|past| past.age_ms)?;
     let affordable = recent.len() < BUDGET || !holds(Rule::FailoverBudget);
-    // What the others were begun for is not looked at: one change of the sign is all there is.
+    // A different symptom is accepted only after a single recent failover, so the causes of older ones do not matter.
     let only = last.filter(|last| recent.len() == 1 && last.record == newest.name);
     let other = only.and_then(Sign::after);
     let proven = |sign: Sign| affordable && (sign == Sign::Gone || other.is_some_and(|(other, _)| sign == other));
     if failing.is_some_and(|failing| proven(failing.sign) && newest.made.as_ref() == Some(failing.server)) {
         return None;
     }
-    // Without the time that is left: it is shown in a condition, which must not tick.
+    // Omit the remaining time. The text appears in a condition, which must not change every second.
     let block_s = block_ms.div_ceil(1000);
     let or = other.map(|(_, shows)| format!(" or {shows}")).unwrap_or_default();
     let but = match affordable {
@@ -163,7 +169,8 @@ mod tests {
         assert!(!blocks(&history, &new, true));
     }
 
-    /// Why `r1`, which a recovery begun for `analysis` made the primary, is not replaced.
+    /// Returns the reason why the cooldown blocks a failover of `server`, after a recovery for `analysis` promoted
+    /// `r1`.
     fn after(analysis: &str, past: &[Past], server: &str, sign: Sign) -> Option<String> {
         let mut last = recovery(7, "baton-0", &addr("p"));
         (last.record, last.cause.analysis) = (past[0].name.clone(), analysis.to_owned());
@@ -194,7 +201,7 @@ mod tests {
         assert!(told(dead).ends_with("only if its process is gone or its commits hang"), "{}", told(dead));
         assert!(told(stalled).ends_with("only if its process is gone or nobody hears it"), "{}", told(stalled));
         assert!(told(FORCED).ends_with("only if its process is gone"), "{}", told(FORCED));
-        // A stall, a death, and a stall again: the same failure again.
+        // A stall, a death and another stall count as a repeat of the same failure.
         let earlier = Past { name: "shop-6".to_owned(), ..past(Phase::Succeeded, 60_000, false) };
         let twice = [once[0].clone(), earlier.clone()];
         assert!(after(dead, &twice, "r1", Sign::Stalled).is_some());

@@ -1,7 +1,7 @@
-//! Time as the core sees it: a number on a clock that only goes forward.
+//! Monotonic time for the decision logic.
 //!
-//! Wall clocks jump; every duration that a decision depends on is a difference of two [`Mono`] values
-//! taken on one machine. The shells read the clock, the core only subtracts.
+//! Wall clocks can jump, so every duration that a decision depends on is the difference of two [`Mono`] values from one
+//! process. The adapters read the clock, and the core only subtracts.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 pub struct Mono(pub u64);
 
 impl Mono {
-    /// Milliseconds from `earlier` to `self`; 0 when `earlier` is later.
+    /// Returns the milliseconds from `earlier` to `self`, or 0 if `earlier` is later.
     #[must_use]
     pub fn since_ms(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// The point `ms` milliseconds later.
+    /// Returns the time `ms` milliseconds later.
     #[must_use]
     pub fn plus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))

@@ -1,8 +1,8 @@
-//! Who replicates from whom, and who is the primary: worked out from the newest observation of every
-//! server, answering or not.
+//! Derives the replication topology and the primary from each server's latest observation, whether or not the server
+//! still responds.
 //!
-//! Servers are recognised by UUID first, then by address, then by the address they report. The result
-//! depends on nothing but the snapshot, and rings of servers end it like any other shape.
+//! A channel's source is matched by UUID first, then by address, then by `report_host`. The result depends only on the
+//! snapshot, and the derivation also terminates for replication rings.
 
 mod choice;
 mod ring;
@@ -16,37 +16,37 @@ use super::{
     status::Role,
 };
 
-/// One server's place.
+/// One server's position in the topology.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// The part it plays.
+    /// The server's role.
     pub role: Role,
-    /// Servers of the cluster it replicates from.
+    /// The members that this server replicates from.
     pub sources: BTreeSet<ServerAddr>,
-    /// Servers of the cluster that replicate from it, directly.
+    /// The members that replicate directly from this server.
     pub replicas: BTreeSet<ServerAddr>,
-    /// It also replicates from a server that is not part of the cluster.
+    /// Whether the server also replicates from a server that is not a member.
     pub outside_source: bool,
-    /// Steps from the primary: 0 for the primary itself; `None`: not below it.
+    /// Number of replication hops from the primary. 0 for the primary, and `None` for a server that is not below it.
     pub depth: Option<u32>,
 }
 
-/// The cluster's shape.
+/// The replication topology of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Topology {
-    /// The primary; `None` when nobody is or two could be.
+    /// The primary, or `None` if there is none or the choice is ambiguous.
     pub primary: Option<ServerAddr>,
     /// Every server.
     pub members: BTreeMap<ServerAddr, Member>,
-    /// Rings of three and more servers, each sorted by address.
+    /// Replication rings of three or more servers, each sorted by address.
     pub rings: Vec<Vec<ServerAddr>>,
-    /// Servers other than the primary that were last seen writable and replicate from nobody of the
-    /// cluster; with no primary, all that could be it.
+    /// Responding writable servers, other than the primary, that have no source in the cluster or are co-primaries. If
+    /// there is no primary, these are the possible primaries.
     pub rivals: Vec<ServerAddr>,
 }
 
 impl Topology {
-    /// Works the shape out.
+    /// Derives the topology from a snapshot.
     #[must_use]
     pub fn of(snapshot: &Snapshot) -> Self {
         let mut members = edges(snapshot);
@@ -59,18 +59,18 @@ impl Topology {
         topology
     }
 
-    /// The server that replicates from this one and that this one replicates from.
+    /// Returns the server's co-primary: a server that is both its source and its replica.
     #[must_use]
     pub fn co_primary(&self, addr: &ServerAddr) -> Option<&ServerAddr> {
         co_primary(&self.members, addr)
     }
 
-    /// The direct replicas of a server, by address.
+    /// Returns the direct replicas of a server, ordered by address.
     pub fn replicas(&self, addr: &ServerAddr) -> impl Iterator<Item = &ServerAddr> {
         self.members.get(addr).into_iter().flat_map(|member| &member.replicas)
     }
 
-    /// The part a server plays.
+    /// Returns the role of a server.
     #[must_use]
     pub fn role_of(&self, addr: &ServerAddr) -> Role {
         self.members.get(addr).map_or(Role::Unknown, |member| member.role)
@@ -102,7 +102,7 @@ fn co_primary<'a>(members: &'a BTreeMap<ServerAddr, Member>, addr: &ServerAddr) 
     sources.iter().find(|source| members.get(*source).is_some_and(|member| member.sources.contains(addr)))
 }
 
-/// Names by which servers speak of each other.
+/// Indexes of the members by UUID and by reported address, for resolving channel sources.
 struct Names<'a> {
     by_uuid: BTreeMap<&'a str, &'a ServerAddr>,
     by_report: BTreeMap<&'a ServerAddr, &'a ServerAddr>,
@@ -111,7 +111,8 @@ struct Names<'a> {
 impl<'a> Names<'a> {
     fn of(snapshot: &'a Snapshot) -> Self {
         let seen = || snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.last.as_ref()?)));
-        // Of two servers with one name the first by address has it, so that the result is one.
+        // If two servers share a UUID or a reported address, the lowest address wins, which keeps the result
+        // deterministic.
         let mut names = Self { by_uuid: BTreeMap::new(), by_report: BTreeMap::new() };
         for (addr, seen) in seen() {
             names.by_uuid.entry(seen.identity.uuid.as_str()).or_insert(addr);
@@ -157,7 +158,7 @@ fn edges(snapshot: &Snapshot) -> BTreeMap<ServerAddr, Member> {
     members
 }
 
-/// Breadth first from the primary; a server is entered once, so rings end.
+/// Sets the depths by a breadth-first search from the primary. Each server is visited once, so rings terminate.
 fn set_depths(members: &mut BTreeMap<ServerAddr, Member>, primary: Option<&ServerAddr>) {
     let mut queue: VecDeque<(ServerAddr, u32)> = primary.map(|addr| (addr.clone(), 0)).into_iter().collect();
     while let Some((addr, depth)) = queue.pop_front() {

@@ -1,31 +1,31 @@
-//! Server versions and what they can do: the only place where a version becomes a capability.
+//! Server versions and their capabilities.
 //!
-//! SQL is chosen by capability, never by comparing versions elsewhere. Sources: the release notes of
-//! MySQL 5.6 to 9.x and of MariaDB 10 and 11; the forms used are run on real servers by the tests.
+//! SQL is chosen by the capabilities defined here, not by comparing versions elsewhere. The thresholds come from the
+//! release notes of MySQL 5.6 to 9.x and MariaDB 10 and 11. The tests run the resulting statements on real servers.
 
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-/// Who made the server.
+/// The server product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Flavor {
-    /// MySQL and its close relatives (Percona Server).
+    /// MySQL and close derivatives such as Percona Server.
     MySql,
-    /// MariaDB: GTIDs by domain, its own words for replication.
+    /// MariaDB, which has domain-based GTIDs and its own replication syntax.
     MariaDb,
 }
 
 /// A server version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Version {
-    /// Who made it.
+    /// The server product.
     pub flavor: Flavor,
     /// Major, minor, patch.
     pub number: (u16, u16, u16),
 }
 
-/// A text that is no version.
+/// Error for a text that is not a server version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a server version: {0:?}")]
 pub struct VersionError(String);
@@ -43,7 +43,7 @@ impl Version {
         Self { flavor: Flavor::MariaDb, number: (major, minor, patch) }
     }
 
-    /// Release series: binary logs flow from a lower to the same or a higher one.
+    /// Returns the release series as (major, minor). A replica's series must not be older than its source's.
     #[must_use]
     pub const fn series(&self) -> (u16, u16) {
         (self.number.0, self.number.1)
@@ -54,106 +54,107 @@ impl Version {
         self.flavor == Flavor::MySql && self.number >= number
     }
 
-    /// `SHOW REPLICA STATUS` and friends (8.0.22).
+    /// Whether the server has `SHOW REPLICA STATUS` and the related `REPLICA` statements (8.0.22).
     #[must_use]
     pub fn has_replica_words(&self) -> bool {
         self.mysql_since((8, 0, 22))
     }
 
-    /// `CHANGE REPLICATION SOURCE TO` (8.0.23).
+    /// Whether the server has `CHANGE REPLICATION SOURCE TO` (8.0.23).
     #[must_use]
     pub fn has_change_replication_source(&self) -> bool {
         self.mysql_since((8, 0, 23))
     }
 
-    /// `SHOW BINARY LOG STATUS`, `RESET BINARY LOGS AND GTIDS` (8.2).
+    /// Whether the server has `SHOW BINARY LOG STATUS` and `RESET BINARY LOGS AND GTIDS` (8.2).
     #[must_use]
     pub fn has_binary_log_words(&self) -> bool {
         self.mysql_since((8, 2, 0))
     }
 
-    /// Semi-sync variables named source and replica exist when the new plugins are loaded (8.0.26).
+    /// Whether the server has the semi-sync plugins whose variables use the names source and replica (8.0.26).
     #[must_use]
     pub fn has_semi_sync_source_words(&self) -> bool {
         self.mysql_since((8, 0, 26))
     }
 
-    /// `super_read_only` (5.7.8).
+    /// Whether the server has `super_read_only` (5.7.8).
     #[must_use]
     pub fn has_super_read_only(&self) -> bool {
         self.mysql_since((5, 7, 8))
     }
 
-    /// `admin_address` and `admin_port` (8.0.14).
+    /// Whether the server has `admin_address` and `admin_port` (8.0.14).
     #[must_use]
     pub fn has_admin_port(&self) -> bool {
         self.mysql_since((8, 0, 14))
     }
 
-    /// `offline_mode` (5.7.5).
+    /// Whether the server has `offline_mode` (5.7.5).
     #[must_use]
     pub fn has_offline_mode(&self) -> bool {
         self.mysql_since((5, 7, 5))
     }
 
-    /// Replication tables of `performance_schema` with the heartbeat counter (5.7.2; MariaDB lacks them).
+    /// Whether `performance_schema` has the replication tables with the heartbeat counter. Used from 5.7.6; MariaDB
+    /// lacks them.
     #[must_use]
     pub fn has_replication_tables(&self) -> bool {
         self.mysql_since((5, 7, 6))
     }
 
-    /// `Retrieved_Gtid_Set` names a transaction as soon as its first event is received (until 5.7.6;
-    /// MySQL bug 17943188).
+    /// Whether `Retrieved_Gtid_Set` includes a transaction as soon as its first event is received (before 5.7.6; MySQL
+    /// bug 17943188).
     #[must_use]
     pub fn names_half_received(&self) -> bool {
         self.flavor == Flavor::MySql && !self.mysql_since((5, 7, 6))
     }
 
-    /// `replication_applier_status_by_worker` tells what is being applied (8.0.1; MariaDB lacks it).
+    /// Whether `replication_applier_status_by_worker` shows the transaction being applied (8.0.1; MariaDB lacks it).
     #[must_use]
     pub fn tells_what_is_applied(&self) -> bool {
         self.mysql_since((8, 0, 1))
     }
 
-    /// `variables_info` and `persisted_variables` (8.0.1), and a count of errors by number.
+    /// Whether `performance_schema` has `variables_info`, `persisted_variables` and error counts by error number
+    /// (8.0.1).
     #[must_use]
     pub fn tells_sources_of_settings(&self) -> bool {
         self.mysql_since((8, 0, 1))
     }
 
-    /// `metadata_locks` is filled unless somebody switched that off (8.0.1).
+    /// Whether `performance_schema.metadata_locks` is populated by default (8.0.1).
     #[must_use]
     pub fn shows_locks(&self) -> bool {
         self.mysql_since((8, 0, 1))
     }
 
-    /// `CHANGE MASTER` for the receiver while the applier runs, and the other way round (5.7.4).
+    /// Whether `CHANGE MASTER` can change receiver options while the applier runs, and the reverse (5.7.4).
     #[must_use]
     pub fn can_change_receiver_alone(&self) -> bool {
         self.mysql_since((5, 7, 4))
     }
 
-    /// Another source for the receiver while the applier runs, with the rest of a transaction that the old
-    /// source did not finish rolled back. The server allows it since 5.7.4; here it is relied upon where it
-    /// was tried.
+    /// Whether the receiver can be repointed while the applier runs, with a partly received transaction from the old
+    /// source rolled back. MySQL allows this since 5.7.4, but Baton relies on it only from 8.4, where it was tested.
     #[must_use]
     pub fn can_repoint_receiver_alone(&self) -> bool {
         self.mysql_since((8, 4, 0))
     }
 
-    /// `replica_net_timeout`, `log_replica_updates` and other variables with new names (8.0.26).
+    /// Whether the server has `replica_net_timeout`, `log_replica_updates` and the other renamed variables (8.0.26).
     #[must_use]
     pub fn has_replica_variables(&self) -> bool {
         self.mysql_since((8, 0, 26))
     }
 
-    /// `max_execution_time` (5.7.8).
+    /// Whether the server has `max_execution_time` (5.7.8).
     #[must_use]
     pub fn has_max_execution_time(&self) -> bool {
         self.mysql_since((5, 7, 8))
     }
 
-    /// Whether `mariadb-binlog` begins to read at a GTID.
+    /// Whether `mariadb-binlog` can start reading at a GTID (MariaDB 10.8).
     #[must_use]
     pub fn reads_binlog_from_gtid(&self) -> bool {
         self.flavor == Flavor::MariaDb && self.number >= (10, 8, 0)
@@ -196,37 +197,37 @@ impl Version {
         self.mysql_since((8, 0, 16))
     }
 
-    /// Named channels, `FOR CHANNEL` (5.7.6); MariaDB names them otherwise.
+    /// Whether the server has named channels with `FOR CHANNEL` (5.7.6). MariaDB uses a different syntax.
     #[must_use]
     pub fn has_channels(&self) -> bool {
         self.mysql_since((5, 7, 6))
     }
 
-    /// `GET_SOURCE_PUBLIC_KEY` or `GET_MASTER_PUBLIC_KEY` (8.0.4).
+    /// Whether the server has `GET_SOURCE_PUBLIC_KEY` or `GET_MASTER_PUBLIC_KEY` (8.0.4).
     #[must_use]
     pub fn has_public_key_request(&self) -> bool {
         self.mysql_since((8, 0, 4))
     }
 
-    /// `WAIT_FOR_EXECUTED_GTID_SET` (5.7.5).
+    /// Whether the server has `WAIT_FOR_EXECUTED_GTID_SET` (5.7.5).
     #[must_use]
     pub fn has_wait_for_executed(&self) -> bool {
         self.mysql_since((5, 7, 5))
     }
 
-    /// Timeouts of waits may have a fraction (8.0).
+    /// Whether the timeouts of the wait functions may be fractional (8.0).
     #[must_use]
     pub fn has_fractional_waits(&self) -> bool {
         self.mysql_since((8, 0, 0))
     }
 
-    /// Semi-sync can wait for more than one acknowledgement (5.7.3; never in MariaDB).
+    /// Whether semi-sync can wait for more than one ACK (5.7.3; never on MariaDB).
     #[must_use]
     pub fn has_semi_sync_count(&self) -> bool {
         self.mysql_since((5, 7, 3))
     }
 
-    /// Semi-sync can wait before a transaction is shown (5.7.2; MariaDB).
+    /// Whether semi-sync has the `AFTER_SYNC` wait point, which waits before a commit becomes visible (5.7.2; MariaDB).
     #[must_use]
     pub fn has_semi_sync_wait_point(&self) -> bool {
         self.flavor == Flavor::MariaDb || self.mysql_since((5, 7, 2))
@@ -236,7 +237,7 @@ impl Version {
 impl FromStr for Version {
     type Err = VersionError;
 
-    /// Reads `@@version`, for instance `9.7.4`, `5.6.24-log`, `5.5.5-10.11.6-MariaDB-1:10.11.6+deb12`.
+    /// Parses `@@version`, for example `9.7.4`, `5.6.24-log` or `5.5.5-10.11.6-MariaDB-1:10.11.6+deb12`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let flavor = if text.to_ascii_lowercase().contains("mariadb") { Flavor::MariaDb } else { Flavor::MySql };
         let text_of_number = text.strip_prefix("5.5.5-").filter(|_| flavor == Flavor::MariaDb).unwrap_or(text);

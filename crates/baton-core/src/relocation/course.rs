@@ -1,8 +1,7 @@
-//! One recovery of an intermediate primary from its record to its end: what is due now, what came of it,
-//! when it is over.
+//! Runs one relocation, the recovery of a failed intermediate primary, from the creation of its record to its end.
 //!
-//! Whom it moves is planned anew at every pass; what is kept between passes is what must not be tried
-//! again, and the record.
+//! The moves are planned again in every pass. The state between passes is essentially the record and the moves that
+//! must not be retried.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,58 +20,58 @@ use crate::{
     topology::Topology,
 };
 
-/// Longest course, in milliseconds; what is left then is left to the next one.
+/// Time limit of a relocation, in milliseconds. Replicas that remain are left to the next relocation.
 const COURSE_MS: u64 = 120_000;
-/// How long replicas wait for the one that is to be moved first, in milliseconds.
+/// Maximum time that replicas wait for the replica that is moved first, in milliseconds.
 const REGROUP_MS: u64 = 10_000;
-/// How long it is waited for moved replicas to be connected, in milliseconds.
+/// Maximum wait for moved replicas to connect, in milliseconds.
 const SETTLE_MS: u64 = 10_000;
-/// The server is held to be back when nothing has said otherwise for this long, in milliseconds.
+/// Time without a failure diagnosis after which the server counts as recovered, in milliseconds.
 const BACK_MS: u64 = 3000;
-/// Attempts at one move.
+/// Maximum number of attempts per move.
 const ATTEMPTS_MAX: u32 = 3;
-/// Replicas named in a message.
+/// Maximum number of replicas that a message names.
 const NAMED_MAX: usize = 8;
 
-/// A recovery under way.
+/// The state of one running relocation.
 #[derive(Debug, Clone)]
 pub struct Course {
     record: Recovery,
     first_sign: Mono,
     since: Mono,
-    /// Replicas that it set out to move.
+    /// The replicas that were to be moved when the relocation started.
     wanted: BTreeSet<ServerAddr>,
     tried: Tried,
     attempts: BTreeMap<(ServerAddr, ServerAddr), u32>,
     flying: BTreeMap<ServerAddr, (Action, Mono)>,
-    /// Replicas that were waiting for another one when its move began.
+    /// Replicas that were waiting for another replica when its move began.
     waiting: BTreeSet<ServerAddr>,
     acted_at: Mono,
-    /// Since when nothing says any more that the server is lost.
+    /// Time since which the server is no longer diagnosed as failed.
     back_since: Option<Mono>,
 }
 
-/// What a course begins with.
+/// The inputs for starting a relocation.
 #[derive(Debug)]
 pub struct Beginning<'a> {
     /// Name of the record.
     pub record: String,
-    /// The reign in which it happens.
+    /// The current epoch.
     pub epoch: Epoch,
-    /// This process.
+    /// Identity of this operator process.
     pub executor: &'a str,
-    /// What is wrong.
+    /// The diagnosis that triggered the relocation.
     pub analysis: &'a Analysis,
-    /// The same as it is recorded.
+    /// The evidence of the diagnosis, in the record's format.
     pub evidence: Vec<Evidence>,
-    /// When the server first failed.
+    /// Time of the first sign of the failure.
     pub first_sign: Mono,
-    /// What the owner wants to run.
+    /// The hooks from the spec.
     pub hooks: &'a [Wanted],
 }
 
 impl Course {
-    /// A new recovery at `now`; nothing is done before its record is written.
+    /// Creates a relocation at `now`. It plans no action until its record is persisted.
     #[must_use]
     pub fn new(now: Mono, snapshot: &Snapshot, plan: Plan, beginning: Beginning<'_>) -> Self {
         let Beginning { record, epoch, executor, analysis, evidence, first_sign, hooks } = beginning;
@@ -91,7 +90,7 @@ impl Course {
         Self::build(record, first_sign, now)
     }
 
-    /// Goes on at `now`, when the calendar shows `wall_ms`, with one that another process has begun.
+    /// Resumes a relocation that another process started. `wall_ms` is the wall-clock time that corresponds to `now`.
     #[must_use]
     pub fn resume(record: Recovery, now: Mono, wall_ms: u64) -> Self {
         let first_sign = Mono(now.0.saturating_sub(record.elapsed_ms(wall_ms)));
@@ -113,33 +112,33 @@ impl Course {
         }
     }
 
-    /// The record as it is now.
+    /// Returns the current record.
     #[must_use]
     pub fn record(&self) -> &Recovery {
         &self.record
     }
 
-    /// Its record is written: it may act from now on.
+    /// Notes that the record is persisted, so that actions may start.
     pub fn recorded(&mut self, now: Mono) {
         self.since = now;
         self.record.timings.recorded.get_or_insert(now.since_ms(self.first_sign));
         self.record.phase = Phase::Completing;
     }
 
-    /// Its record is written, and a hook of the owner's refuses it at `now`, for this reason.
+    /// Ends the relocation as refused, because a hook vetoed it after the record was persisted.
     pub fn vetoed(&mut self, now: Mono, reason: String) {
         self.record.timings.completed = Some(now.since_ms(self.first_sign));
         self.record.message = reason;
         self.record.phase = Phase::Refused;
     }
 
-    /// Nothing more will be done.
+    /// Returns whether the relocation has ended.
     #[must_use]
     pub fn finished(&self) -> bool {
         self.record.phase.finished()
     }
 
-    /// What is due now. `called_for`: the server is still held to be lost.
+    /// Returns the actions that are due. `called_for` is whether the server is still diagnosed as failed.
     pub fn pass(&mut self, snapshot: &Snapshot, topology: &Topology, policy: &Policy, called_for: bool) -> Vec<Duty> {
         if self.finished() || self.record.phase == Phase::Pending {
             return Vec::new();
@@ -156,7 +155,8 @@ impl Course {
             self.finish(snapshot, &plan, now);
             return Vec::new();
         }
-        // In the middle of its move a replica has both threads stopped, and does not look like the source that it is about to be.
+        // Keep the waiting set while a repoint runs. The moving replica has both threads stopped, so it would not be
+        // recognized as the future source of the others.
         if !self.flying.values().any(|(action, _)| matches!(action, Action::Repoint { .. })) {
             let waits = plan.orphans.iter().filter(|(_, fate)| matches!(fate, Fate::Waits(_)));
             self.waiting = waits.map(|(addr, _)| addr.clone()).collect();
@@ -166,12 +166,12 @@ impl Course {
         due.map(|(server, action, reason)| Duty { server, action, reason }).collect()
     }
 
-    /// An action of [`Self::pass`] is under way.
+    /// Records the start of an action that [`Self::pass`] returned.
     pub fn started(&mut self, now: Mono, server: &ServerAddr, action: Action) {
         self.flying.insert(server.clone(), (action, now));
     }
 
-    /// An action ended.
+    /// Records the result of an action.
     pub fn acted(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         let Some((action, started)) = self.flying.remove(server) else { return };
         self.acted_at = now;
@@ -192,7 +192,8 @@ impl Course {
         }
     }
 
-    /// Who was moved, and who of them cannot replicate from where it was moved to.
+    /// Determines from the snapshot which replicas have been moved, and which of them cannot replicate from their new
+    /// source.
     fn learn(&mut self, snapshot: &Snapshot, topology: &Topology) {
         let orphans: BTreeSet<_> = topology.replicas(&self.record.old_primary).cloned().collect();
         self.tried.astray.clear();
@@ -206,7 +207,7 @@ impl Course {
             if orphans.contains(addr) {
                 continue;
             }
-            // The source answered and refused: it would refuse again.
+            // A receiver that stopped with an error was rejected by the source, and a retry would be rejected too.
             let refused = channel.receiver == Receiver::Stopped && channel.receiver_error.is_some();
             if refused {
                 self.tried.in_vain.insert((addr.clone(), source.clone()));
@@ -217,7 +218,7 @@ impl Course {
         }
     }
 
-    /// Whether every replica that was moved is connected to its new source.
+    /// Returns whether every moved replica is connected to its new source.
     fn settled(&self, snapshot: &Snapshot) -> bool {
         let connected = |channel: &Channel| channel.receiver == Receiver::Running;
         self.tried.moved.iter().all(|addr| {
@@ -238,7 +239,8 @@ impl Course {
         for candidate in self.record.candidates.iter_mut().filter(|judged| sources.contains_key(&judged.server)) {
             candidate.verdict = Verdict::Chosen;
         }
-        // A replica that was moved first and is followed by the others is whom people look for.
+        // Report the source with the most moved replicas. On a tie prefer a replica that was moved first, because users
+        // regard it as the successor.
         let key = |(addr, count): &(&ServerAddr, &usize)| (**count, self.tried.moved.contains(*addr));
         self.record.new_primary = sources.iter().max_by_key(key).map(|(addr, _)| addr.clone());
         self.record.timings.completed = Some(now.since_ms(self.first_sign));
@@ -247,7 +249,7 @@ impl Course {
         self.record.phase = if nothing { Phase::Failed } else { Phase::Succeeded };
     }
 
-    /// Whom the moved replicas follow now, and how many of them each.
+    /// Returns the current sources of the moved replicas, with the number of replicas for each.
     fn sources(&self, snapshot: &Snapshot) -> BTreeMap<ServerAddr, usize> {
         let mut counts: BTreeMap<ServerAddr, usize> = BTreeMap::new();
         let channels = self.tried.moved.iter().filter_map(|addr| snapshot.last(addr)?.channels.first());
@@ -259,7 +261,7 @@ impl Course {
     }
 }
 
-/// Who was left, and why.
+/// Formats the message that lists the replicas that were not moved, with the reasons.
 fn told(left: &[(&ServerAddr, &Fate)]) -> String {
     let one = |(addr, fate): &(&ServerAddr, &Fate)| match fate.reason() {
         Some(reason) => format!("{addr} ({reason})"),

@@ -1,24 +1,23 @@
-//! Whether a replica can replicate from another server, by what both show.
+//! Checks whether a replica can replicate from another server, based on the observations of both.
 //!
-//! By GTID only: where a replica stands in another server's binary log cannot be worked out from file and
-//! position.
+//! Only GTID replication is supported, because a file and position cannot be translated to another server's binary log.
 
 use crate::{
     observation::{GtidMode, Observation},
     version::Flavor,
 };
 
-/// Why a replica cannot replicate from a server.
+/// The reason why a replica cannot replicate from a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
-    /// It passes by itself.
+    /// A temporary obstacle that resolves by itself.
     NotYet(String),
-    /// It stays.
+    /// A permanent obstacle.
     Never(String),
 }
 
 impl Obstacle {
-    /// The reason in words, about the replica.
+    /// Returns the reason as a sentence about the replica.
     #[must_use]
     pub fn reason(&self) -> &str {
         match self {
@@ -27,8 +26,9 @@ impl Obstacle {
     }
 }
 
-/// What keeps `replica` from replicating from `source`, a server below `primary` or that itself; `None`:
-/// nothing. What `source` lacks now it gets as long as the primary has it.
+/// Returns the obstacle that keeps `replica` from replicating from `source`, if any. `source` is `primary` or a server
+/// below it. Transactions that `source` lacks are no obstacle on MySQL if the primary has them, because `source` will
+/// receive them.
 #[must_use]
 pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observation) -> Option<Obstacle> {
     let never = |reason: &str| Some(Obstacle::Never(reason.to_owned()));
@@ -37,7 +37,7 @@ pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observati
     }
     let own = replica.total();
     if replica.identity.version.flavor == Flavor::MariaDb {
-        // It asks for what follows its position, and is refused where that is not there yet.
+        // A MariaDB source rejects a replica whose position it has not reached yet.
         let there = source.executed.contains(&own);
         return (!there).then(|| Obstacle::NotYet("it is ahead of the new source".to_owned()));
     }
@@ -46,7 +46,8 @@ pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observati
     let forgotten = own.of_source(&source.identity.uuid).subtract(&source.executed);
     match () {
         () if !extra.is_empty() => never("it has transactions that neither the new source nor the primary has"),
-        // Then the source refuses it, MySQL error 1236; the primary may just be committing them.
+        // A source rejects a replica that has more of the source's own transactions than the source has (error 1236).
+        // The primary is exempt, because it may still be committing them.
         () if !forgotten.is_empty() && source.identity.uuid != primary.identity.uuid => {
             never("it has transactions of the new source that this one has lost")
         }
@@ -57,7 +58,7 @@ pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observati
     }
 }
 
-/// Versions and settings that do not go together.
+/// Returns an incompatibility in the versions, identities or settings of the two servers, if any.
 fn unlike(replica: &Observation, source: &Observation) -> Option<&'static str> {
     let gtid = |seen: &Observation| seen.settings.gtid_mode == GtidMode::On;
     let logs = replica.settings.log_bin && replica.settings.log_replica_updates;

@@ -1,9 +1,7 @@
-//! When the recovery of an intermediate primary is held back: its replicas were moved away from it not
-//! long ago.
+//! The cooldown for relocations: blocks another relocation away from the same intermediate primary.
 //!
-//! Replicas that an earlier recovery had to leave where they were are moved as soon as they can be, after a
-//! pause that doubles each time; for all others the owner's block period holds. It never holds back, and is
-//! never held back by, the failover of a primary.
+//! Replicas that an earlier relocation could not move are retried after a backoff that doubles each time. For all other
+//! replicas `failover.blockPeriod` applies. Relocations and failovers of the primary never block each other.
 
 use std::collections::BTreeSet;
 
@@ -11,35 +9,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::{id::ServerAddr, recovery::Phase};
 
-/// First pause before replicas that were left are tried again, in milliseconds.
+/// Initial backoff before replicas that were not moved are retried, in milliseconds.
 const AGAIN_MS: u64 = 30_000;
 
-/// An earlier recovery of an intermediate primary as it is remembered.
+/// Summary of an earlier relocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Earlier {
-    /// Name of its record.
+    /// Name of the record.
     pub record: String,
-    /// The server that was lost.
+    /// The intermediate primary that failed.
     pub lost: ServerAddr,
-    /// How it ended, or how far it is.
+    /// Final or current phase.
     pub phase: Phase,
-    /// Milliseconds since it began.
+    /// Time since the relocation began, in milliseconds.
     pub age_ms: u64,
-    /// Somebody took note.
+    /// Whether a user has acknowledged the recovery.
     pub acknowledged: bool,
     /// Replicas that were not moved.
     pub left: Vec<ServerAddr>,
 }
 
 impl Earlier {
-    /// Whether it can hold back the next one of the same server.
+    /// Returns whether this relocation can block the next one for the same server.
     #[must_use]
     pub fn counts(&self, block_ms: u64) -> bool {
         !self.acknowledged && self.age_ms < block_ms
     }
 }
 
-/// Why replicas are not moved away from `lost` now; `None`: they may be.
+/// Returns the reason why the cooldown blocks moving replicas away from `lost`, or `None` if it does not.
 #[must_use]
 pub fn held(history: &[Earlier], block_ms: u64, lost: &ServerAddr, movable: &BTreeSet<ServerAddr>) -> Option<String> {
     let recent: Vec<_> = history.iter().filter(|past| past.lost == *lost && past.counts(block_ms)).collect();
@@ -51,7 +49,7 @@ pub fn held(history: &[Earlier], block_ms: u64, lost: &ServerAddr, movable: &BTr
     (newest.age_ms < wait_ms).then(|| format!("{} moved some a short while ago; acknowledge it or wait", newest.record))
 }
 
-/// Number of the next record of a cluster, by the names of those there are.
+/// Returns the number of the cluster's next relocation record, based on the names of the existing ones.
 #[must_use]
 pub fn next_number(history: &[Earlier]) -> u64 {
     let number = |past: &Earlier| past.record.rsplit('-').next()?.parse::<u64>().ok();

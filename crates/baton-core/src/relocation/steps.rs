@@ -1,5 +1,5 @@
-//! The next thing to do to a replica that is to follow another source: what it received is applied first
-//! where a change of source would discard it (safety.md, "Failing over", 4).
+//! Plans the next action for a replica that moves to another source. If changing the source would discard the relay
+//! log, the relay log is applied first (safety.md, "Failing over", 4).
 
 use crate::{
     id::ServerAddr,
@@ -8,13 +8,13 @@ use crate::{
     step::Action,
 };
 
-/// Longest wait for an applier in one action, in milliseconds.
+/// Maximum time that one action waits for an applier, in milliseconds.
 const DRAIN_MS: u64 = 500;
 
-/// The next action that brings the replica `seen` to `source`, with the reason.
+/// Returns the next action that moves the replica `seen` to `source`, with its reason.
 ///
 /// # Errors
-/// Why nothing can be done, in words about the replica.
+/// A sentence about the replica that explains why it cannot be moved.
 pub fn toward(seen: &Observation, source: &ServerAddr) -> Result<(Action, &'static str), String> {
     let channel = only_channel(seen)?;
     let keeps = seen.identity.version.can_repoint_receiver_alone() && channel.applier_running && channel.auto_position;
@@ -32,7 +32,8 @@ pub fn toward(seen: &Observation, source: &ServerAddr) -> Result<(Action, &'stat
     }
 }
 
-/// A move as it is where Baton keeps semi-sync: who arrives acknowledges nothing before it is written down.
+/// Makes a repoint disable replica-side semi-sync if Baton manages semi-sync. A moved replica must not send ACKs before
+/// it is in the persisted membership.
 #[must_use]
 pub fn silenced(action: Action, policy: &Policy) -> Action {
     match action {
@@ -43,10 +44,10 @@ pub fn silenced(action: Action, policy: &Policy) -> Action {
     }
 }
 
-/// The one channel of a server: with several, which to move is not known.
+/// Returns the server's only channel. With several channels it would be unclear which one to move.
 ///
 /// # Errors
-/// In words about the server.
+/// A sentence about the server if it has no channel or more than one.
 pub fn only_channel(seen: &Observation) -> Result<&Channel, String> {
     match seen.channels.as_slice() {
         [channel] => Ok(channel),

@@ -1,4 +1,4 @@
-//! Servers that others can replicate from, best first for each replica.
+//! Finds and ranks the servers that can be a new source for a replica.
 
 use std::collections::BTreeSet;
 
@@ -12,17 +12,17 @@ use crate::{
     topology::Topology,
 };
 
-/// What the choice of sources depends on.
+/// The inputs for choosing sources.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Scene<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) topology: &'a Topology,
     pub(super) policy: &'a Policy,
-    /// The primary, which answers.
+    /// The primary and its latest observation. The primary responds.
     pub(super) primary: (&'a ServerAddr, &'a Observation),
-    /// The intermediate primary that was lost.
+    /// The intermediate primary that failed.
     pub(super) lost: &'a ServerAddr,
-    /// Its replicas, which are nobody's source until they follow somebody else.
+    /// The replicas of the failed server. They cannot be a source until they have been moved.
     pub(super) orphans: &'a BTreeSet<ServerAddr>,
 }
 
@@ -31,7 +31,7 @@ impl<'a> Scene<'a> {
         self.snapshot.servers.get(addr)?.answering()
     }
 
-    /// Servers that replicate from where the lost one did.
+    /// Returns the other replicas of the failed server's source.
     pub(super) fn siblings(&self) -> BTreeSet<&'a ServerAddr> {
         let members = &self.topology.members;
         let sources = members.get(self.lost).map(|member| &member.sources);
@@ -39,7 +39,7 @@ impl<'a> Scene<'a> {
         replicas.filter(|addr| *addr != self.lost && !self.orphans.contains(*addr)).collect()
     }
 
-    /// The sources above the lost one, nearest first, the primary last.
+    /// Returns the chain of sources above the failed server, nearest first and the primary last.
     pub(super) fn above(&self) -> Vec<&'a ServerAddr> {
         let mut found = Vec::new();
         let mut at = self.lost;
@@ -56,7 +56,7 @@ impl<'a> Scene<'a> {
         member.sources.iter().find(|source| *source != addr)
     }
 
-    /// Why nobody should replicate from a server; `None`: it is a source to rely on.
+    /// Returns the reason why a server should not be used as a source, or `None` if it is a reliable one.
     pub(super) fn unfit(&self, addr: &ServerAddr) -> Option<String> {
         let state = self.snapshot.servers.get(addr)?;
         let Some(seen) = state.answering() else { return Some("it does not answer".to_owned()) };
@@ -78,14 +78,15 @@ impl<'a> Scene<'a> {
         Some(reason.to_owned())
     }
 
-    /// Transactions that the primary lacks; its own are left out, for it may be committing them.
+    /// Returns the server's errant transactions. Excludes those that originate on the primary, which may still be
+    /// committing them.
     pub(super) fn errant(&self, addr: &ServerAddr) -> GtidSet {
         let errant = self.snapshot.servers.get(addr).map(|state| state.errant.clone()).unwrap_or_default();
         self.primary.1.not_originated(&errant)
     }
 
-    /// Whether a chain of replicating servers leads from the primary to this one, without those that are
-    /// to be moved.
+    /// Returns whether a chain of running replication leads from the primary to this server, without passing through
+    /// the failed server or its replicas.
     fn fed(&self, addr: &ServerAddr) -> bool {
         let mut passed = BTreeSet::new();
         let mut at = addr;
@@ -100,7 +101,7 @@ impl<'a> Scene<'a> {
         true
     }
 
-    /// Whether two servers are of one zone and one region.
+    /// Returns whether two servers are in the same zone and region.
     pub(super) fn near(&self, a: &ServerAddr, b: &ServerAddr) -> bool {
         let place = |addr: &ServerAddr| {
             let facts = candidate::facts_of(addr, self.snapshot.last(addr), self.policy);
@@ -109,7 +110,8 @@ impl<'a> Scene<'a> {
         place(a) == place(b)
     }
 
-    /// Sort key of a source, best first: region of the replica, promotion rule, version.
+    /// Returns the sort key of a source for a replica, lowest best: same region first, then by promotion rule, then by
+    /// oldest version.
     pub(super) fn rank(&self, replica: &ServerAddr, source: &ServerAddr) -> (bool, PromotionRule, (u16, u16, u16)) {
         let region = |addr: &ServerAddr| candidate::facts_of(addr, self.snapshot.last(addr), self.policy).region;
         let seen = self.snapshot.last(source);

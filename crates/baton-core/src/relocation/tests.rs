@@ -1,4 +1,4 @@
-//! Whom replicas of a lost intermediate primary follow next, by place and by what they have.
+//! Tests of choosing new sources for the replicas of a failed intermediate primary, by location and by GTID set.
 
 use super::*;
 use crate::{
@@ -8,7 +8,8 @@ use crate::{
     version::Version,
 };
 
-/// `m` and `s` below `p`, `a` and `b` below `m`; `m` is gone.
+/// Builds a cluster in which `m` and the `siblings` replicate from `p`, and `a` and `b` replicate from `m`. `m` is
+/// dead.
 fn chain(siblings: &[&str]) -> Cluster {
     let mut cluster = Cluster::default();
     let names = ["p", "m"].into_iter().chain(siblings.iter().copied()).chain(["a", "b"]);
@@ -66,7 +67,7 @@ fn without_one_the_most_advanced_goes_elsewhere_and_the_others_follow_it() {
     assert_eq!(plan.orphans[&addr("b")], moves("s"), "it has more");
     assert!(matches!(&plan.orphans[&addr("a")], Fate::Waits(reason) if reason == "b:3306 is moved first"));
     assert_eq!(plan.due.len(), 1);
-    // It is moved.
+    // `b` has now been moved.
     cluster.server("b").observation.channels.clear();
     cluster.follow("b", "s");
     let tried = Tried { moved: [addr("b")].into(), ..Tried::default() };
@@ -78,7 +79,7 @@ fn without_one_the_most_advanced_goes_elsewhere_and_the_others_follow_it() {
     cluster.server("b").observation.channels = vec![channel];
     let plan = planned(&mut cluster, &policy, &tried);
     assert_eq!(plan.orphans.into_values().collect::<Vec<_>>(), [moves("b")]);
-    // Nobody waits for ever.
+    // After the regroup timeout, all replicas move directly.
     let mut cluster = chain(&["s"]);
     let plan = planned(&mut cluster, &policy, &Tried { direct: true, ..Tried::default() });
     assert_eq!(plan.orphans.into_values().collect::<Vec<_>>(), [moves("s"), moves("s")]);
@@ -90,7 +91,7 @@ fn in_the_end_there_is_the_source_above() {
     cluster.server("b").observation.settings.log_replica_updates = false;
     cluster.server("a").observation.settings.log_replica_updates = false;
     assert_eq!(fates(&mut cluster, &policy()), [moves("p"), moves("p")]);
-    // Two lost servers, one above the other.
+    // Two servers of one chain have failed.
     let mut cluster = Cluster::default();
     for name in ["p", "n", "m", "a"] {
         cluster.add(name);
@@ -106,7 +107,7 @@ fn in_the_end_there_is_the_source_above() {
     assert_eq!(fates(&mut cluster, &policy()), [moves("n")]);
 }
 
-/// Why `s` is not chosen after `change`.
+/// Applies `change` and returns the reason why `s` is not chosen.
 fn unfit(change: impl Fn(&mut Cluster)) -> String {
     let mut cluster = chain(&["s"]);
     change(&mut cluster);
@@ -127,7 +128,7 @@ fn what_cannot_be_relied_on_is_no_source() {
     assert_eq!(unfit(|cluster| cluster.fail("s", FailureKind::Silent)), "it does not answer");
 }
 
-/// What becomes of `a` after `change`, with `s` as the only source at hand.
+/// Applies `change` and returns the outcome for `a`, with `s` as the only sibling.
 fn fate(change: impl Fn(&mut Cluster)) -> Fate {
     let mut cluster = chain(&["s"]);
     change(&mut cluster);

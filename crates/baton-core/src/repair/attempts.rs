@@ -1,36 +1,36 @@
-//! How often a server is repaired: not before what is wrong has lasted a while, with pauses that double,
-//! and a few times only.
+//! Rate-limits the repairs of each server. A problem must persist for a while first, the backoff doubles after each
+//! attempt, and the number of attempts is limited.
 
 use std::collections::BTreeMap;
 
 use crate::{housekeeping::Duty, id::ServerAddr, time::Mono};
 
-/// What is wrong must have lasted so long, in milliseconds: a person may be at it.
+/// Minimum duration of a problem before the first repair, in milliseconds. A user may be working on the server.
 const PATIENCE_MS: u64 = 10_000;
-/// First pause between two attempts, in milliseconds.
+/// Base of the backoff, in milliseconds. It is doubled for each attempt made, so the first pause is twice this value.
 const AGAIN_MS: u64 = 10_000;
-/// Attempts before a server is left to a person.
+/// Maximum number of attempts before the server is left to the user.
 const ATTEMPTS_MAX: u32 = 5;
-/// A server that needed no repair for so long is as good as new, in milliseconds.
+/// Time after the last attempt at which the count of a healthy server is reset, in milliseconds.
 const FORGET_MS: u64 = 600_000;
 
-/// What was tried on one server.
+/// The repair attempts on one server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Tried {
-    /// Since when something is wrong; `None`: nothing is.
+    /// Start of the current problem, or `None` if the server is healthy.
     since: Option<Mono>,
     count: u32,
     last: Mono,
 }
 
-/// What was tried, by server.
+/// The repair attempts on all servers.
 #[derive(Debug, Clone, Default)]
 pub struct Attempts {
     servers: BTreeMap<ServerAddr, Tried>,
 }
 
 impl Attempts {
-    /// Which of the repairs that are due may be tried at `now`.
+    /// Returns those of the `due` repairs that may be attempted at `now`.
     pub fn allowed(&mut self, now: Mono, due: Vec<Duty>) -> Vec<Duty> {
         for (addr, tried) in &mut self.servers {
             if !due.iter().any(|duty| duty.server == *addr) {
@@ -50,7 +50,7 @@ impl Attempts {
         now.since_ms(since) >= PATIENCE_MS && rested && tried.count < ATTEMPTS_MAX
     }
 
-    /// A repair is tried; whether it is the last attempt.
+    /// Records an attempt. Returns whether it is the last one allowed.
     pub fn tried(&mut self, now: Mono, addr: &ServerAddr) -> bool {
         let Some(tried) = self.servers.get_mut(addr) else { return false };
         (tried.count, tried.last) = (tried.count.saturating_add(1), now);
@@ -75,7 +75,7 @@ mod tests {
             }
         }
         assert_eq!(tried_at, [(10, false), (30, false), (70, false), (150, false), (310, true)]);
-        // All is well for a while.
+        // The server has been healthy for a while.
         assert!(attempts.allowed(Mono(2_000_000), Vec::new()).is_empty());
         attempts.allowed(Mono(2_010_000), duty());
         assert_eq!(attempts.allowed(Mono(2_020_000), duty()).len(), 1, "as good as new");

@@ -1,4 +1,4 @@
-//! Which requests are begun, and why others are not.
+//! Tests of which requests start, and why others are refused.
 
 use super::*;
 use crate::{
@@ -21,7 +21,7 @@ fn request(server: Option<&str>, candidate: Option<&str>) -> Request {
     }
 }
 
-/// One in which a person says of these servers that they are gone for good.
+/// Returns a request that declares these servers permanently gone.
 fn gone(names: &[&str]) -> Request {
     Request { gone: names.iter().map(|name| addr(name)).collect(), ..request(None, None) }
 }
@@ -29,7 +29,7 @@ fn gone(names: &[&str]) -> Request {
 fn asked(cluster: &mut Cluster, request: &Request, open_ms: u64) -> Answer {
     let snapshot = cluster.look();
     let mut policy = policy();
-    // They hold back Baton, not people.
+    // These settings block automatic failovers, but must not block requested ones.
     (policy.paused, policy.failover.mode) = (true, crate::policy::Mode::DetectOnly);
     policy.maintenance.insert(addr("p"));
     answer(request, open_ms, &snapshot, &policy, &analyse(&snapshot, &policy))
@@ -92,7 +92,7 @@ fn a_switchover_waits_until_its_server_is_moved_unless_only_the_checks_are_wante
     assert_eq!((moves(&mut cluster, &dry), moves(&mut cluster, &real)), (None, Some(addr("below"))));
     let found = asked(&mut cluster, &dry, 0);
     assert!(matches!(&found, Answer::SwitchOver(checked) if checked.servers().is_some()), "{found:?}");
-    // A new leader may have known of it for long.
+    // A request can already be old when a new leader takes it over. It must still wait for the move.
     assert_eq!(asked(&mut cluster, &real, 60_000), Answer::Wait);
     cluster.server("below").observation.channels[0].seconds_behind = Some(60);
     assert_eq!(moves(&mut cluster, &real), None);
@@ -125,7 +125,7 @@ fn a_silent_primary_is_waited_for_and_then_refused_unless_its_ackers_can_be_stop
     assert!(refused(asked(&mut cluster, &request(None, None), TELL_MS)).contains("not proven dead"));
 }
 
-/// The hosts of the primary and of one of two ackers have burnt.
+/// The hosts of the primary and of one of the two semi-sync replicas are destroyed.
 #[test]
 fn who_is_gone_for_good_is_not_waited_for_when_a_person_says_so() {
     for known in [true, false] {
@@ -166,7 +166,7 @@ fn a_primary_is_replaced_when_all_that_acknowledged_are_gone_with_it() {
     assert_eq!(asked(&mut cluster, &gone(&["p", "r1"]), 0), begin(true));
 }
 
-/// Only the way from the operator to it is cut, and then its host dies.
+/// At first only the network between the operator and the primary is cut. Later the primary's host dies.
 #[test]
 fn a_primary_that_a_replica_still_hears_is_not_gone() {
     let mut cluster = Cluster::primary_and_replicas(2);

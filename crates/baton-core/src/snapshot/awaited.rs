@@ -1,4 +1,5 @@
-//! Replicas that a primary named before it was away: they connect to it again only after a while, and may acknowledge then.
+//! Remembers the semi-sync replicas that were connected to a primary before its outage. They need some time to
+//! reconnect after it returns, and may then send ACKs.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{observation::Observation, time::Mono};
 
-/// How long they may take, in milliseconds.
+/// Time allowed for the replicas to reconnect, in milliseconds.
 const RETURN_MS: u64 = 10_000;
 
-/// UUIDs of those that acknowledged before, each with until when it may come back.
+/// UUIDs of the former semi-sync replicas, each with the deadline for its reconnect.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Awaited(BTreeMap<String, Mono>);
 
 impl Awaited {
-    /// Folds in a look at the primary; `returned`: looks before it found nobody there. While it is away nobody is given up.
+    /// Applies a probe of the primary. `returned` means that the preceding probes found no sign of life. No entry
+    /// expires during an outage of the primary.
     pub fn fold(&mut self, last: Option<&Observation>, now: &Observation, returned: bool) {
         let seen = last.filter(|_| returned).map_or(now.at, |last| last.at);
         self.0.retain(|_, until| seen <= *until);
@@ -23,7 +25,7 @@ impl Awaited {
         self.0.extend(before.into_iter().flatten().map(|uuid| (uuid.clone(), until)));
     }
 
-    /// Their UUIDs.
+    /// Returns the UUIDs of the replicas that may still reconnect.
     pub fn named(&self) -> impl Iterator<Item = &String> {
         self.0.keys()
     }

@@ -1,9 +1,10 @@
-//! A server that lost transactions it once had: its disk was replaced, it was reset, or a crash took relay logs with
-//! it. An empty one may have, before anybody looked.
+//! Tracks servers that have lost transactions, through a replaced disk, a reset, or a crash that discarded relay logs.
+//! A server that is empty when first probed may have lost some too.
 //!
-//! It may have acknowledged what it has no more, and more than any look saw. So it proves nothing about what was
-//! acknowledged (safety.md, "Failing over", 2) until it, or others with it, have all that its primary had after the
-//! loss was seen: what it had acknowledged before was committed there by then.
+//! Such a server may have sent semi-sync ACKs for transactions that it no longer has, including some that no probe saw.
+//! Its GTID set therefore proves nothing about confirmed commits (safety.md, "Failing over", 2). It counts again once
+//! it has, alone or together with other replicas, everything that the primary had after the loss was detected. All
+//! transactions that it acknowledged earlier were committed on the primary by then.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,24 +18,26 @@ use crate::{
     version::Flavor,
 };
 
-/// Looks that all fall within this time show one moment, in milliseconds: nobody loses a disk and is back so soon.
+/// Maximum time span of probes that count as simultaneous, in milliseconds. No server can lose its disk and return this
+/// quickly.
 const MOMENT_MS: u64 = 1000;
 
-/// What has to be there again before the server counts.
+/// A detected loss of transactions, and the GTID set that makes up for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forgot {
-    /// The look that showed the loss.
+    /// Time of the probe that showed the loss.
     pub since: Mono,
-    /// It acknowledged, or may have.
+    /// Whether the server sent, or may have sent, semi-sync ACKs.
     pub acked: bool,
-    /// What the primary had, by the first look at it that began later; `None`: there was none yet.
+    /// The primary's GTID set from its first probe that began after the loss was detected, or `None` until there is
+    /// such a probe.
     pub owed: Option<GtidSet>,
-    /// `server_uuid` before the loss, where that was seen: by it the primary may still name the server.
+    /// The server's `server_uuid` before the loss, if known. The primary may still list the server under that UUID.
     pub was: Option<String>,
 }
 
-/// Whether a look shows that the server may have lost something since the one `before`; `returned`: looks in between
-/// found nobody there.
+/// Returns whether the server may have lost transactions between the probes `before` and `now`. `returned` means that
+/// the probes in between found no sign of life.
 fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool {
     if now.identity.version.flavor != Flavor::MySql {
         return lost_on_mariadb(before, now);
@@ -44,12 +47,14 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
     let same = before.executed == now.executed
         && before.channels.len() == now.channels.len()
         && received().all(|(before, now)| before.received == now.received);
-    // Then it was not restarted: that empties the set, and nobody asks again for what is applied. A host that loses
-    // that, too, as with commits that are not durable, could deceive us.
+    // If the received set still has transactions that were already applied, the server has not restarted. A restart
+    // empties that set, and applied transactions are not fetched again. This check can be wrong if the host also lost
+    // applied transactions, as with non-durable commits.
     let keeps = |(old, new): (&Channel, &Channel)| {
         old.received.subtract(&before.executed) != old.received && new.received.contains(&old.received)
     };
-    // Another data directory; relay logs that a restart discards (M7), with what no look had seen yet.
+    // A new UUID means a new data directory. A restart with `relay_log_recovery` discards relay logs, which may have
+    // held transactions that no probe saw (M7).
     let another = before.identity.uuid != now.identity.uuid;
     let discards = returned && now.settings.relay_log_recovery && !now.channels.is_empty();
     another || discards && !received().any(keeps) || !same && !now.total().contains(&before.total())
@@ -69,7 +74,7 @@ fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
 }
 
 impl Forgot {
-    /// Folds in one more look at the server.
+    /// Updates the loss state with a new probe of the server.
     #[must_use]
     pub fn fold(old: Option<Self>, before: Option<&Observation>, now: &Observation, returned: bool) -> Option<Self> {
         if holds(Rule::LostProves) && lost(before, now, returned) {
@@ -81,8 +86,11 @@ impl Forgot {
         old.filter(|forgot| !forgot.made_good(&now.total()))
     }
 
-    /// Folds in a look at the primary. One that lacks what another one had does not owe it: that is lost, or of another
-    /// history. One that is empty lost its own, unless `nobody` has written anything.
+    /// Sets `owed` from a probe of the primary.
+    ///
+    /// If the primary lacks part of the current `owed` set, the set is replaced: those transactions are lost for good
+    /// or belong to another history. An empty primary is ignored because it has lost its own data, unless `nobody` is
+    /// true, which means that no server has any transaction.
     pub fn owe(&mut self, primary: &Observation, nobody: bool) {
         let stale = self.owed.as_ref().is_none_or(|owed| !primary.executed.contains(owed));
         let tells = nobody || !primary.executed.is_empty();
@@ -91,7 +99,7 @@ impl Forgot {
         }
     }
 
-    /// Whether all that the server may have acknowledged and lost is in `all`.
+    /// Returns whether `all` contains every transaction that the server may have acknowledged and lost.
     #[must_use]
     pub fn made_good(&self, all: &GtidSet) -> bool {
         self.owed.as_ref().is_some_and(|owed| all.contains(owed))
@@ -99,7 +107,8 @@ impl Forgot {
 }
 
 impl Snapshot {
-    /// Empty servers have lost nothing when nobody had anything at that moment: the cluster is new.
+    /// Clears the loss state of all servers if simultaneous probes show every server empty. The cluster is then new,
+    /// and nothing was lost.
     pub fn excuse_new_servers(&mut self) {
         if self.primary.is_none() || self.servers.values().all(|state| state.forgot.is_none()) {
             return;
@@ -113,8 +122,9 @@ impl Snapshot {
         }
     }
 
-    /// After the first look at a server. One that is where an acker was, and that nobody has written down, is another pod by
-    /// now: what it has tells nothing about what that one had acknowledged.
+    /// Checks a server after its first successful probe. If it is at the address of a persisted semi-sync member but
+    /// its UUID is not persisted, it is a different pod. Its GTID set says nothing about what its predecessor
+    /// acknowledged, so it is treated as having lost transactions.
     pub(super) fn doubt_stranger(&mut self, addr: &ServerAddr) {
         let Some(seen) = self.last(addr).filter(|_| holds(Rule::LostProves)) else { return };
         let (since, uuid) = (seen.at, &seen.identity.uuid);
@@ -149,7 +159,8 @@ mod tests {
         cluster.snapshot.servers[&addr(name)].forgot.is_some()
     }
 
-    /// What it acknowledged between the last look and the loss nobody saw: to have again what was seen is not enough.
+    /// No probe saw what the replica acknowledged just before the loss, so regaining its last observed set is not
+    /// enough.
     #[test]
     fn who_lost_something_counts_once_it_has_what_its_primary_had_then() {
         let mut cluster = Cluster::primary_and_replicas(2);
@@ -179,7 +190,7 @@ mod tests {
         assert!(forgot(&cluster, "r1"));
         cluster.look();
         assert!(!vouching(&cluster.snapshot, [&addr("r1")]).contains(&&addr("r1")));
-        // Unless nobody has written anything.
+        // An empty server does count if no server has any transaction.
         shows(&mut cluster, "p", "");
         cluster.snapshot.servers.values_mut().for_each(|state| *state = Default::default());
         let snapshot = cluster.look();
@@ -191,7 +202,7 @@ mod tests {
         assert!(!forgot(&cluster, "r1"), "the first write changes nothing");
     }
 
-    /// A primary that dies right after the first writes would not be replaced otherwise.
+    /// Otherwise a primary that dies right after the first writes could not be failed over.
     #[test]
     fn servers_of_a_new_cluster_have_lost_nothing() {
         for (late_ms, excused) in [(0, true), (5000, false)] {
@@ -209,7 +220,7 @@ mod tests {
         }
     }
 
-    /// What it acknowledged after the last look is gone with the relay log, or with the data directory.
+    /// Transactions that were acknowledged after the last probe vanish with the relay log or the data directory.
     #[test]
     fn a_loss_need_not_show_in_what_is_there() {
         let away = |change: fn(&mut Observation)| {
@@ -231,7 +242,7 @@ mod tests {
         assert!(away(|seen| seen.identity.uuid = uuid(9)), "it was restored from another server");
     }
 
-    /// Whoever leads next has not seen who was there before.
+    /// A new leader has not seen the server that had the address before.
     #[test]
     fn another_pod_at_the_address_of_an_acker_does_not_vouch_for_it() {
         let vouches = |written: [(&str, u32); 2], primary_seen: bool| {
@@ -265,7 +276,7 @@ mod tests {
         assert!(forgot(&cluster, "r1"));
     }
 
-    /// After a failover that lost something nobody can have it again.
+    /// After a failover that lost transactions, no server can regain them.
     #[test]
     fn what_is_lost_for_good_is_owed_by_nobody() {
         let mut cluster = Cluster::primary_and_replicas(2);
@@ -281,7 +292,7 @@ mod tests {
         assert!(!forgot(&cluster, "r1"));
     }
 
-    /// A receiver that begins anew has an empty relay log; what was in the old one is executed.
+    /// A reconfigured receiver starts with an empty relay log, but everything in the old one has been executed.
     #[test]
     fn a_new_relay_log_is_no_loss() {
         let mut cluster = Cluster::primary_and_replicas(1);

@@ -1,8 +1,8 @@
-//! What a replica's looks say about its source, channel by channel: when a sign of it was last seen,
-//! and when the replica lost it without anybody having stopped the receiver.
+//! Tracks for each channel when the replica last showed a sign of its source, and when it lost the source without
+//! anyone stopping the receiver.
 //!
-//! Kept per channel, because a replica with several sources may hear one and have lost another. A
-//! receiver that a person stopped says nothing about its source (safety.md, "Deciding", 2).
+//! The state is per channel, because a multi-source replica can lose one source and still receive from another. A
+//! receiver that a user stopped is no evidence about its source (safety.md, "Deciding", 2).
 
 use std::collections::BTreeMap;
 
@@ -13,25 +13,25 @@ use crate::{
     time::Mono,
 };
 
-/// Signs of one channel's source.
+/// The history of one channel's contact with its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Hearing {
-    /// When a look last showed a sign: a heartbeat, a transaction, a connection, or a refusal that only
-    /// a living server can have sent.
+    /// Time of the latest probe that showed a sign of the source: a heartbeat, a transaction, a new connection, or an
+    /// error that only a running source can send.
     pub heard_at: Option<Mono>,
-    /// When the look before that one was: the sign is younger than this.
+    /// Time of the probe before `heard_at`. The sign occurred after this time.
     pub heard_after: Option<Mono>,
-    /// When a look last showed that the receiver had begun to connect: it lost its source, or somebody
-    /// started it a moment ago.
+    /// Time of the latest probe that showed the receiver entering `Connecting`. The receiver had either lost its source
+    /// or just been started.
     pub left_at: Option<Mono>,
-    /// When a look last showed that an attempt to connect had just failed for want of a connection.
+    /// Time of the latest probe that showed a new connection error.
     pub lost_at: Option<Mono>,
-    /// Since when looks have shown it trying to connect; one that gave up keeps it.
+    /// Time since which the receiver has been trying to connect. Kept if the receiver gives up.
     pub trying_since: Option<Mono>,
 }
 
 impl Hearing {
-    /// Those of every channel that a look shows; `known` are those of the `last` one.
+    /// Returns the state of every channel in the observation `now`. `known` is the state as of the observation `last`.
     #[must_use]
     pub fn all(
         known: &BTreeMap<String, Self>,
@@ -47,8 +47,8 @@ impl Hearing {
         now.channels.iter().map(fold).collect()
     }
 
-    /// Folds in the channel as a look at `at` showed it; `before` is when the look before was and what
-    /// it showed.
+    /// Returns the channel's state after a probe at `at`. `before` holds the time, the channel and the state of the
+    /// previous probe.
     #[must_use]
     pub fn fold(before: Option<(Mono, &Channel, Self)>, now: &Channel, at: Mono) -> Self {
         match before.filter(|(_, old, _)| same_source(old, now)) {
@@ -74,7 +74,7 @@ impl Hearing {
         if refused_by_living {
             return heard;
         }
-        // Between two looks at a receiver that is restarted it may be seen stopped.
+        // Count a change from `Stopped` too, because a probe may catch a receiver in the middle of a restart.
         let left = old.receiver != Receiver::Connecting && now.receiver == Receiver::Connecting;
         let failed = fresh.is_some_and(no_connection);
         let when = |happened, before| if happened { Some(at) } else { before };
@@ -88,21 +88,21 @@ impl Hearing {
     }
 }
 
-/// Whether both looks show the same source; a UUID that is not known yet is no difference.
+/// Returns whether both probes show the same source. A UUID that is not known yet counts as equal.
 fn same_source(old: &Channel, now: &Channel) -> bool {
     let same_uuid = old.source_uuid.is_none() || now.source_uuid.is_none() || old.source_uuid == now.source_uuid;
     old.source == now.source && same_uuid
 }
 
-/// Whether an error of a receiver says that there was no connection, rather than that the source
-/// refused something. Numbers: MySQL error reference, client errors and `ER_NET_*`.
+/// Returns whether a receiver's error is a connection failure, as opposed to a rejection by the source. The numbers are
+/// client errors and `ER_NET_*` from the MySQL error reference.
 #[must_use]
 pub fn no_connection(error: &ThreadError) -> bool {
     matches!(error.code, 2001..=2006 | 2012 | 2013 | 2055 | 1158..=1161)
 }
 
-/// Whether a look at `at` shows a receiver that still cannot connect after the time in which it must have tried again since
-/// `since`.
+/// Returns whether a probe at `at` shows a receiver that still cannot connect, although it must have retried at least
+/// once after `since`.
 #[must_use]
 pub fn failed_again(channel: &Channel, at: Mono, since: Mono, slack_ms: u64) -> bool {
     let retry_ms = channel.connect_retry_s.saturating_mul(1000).saturating_add(slack_ms);

@@ -1,13 +1,13 @@
-//! A pod that was made anew: what was known of the server at its old address goes on at the new one. Else nobody would know what it had,
-//! nor what it waited for when it last accepted writes.
+//! Carries the state of a recreated pod over to its new address. Otherwise Baton would lose the server's earlier GTID
+//! set, and the semi-sync settings under which it last accepted writes.
 
 use super::ServerState;
 
 impl ServerState {
-    /// The same server at another address, where it was looked at since: `here`.
+    /// Merges this state from the server's old address with `here`, the newer state from its new address.
     #[must_use]
     pub fn made_anew(mut self, here: Self) -> Self {
-        // It was away, whether a look shows that or not.
+        // The pod was recreated, so count it as having been down even if no probe failed.
         (self.named, self.failure, self.mute_looks) = (here.named, None, self.mute_looks.max(1));
         let seen = here.last.map(|seen| Ok(Box::new(seen)));
         seen.into_iter().chain(here.failure.map(Err)).for_each(|look| self.apply(look));
@@ -23,7 +23,7 @@ mod tests {
         testing::snapshot::{Cluster, addr, transactions},
     };
 
-    /// Its semi-sync settings did not survive that, and neither did all of its data.
+    /// The recreated primary has lost its semi-sync settings and some of its transactions.
     #[test]
     fn what_it_had_and_waited_for_stays_known() {
         let mut cluster = Cluster::primary_and_replicas(1);

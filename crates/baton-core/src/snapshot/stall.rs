@@ -1,34 +1,34 @@
-//! Commits that hang though no acknowledgement is missing: the disk, most likely.
+//! Detects commits that hang although no semi-sync ACK is outstanding. The likely cause is the disk.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{observation::Observation, time::Mono};
 
-/// Commits that hang: since when looks show some under way, no transaction executed and nothing written to a
-/// binary log.
+/// A period in which probes show pending commits, but no newly executed transaction and no completed binary log write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stall {
-    /// The first such look.
+    /// Time of the first probe that showed the stall.
     pub since: Mono,
-    /// Writes to binary logs by then; `None`: not counted there.
+    /// Number of binary log writes at that time, or `None` if the server does not count them.
     pub binlog_writes: Option<u64>,
 }
 
 impl Stall {
-    /// How long commits must have hung before they are held to hang and not to be slow, in milliseconds.
+    /// Minimum duration before commits count as hanging and not just slow, in milliseconds.
     pub const TELL_MS: u64 = 2000;
-    /// The same where writes to the binary log are not counted, in milliseconds: the commit of a huge transaction looks
-    /// the same there.
+    /// Replaces `TELL_MS` if the server does not count binary log writes. The commit of a huge transaction is then
+    /// indistinguishable from a stall.
     pub const BLIND_MS: u64 = 30_000;
 
-    /// Whether commits had hung for long enough, when the newest look ended at `at`, to be more than slow.
+    /// Returns whether the stall had lasted long enough at `at`, the end of the latest probe, to rule out merely slow
+    /// commits.
     #[must_use]
     pub fn is_sure(&self, at: Mono) -> bool {
         let needed_ms = if self.binlog_writes.is_some() { Self::TELL_MS } else { Self::BLIND_MS };
         at.since_ms(self.since) >= needed_ms
     }
 
-    /// Folds in one more look at the server.
+    /// Updates the stall with a new probe of the server.
     #[must_use]
     pub fn fold(old: Option<Self>, last: Option<&Observation>, now: &Observation) -> Option<Self> {
         let unchanged = last.is_some_and(|last| last.executed == now.executed);

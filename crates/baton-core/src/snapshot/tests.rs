@@ -1,4 +1,4 @@
-//! How looks are folded in.
+//! Tests of applying probe results to a snapshot.
 
 use super::*;
 use crate::testing::snapshot::{Cluster, addr, transactions};
@@ -13,7 +13,7 @@ fn a_look_that_was_overtaken_changes_nothing() {
     let snapshot = cluster.snapshot.clone();
     cluster.snapshot.apply(&addr("r1"), Ok(Box::new(before)));
     assert_eq!(cluster.snapshot, snapshot);
-    // Nor does one that ends later, and began before an action changed what it shows.
+    // A probe that ends later but began earlier is ignored too, because it may show the state from before an action.
     let mut late = snapshot.last(&addr("r1")).cloned().unwrap();
     late.channels[0].receiver = Receiver::Running;
     (late.at, late.took_ms) = (late.at.plus_ms(50), 60);
@@ -21,7 +21,7 @@ fn a_look_that_was_overtaken_changes_nothing() {
     assert_eq!(cluster.snapshot, snapshot);
 }
 
-/// One that was replaced may have had all that the others have.
+/// A transaction that was not errant relative to the old primary can be errant relative to the new one.
 #[test]
 fn what_others_have_alone_is_compared_with_the_primary_there_is() {
     let mut cluster = Cluster::primary_and_replicas(2);

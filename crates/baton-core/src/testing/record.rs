@@ -1,11 +1,11 @@
-//! A recovery as it is first written down, for tests that say only what they are about.
+//! Builds a minimal recovery record, so that tests set only the fields that matter to them.
 
 use crate::{
     id::{Epoch, ServerAddr},
     recovery::{Cause, Part, Recovery},
 };
 
-/// The recovery of a dead primary: nothing was done yet, nothing else is known.
+/// Returns the initial record of a failover for a dead primary, with no steps and no other details.
 #[must_use]
 pub fn recovery(epoch: u64, executor: &str, old_primary: &ServerAddr) -> Recovery {
     let cause = Cause { analysis: "DeadPrimary".to_owned(), server: old_primary.clone(), reason: String::new() };

@@ -1,7 +1,7 @@
-//! Builds clusters as they would be seen: servers with good settings that a test then spoils, looked at
-//! again and again through the same folding as real looks.
+//! Builds simulated clusters for tests. Servers start with good settings, which a test then changes. Simulated probes
+//! go through the same snapshot code as real ones.
 //!
-//! Time stands still until a test advances it; nothing is random.
+//! The clock advances only through this builder, and nothing is random.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use std::collections::BTreeMap;
@@ -22,16 +22,16 @@ use crate::{
     version::Version,
 };
 
-/// Address of a server by the name a test gives it.
+/// Returns the address of the test server with this name.
 ///
 /// # Panics
-/// When the name is no host name.
+/// If the name is not a valid host name.
 #[must_use]
 pub fn addr(name: &str) -> ServerAddr {
     ServerAddr::new(name, 3306).expect("test names are host names")
 }
 
-/// A policy with every default; heartbeats every 500 ms are assumed by the tier.
+/// Returns a policy with default settings. The `Standard` tier expects a heartbeat every 500 ms.
 #[must_use]
 pub fn policy() -> Policy {
     Policy {
@@ -80,46 +80,46 @@ pub fn policy() -> Policy {
     }
 }
 
-/// `uuid` of the server with this number.
+/// Returns the UUID of the server with this number.
 #[must_use]
 pub fn uuid(number: u32) -> String {
     format!("{number:08}-0000-0000-0000-000000000000")
 }
 
-/// Transactions `1..=last` of the server with this number.
+/// Returns the transactions `1..=last` of the server with this number.
 ///
 /// # Panics
-/// Never: the text is a set.
+/// Never, because the generated text is a valid GTID set.
 #[must_use]
 pub fn transactions(number: u32, last: u64) -> GtidSet {
     if last == 0 { GtidSet::default() } else { format!("{}:1-{last}", uuid(number)).parse().expect("a set") }
 }
 
-/// One server as the next look will show it.
+/// One simulated server, as the next probe will show it.
 #[derive(Debug, Clone)]
 pub struct Server {
-    /// What a look shows, when it succeeds; `at` is filled in.
+    /// The result of a successful probe. The probe sets `at`.
     pub observation: Observation,
-    /// How looks fail instead.
+    /// If set, probes fail in this way.
     pub failure: Option<FailureKind>,
-    /// Looks are made; without, what is known of it grows old.
+    /// Whether the server is probed. If false, its state in the snapshot goes stale.
     pub looked_at: bool,
-    /// Its channels show a heartbeat more with every look.
+    /// Whether each probe shows one more heartbeat on every running channel.
     pub hears: bool,
 }
 
-/// A cluster under construction.
+/// A simulated cluster.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     names: Vec<String>,
     servers: BTreeMap<String, Server>,
-    /// What was seen so far.
+    /// The snapshot built from the probes so far.
     pub snapshot: Snapshot,
 }
 
 impl Default for Cluster {
     fn default() -> Self {
-        // Not zero, so that "before" exists.
+        // Start above zero, so that tests can refer to earlier times.
         let start = Mono(100_000);
         let snapshot = Snapshot { at: start, watching_since: start, ..Snapshot::default() };
         Self { names: Vec::new(), servers: BTreeMap::new(), snapshot }
@@ -127,7 +127,7 @@ impl Default for Cluster {
 }
 
 impl Cluster {
-    /// A healthy primary `p` with replicas `r1`, `r2`, ... and a recorded primary.
+    /// Creates a healthy cluster with the known primary `p` and the replicas `r1`, `r2` and so on.
     #[must_use]
     pub fn primary_and_replicas(count: usize) -> Self {
         let mut cluster = Self::default();
@@ -165,36 +165,36 @@ impl Cluster {
         server.observation.channels.last_mut().expect("just added")
     }
 
-    /// The server's number: 1 for the first added.
+    /// Returns the server's number. The first server added has number 1.
     ///
     /// # Panics
-    /// When there is none of that name.
+    /// If no server has that name.
     #[must_use]
     pub fn number(&self, name: &str) -> u32 {
         let index = self.names.iter().position(|known| known == name).unwrap_or_else(|| unknown(name));
         u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1)
     }
 
-    /// A server, to be changed.
+    /// Returns a server for modification.
     ///
     /// # Panics
-    /// When there is none of that name.
+    /// If no server has that name.
     pub fn server(&mut self, name: &str) -> &mut Server {
         self.servers.get_mut(name).unwrap_or_else(|| unknown(name))
     }
 
-    /// Names in the order of addition.
+    /// Returns the server names in the order of addition.
     #[must_use]
     pub fn names(&self) -> &[String] {
         &self.names
     }
 
-    /// Looks at the server fail from now on.
+    /// Makes all further probes of the server fail.
     pub fn fail(&mut self, name: &str, kind: FailureKind) {
         self.server(name).failure = Some(kind);
     }
 
-    /// The server's source is gone: it notices by itself and cannot connect.
+    /// Makes the server's receivers lose their source and fail to reconnect.
     pub fn lose_source(&mut self, name: &str) {
         for channel in &mut self.server(name).observation.channels {
             channel.receiver = Receiver::Connecting;
@@ -205,7 +205,7 @@ impl Cluster {
         }
     }
 
-    /// Semi-sync on everywhere: the primary `p` waits for `wait_count` of its replicas.
+    /// Enables lossless semi-sync on all servers. The primary `p` waits for `wait_count` ACKs.
     pub fn semi_sync(&mut self, wait_count: u32) {
         let replicas: Vec<_> = self.names.iter().filter(|name| *name != "p").cloned().collect();
         let clients = u32::try_from(replicas.len()).unwrap_or(u32::MAX);
@@ -227,12 +227,12 @@ impl Cluster {
         });
     }
 
-    /// Lets time pass without looks.
+    /// Advances the clock without probing.
     pub fn advance(&mut self, ms: u64) {
         self.snapshot.at = self.snapshot.at.plus_ms(ms);
     }
 
-    /// One look at every server, 10 ms apart in the order of addition, the primary `p` last.
+    /// Probes every server, 10 ms apart in the order of addition, with the primary `p` last.
     pub fn look(&mut self) -> Snapshot {
         let mut names = self.names.clone();
         names.sort_by_key(|name| name == "p");
@@ -243,7 +243,7 @@ impl Cluster {
         self.snapshot.clone()
     }
 
-    /// One look at one server now.
+    /// Probes one server now.
     pub fn look_at(&mut self, name: &str) {
         let at = self.snapshot.at;
         let server = self.server(name);

@@ -1,7 +1,10 @@
-//! Decides which server is the primary. What a recovery or an earlier snapshot recorded stays true
-//! while that server is known, dead or alive; only a hand-over that is complete in the topology itself
-//! replaces it. Without a record it must be unambiguous, every server looked at, and the one itself
-//! have proved to live: what replicas point to may still be starting, or be gone for long.
+//! Decides which server is the primary.
+//!
+//! The primary that a recovery or an earlier snapshot recorded stays the primary while it is a member, dead or alive.
+//! It is replaced only if the topology itself shows a completed switchover.
+//!
+//! Without a recorded primary, every server must have been probed and the choice must be unambiguous. The chosen server
+//! must also have been seen alive, because replicas may point to a server that is still starting or is long gone.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +17,7 @@ use crate::{
 
 type Members = BTreeMap<ServerAddr, Member>;
 
-/// The primary, if there is exactly one that can be it.
+/// Returns the primary, if exactly one server qualifies.
 pub(super) fn primary(snapshot: &Snapshot, members: &Members, rings: &[Vec<ServerAddr>]) -> Option<ServerAddr> {
     let recorded = snapshot.primary.as_ref().filter(|addr| members.contains_key(*addr));
     if let Some(recorded) = recorded {
@@ -39,8 +42,8 @@ pub(super) fn primary(snapshot: &Snapshot, members: &Members, rings: &[Vec<Serve
     }
 }
 
-/// The server that the recorded primary now follows: the recorded one answers, refuses writes and is
-/// connected to a server of the cluster that answers and accepts them.
+/// Returns the successor if the recorded primary has become a replica: it responds, is not writable, and is connected
+/// to a member that responds and is writable.
 fn handed_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerAddr) -> Option<&'a ServerAddr> {
     let seen = snapshot.servers.get(recorded)?.answering()?;
     if seen.settings.writable() {
@@ -58,8 +61,8 @@ fn handed_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerA
     members.get(recorded)?.sources.iter().find(|source| connected(source) && answers(source))
 }
 
-/// The one server that others follow and that accepts writes, when nobody follows the recorded primary
-/// any more and it does not accept writes itself.
+/// Returns the successor if the recorded primary has no replicas left and is unresponsive or not writable. The
+/// successor is the only responding writable server that has replicas.
 fn taken_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerAddr) -> Option<&'a ServerAddr> {
     let left_alone = members.get(recorded)?.replicas.is_empty();
     if !left_alone || (answers(snapshot, recorded) && writable(snapshot, recorded)) {
@@ -72,7 +75,7 @@ fn taken_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerAd
     acting.next().filter(|_| acting.next().is_none())
 }
 
-/// Without any replication: the one writable server, or the one server.
+/// Chooses the primary of a cluster without replication: the only writable server, or else the only server.
 fn alone(snapshot: &Snapshot, members: &Members) -> Option<ServerAddr> {
     let free = |(addr, member): &(&ServerAddr, &Member)| member.sources.is_empty() && snapshot.last(addr).is_some();
     let free: Vec<_> = members.iter().filter(free).map(|(addr, _)| addr).collect();
@@ -84,7 +87,8 @@ fn alone(snapshot: &Snapshot, members: &Members) -> Option<ServerAddr> {
     }
 }
 
-/// Servers other than the primary that accepted writes when last seen and follow nobody here.
+/// Returns the responding writable servers, other than the primary, that have no source in the cluster or are
+/// co-primaries.
 pub(super) fn rivals(snapshot: &Snapshot, members: &Members, primary: Option<&ServerAddr>) -> Vec<ServerAddr> {
     let rival = |(addr, member): &(&ServerAddr, &Member)| {
         let follows = !member.sources.is_empty() && co_primary(members, addr).is_none();

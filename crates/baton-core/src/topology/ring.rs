@@ -1,12 +1,13 @@
-//! Finds servers that replicate in a ring of three or more. Nobody is the primary of a ring, and a
-//! failure in it has no replica side, so it is reported, never repaired.
+//! Finds replication rings of three or more servers. A ring has no top, and a failure in it does not separate a source
+//! from its replicas, so rings are reported but never repaired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Member;
 use crate::id::ServerAddr;
 
-/// All rings of three and more servers, each sorted, in the order of their first server.
+/// Returns all rings of three or more servers. Each is sorted by address, and the rings are ordered by their first
+/// server.
 pub(super) fn find(members: &BTreeMap<ServerAddr, Member>) -> Vec<Vec<ServerAddr>> {
     let between = members.values().filter(|member| !member.sources.is_empty() && !member.replicas.is_empty());
     if between.count() < 3 {
@@ -30,8 +31,8 @@ pub(super) fn find(members: &BTreeMap<ServerAddr, Member>) -> Vec<Vec<ServerAddr
     rings
 }
 
-/// Takes away, again and again, who has no source or no replica among the rest: what is left is on a
-/// ring or between two.
+/// Repeatedly removes the servers that have no source or no replica among the remaining ones. The servers that remain
+/// are on a ring or between two rings.
 fn peel(members: &BTreeMap<ServerAddr, Member>) -> BTreeSet<&ServerAddr> {
     let mut rest: BTreeSet<&ServerAddr> = members.keys().collect();
     loop {
@@ -48,7 +49,7 @@ fn peel(members: &BTreeMap<ServerAddr, Member>) -> BTreeSet<&ServerAddr> {
     }
 }
 
-/// Who can be reached from `start` within `allowed`, `start` included.
+/// Returns the servers in `allowed` that are reachable from `start` along `next`, including `start`.
 fn reach<'a>(
     members: &'a BTreeMap<ServerAddr, Member>,
     allowed: &BTreeSet<&'a ServerAddr>,
