@@ -62,7 +62,8 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
             due.push(duty);
         }
     }
-    // These go first because they back off by themselves, and because a feed can keep an old primary from rejoining.
+    // Actions on outside feeds and scheduled events go first. They back off by themselves, and a feed can keep an old
+    // primary from rejoining.
     let mut moves = workload::due(snapshot, policy, promoted, (primary_addr, primary));
     moves.retain(|duty| !due.iter().any(|other| other.server == duty.server && other.action == Action::Fence));
     moves.extend(due);

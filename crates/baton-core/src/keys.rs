@@ -22,7 +22,7 @@ pub fn told(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, String); 5]
     ]
 }
 
-/// The key of which `key` would be a part, such as `KEY` for `KEY/port`; otherwise `key` itself.
+/// Strips a known suffix from a key, for example `KEY/port` to `KEY`. Returns any other key unchanged.
 pub fn parent(key: &str) -> &str {
     ["/hostname", "/port", "/ipv4", "/ipv6"].iter().find_map(|part| key.strip_suffix(part)).unwrap_or(key)
 }

@@ -174,7 +174,8 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     }
 }
 
-/// Withdraws the promise of `ready` if the plan has a risk, or too few semi-sync replicas (`shortage`).
+/// Turns `ready` into a not-ready result if the plan has a risk, or if there are too few semi-sync replicas
+/// (`shortage`).
 fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Readiness) -> Readiness {
     if let Some(shortage) = shortage {
         let cause = plan.and_then(Plan::stranded).map(|cause| format!("; {cause}")).unwrap_or_default();

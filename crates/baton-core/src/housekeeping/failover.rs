@@ -53,7 +53,7 @@ pub(super) fn after_failover(
         return match () {
             () if wish == OldPrimary::Leave => None,
             () if wish == OldPrimary::Fence => None,
-            // A user may have moved it below another replica.
+            // The server has already rejoined, and a user may have moved it below another replica since.
             () if has_rejoined(snapshot, record, seen) => None,
             () if seen.channels.is_empty() && holds_feed(snapshot, seen) => None,
             // An incompatible server would only collect errors. It rejoins once that is fixed.

@@ -64,7 +64,7 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
 /// stopped. They may have held acknowledged transactions that no probe saw.
 fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
     let Some(before) = before else {
-        // A channel that never connected has been in this state since the server started.
+        // `Master_Server_Id` is 0 if the channel has not connected since the server started.
         let restarted = |channel: &Channel| channel.setup.source_server_id == Some(0);
         return now.semi_sync.acknowledges() && now.channels.iter().any(restarted);
     };

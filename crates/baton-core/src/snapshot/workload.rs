@@ -37,9 +37,9 @@ pub struct Recorded {
 pub struct Workload {
     /// `server_uuid` of the primary that was probed last.
     owner: Option<String>,
-    /// Sources of its outside feeds.
+    /// Sources of the primary's outside feeds: channels that replicate into it from outside the cluster.
     pub feeds: BTreeSet<ServerAddr>,
-    /// Its events.
+    /// The primary's scheduled events.
     pub events: Events,
     /// The time when the primary last changed or a recovery last ran, until the work runs on the primary again.
     pub moving_since: Option<Mono>,

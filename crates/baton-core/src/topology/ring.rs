@@ -1,5 +1,5 @@
-//! Finds replication rings of three or more servers. A ring has no top, and a failure in it does not separate a source
-//! from its replicas, so rings are reported but never repaired.
+//! Finds replication rings of three or more servers. A ring has no natural primary, and every server in it is also
+//! below its own replicas. Rings are therefore reported but never repaired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
