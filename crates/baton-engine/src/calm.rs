@@ -1,9 +1,9 @@
-//! Whether anything can have become different: while all is well, looks that show the same as before
-//! need not be thought about, and thinking is what watching many clusters would cost most of.
+//! Scheduling of reconcile passes. Passes are the main CPU cost of watching many clusters, so a healthy cluster skips
+//! them while its probe results do not change.
 //!
-//! Only calm clusters rest, and never for longer than a moment. Whatever fails, changes or is under way
-//! is thought about at once. A cluster whose servers have all been unreachable for a while rests too, because nothing can
-//! be done until one of them answers.
+//! A healthy cluster still gets a pass every one or two seconds. A failure, a change or work in progress causes a pass
+//! immediately. A cluster whose servers have all been unreachable for a while also skips passes, because nothing can be
+//! done until one of them responds.
 
 use baton_core::{
     analysis::Analysis,
@@ -12,33 +12,33 @@ use baton_core::{
     time::Mono,
 };
 
-/// Time between two passes when nothing happens, in milliseconds.
+/// Default time between two reconcile passes when no input arrives, in milliseconds.
 const TICK_MS: u64 = 100;
-/// The same during a recovery, in milliseconds.
+/// Time between two reconcile passes during a recovery when no input arrives, in milliseconds.
 const TICK_URGENT_MS: u64 = 10;
-/// Time between two signs of our own running while all is well, in milliseconds.
+/// Tick interval for a healthy cluster, in milliseconds. These ticks let the task detect that the process was paused.
 const TICK_CALM_MS: u64 = 250;
-/// Decisions are made anew this often while all is well, in milliseconds: right after a look at the
-/// primary, or without one after twice the time.
+/// Time between two reconcile passes of a healthy cluster, in milliseconds. Once it has elapsed, the pass runs right
+/// after a probe of the primary, or at the latest after twice this time.
 const CALM_MS: u64 = 1000;
-/// A gap in our own running that voids what we knew, in milliseconds.
+/// Longest time for which the task may not run before its earlier probe results count as stale, in milliseconds.
 pub(super) const GAP_MS: u64 = 1000;
 
-/// Time after which a server that has never answered counts as down, in milliseconds.
+/// Time after which a server that has never responded counts as down, in milliseconds.
 const NEVER_ANSWERED_MS: u64 = 2000;
-/// Time after which a server that has answered before counts as down, in milliseconds.
+/// Time after which a failing server that has responded before counts as down, in milliseconds.
 const DOWN_MS: u64 = 60_000;
 
-/// When a cluster is to be thought about next.
+/// Scheduler that decides when a cluster gets its next reconcile pass.
 #[derive(Debug)]
 pub(super) struct Rhythm {
-    /// When the task last ran.
+    /// Time at which the task last woke up.
     ran_at: Mono,
-    /// When decisions were last made.
+    /// Time of the last reconcile pass.
     passed_at: Mono,
-    /// All was well then.
+    /// Whether the cluster was in a steady state at the last pass.
     calm: bool,
-    /// The newest look was one at the primary.
+    /// Whether the most recent probe result came from the primary.
     in_order: bool,
 }
 
@@ -47,7 +47,7 @@ impl Rhythm {
         Self { ran_at: now, passed_at: now, calm: false, in_order: false }
     }
 
-    /// Longest wait for something to happen, in milliseconds.
+    /// Returns the longest time to wait for an input, in milliseconds.
     pub(super) fn tick_ms(&self, recovering: bool) -> u64 {
         match (recovering, self.calm) {
             (true, _) => TICK_URGENT_MS,
@@ -56,7 +56,7 @@ impl Rhythm {
         }
     }
 
-    /// The task runs; whether it did not for so long that what it knew is void.
+    /// Records that the task is running. Returns true if it was paused for so long that its probe results are stale.
     pub(super) fn slept(&mut self, now: Mono) -> bool {
         let slept = now.since_ms(self.ran_at) > GAP_MS;
         self.ran_at = now;
@@ -64,28 +64,33 @@ impl Rhythm {
         slept
     }
 
-    /// A server was looked at. Only when the primary was looked at last do looks prove what another server
-    /// lacks or has alone. Looks come in a rhythm of their own: decisions that were made at any of them
-    /// could be made right after the same replica's each time.
+    /// Records whether the latest probe result came from the primary.
+    ///
+    /// Probes prove that a replica lacks transactions, or has errant ones, only if the primary was probed last. Probes
+    /// arrive in a repeating order, so a periodic pass that ignored this could always run right after the same
+    /// replica's probe.
     pub(super) fn looked(&mut self, at_primary: bool) {
         self.in_order = at_primary;
     }
 
-    /// Whether to think now; `news`: something is new. Who does not lead has nothing to do that another look could make due.
+    /// Returns whether a reconcile pass is due. `news` is true if an input changed.
+    ///
+    /// On an unhealthy cluster the leader runs a pass after every probe. A standby runs one only per tick or on a
+    /// change, because it has no action that another probe could make due.
     pub(super) fn due(&self, now: Mono, news: bool, leads: bool) -> bool {
         let rested_ms = now.since_ms(self.passed_at);
         let rested = rested_ms >= CALM_MS && self.in_order || rested_ms >= CALM_MS.saturating_mul(2);
         news || !self.calm && (leads || rested_ms >= TICK_MS) || rested
     }
 
-    /// Decisions were made.
+    /// Records that a reconcile pass ran, and whether it found the cluster in a steady state.
     pub(super) fn passed(&mut self, now: Mono, calm: bool) {
         (self.passed_at, self.calm) = (now, calm);
     }
 }
 
-/// Whether a look shows something new about a server, transactions and heartbeats aside: in a calm
-/// cluster they come all the time.
+/// Checks whether a probe result differs from the server's previous one. Transaction progress and heartbeats are
+/// ignored, because they change constantly in a healthy cluster.
 pub(super) fn news(state: Option<&ServerState>, look: &Look) -> bool {
     let Some(state) = state else { return false };
     match (state.answering(), look) {
@@ -94,13 +99,13 @@ pub(super) fn news(state: Option<&ServerState>, look: &Look) -> bool {
     }
 }
 
-/// Whether nothing is wrong but weaknesses of the structure, and every server answers.
+/// Checks whether every server responds and all analyses are structural warnings, not failures.
 pub(super) fn is_calm(snapshot: &Snapshot, analyses: &[Analysis]) -> bool {
     let answering = |state: &ServerState| matches!(state.reach(), Reach::Answering(_)) || state.is_binlog_reader();
     snapshot.servers.values().all(answering) && analyses.iter().all(|analysis| analysis.structure)
 }
 
-/// Whether all servers have been failing their probes for so long that one more failure changes no decision.
+/// Checks whether all servers have been failing their probes for so long that one more failure changes no decision.
 pub(super) fn is_down(snapshot: &Snapshot) -> bool {
     let down = |state: &ServerState| {
         let limit_ms = if state.last.is_some() { DOWN_MS } else { NEVER_ANSWERED_MS };
@@ -151,12 +156,13 @@ fn same(before: &Observation, now: &Observation) -> bool {
         && blocked(holders.as_deref()) == blocked(before.holders.as_deref())
 }
 
-/// Whether anybody would keep the server from refusing writes; `None`: not asked.
+/// Returns whether any session would block making the server read-only, or `None` if the probe did not check.
 fn blocked(holders: Option<&[Holder]>) -> Option<bool> {
     holders.map(|holders| holders.iter().any(Holder::blocks))
 }
 
-/// Sessions wait for acknowledgements all the time where clients write.
+/// Compares semi-sync state, ignoring the number of sessions that wait for an ACK. That number changes constantly under
+/// write load.
 fn same_semi_sync(before: &SemiSync, now: &SemiSync) -> bool {
     let source = |seen: &SemiSync| seen.source.clone().map(|source| SemiSyncSource { waiting: 0, ..source });
     source(before) == source(now)
@@ -218,7 +224,7 @@ mod tests {
         testing::snapshot::{Cluster, addr, policy, transactions},
     };
 
-    /// The newest look at `r1`, once more but for `change`.
+    /// Applies `change` to a copy of the latest probe result of `r1`, and returns whether that counts as a change.
     fn again(cluster: &mut Cluster, change: impl Fn(&mut Observation)) -> bool {
         let state = cluster.look().servers[&addr("r1")].clone();
         let mut look = state.last.clone().unwrap();

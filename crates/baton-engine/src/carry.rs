@@ -1,7 +1,7 @@
-//! Carries one recovery to its end and does nothing else: what a Job does.
+//! Executor that a Job uses to run a single recovery to completion.
 //!
-//! It looks at the servers itself, from before the record is its own, and trusts nobody's view of them; it
-//! continues from the record as a new leader does.
+//! The Job does not rely on the operator's view of the servers. It probes them itself, starting before it holds the
+//! executor lease. It resumes the recovery from the record, as a new leader does.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -24,12 +24,12 @@ use baton_core::{
     snapshot::{Reach, Snapshot, scope::Scope, workload::Recorded},
 };
 
-/// Longest wait for the first look at each server, in milliseconds.
+/// Longest wait for the first probe result of each server, in milliseconds.
 const LOOK_MS: u64 = 2000;
-/// Time between two steps when nothing happens, in milliseconds.
+/// Time between two steps of the recovery when no input arrives, in milliseconds.
 const TICK_MS: u64 = 10;
 
-/// A recovery and what carries it.
+/// Executor of one recovery in a Job.
 pub struct Carrier<W> {
     world: Arc<W>,
     policy: Policy,
@@ -46,7 +46,8 @@ impl<W> std::fmt::Debug for Carrier<W> {
 }
 
 impl<W: World> Carrier<W> {
-    /// One that has seen nothing yet. `looks` come of what `watching` says.
+    /// Creates an executor without any probe results. The executor publishes its probe schedule on `watching` and
+    /// receives the results on `looks`.
     pub fn new(
         world: Arc<W>,
         policy: Policy,
@@ -62,7 +63,8 @@ impl<W: World> Carrier<W> {
         carrier
     }
 
-    /// Takes over the feeds that are recorded in status, so that fencing stops them even after the new primary was chosen.
+    /// Loads the primary's feeds (replication channels from outside the cluster) from the status, so that fencing stops
+    /// them even after the new primary was chosen.
     pub fn restore_workload(&mut self, recorded: Option<&Recorded>) {
         if let Some(recorded) = recorded {
             self.snapshot.workload.restore(recorded);
@@ -79,7 +81,7 @@ impl<W: World> Carrier<W> {
         });
     }
 
-    /// Looks on until `until` ends.
+    /// Processes probe results until the future `until` completes, and returns its output.
     pub async fn observe<T>(&mut self, until: impl Future<Output = T>) -> T {
         let mut until = std::pin::pin!(until);
         loop {
@@ -96,7 +98,7 @@ impl<W: World> Carrier<W> {
 
     fn discover(&mut self) {
         if self.snapshot.rescope(&self.policy) {
-            // The operator holds the owner locks, and outlives the Job.
+            // The operator holds the `baton.owner` locks, because it outlives the Job.
             self.world.set_scope(&Scope { owns: false, ..self.snapshot.scope.clone() });
         }
         for addr in discovery::found(&self.snapshot, &self.policy) {
@@ -105,7 +107,7 @@ impl<W: World> Carrier<W> {
         self.watch();
     }
 
-    /// Looks once at each server that the record knows, if it can.
+    /// Adds the servers that the record names, and waits up to `LOOK_MS` for a first probe result of every server.
     async fn look(&mut self, record: &Recovery) {
         let judged = record.candidates.iter().map(|candidate| &candidate.server);
         let named = record.ackers.iter().chain(&record.pending_replicas).chain(&record.new_primary).chain(judged);
@@ -124,10 +126,10 @@ impl<W: World> Carrier<W> {
         self.snapshot.at = self.world.now();
     }
 
-    /// Carries `record`, which this process has claimed, to its end.
+    /// Runs the recovery in `record` to completion. This process must hold the record's executor lease.
     ///
     /// # Errors
-    /// [`NotLeading`]: the claim has ended. Whoever has it now goes on.
+    /// [`NotLeading`] if the executor lease has ended. The next executor resumes the recovery.
     pub async fn carry(mut self, record: Recovery) -> Result<Recovery, NotLeading> {
         self.snapshot.primary = record.new_primary.clone().or_else(|| Some(record.old_primary.clone()));
         let claimed = self.world.now();

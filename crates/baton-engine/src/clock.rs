@@ -1,4 +1,4 @@
-//! The process' clocks: one that only goes forward for decisions, the calendar for people.
+//! The clocks of the process: a monotonic clock for decisions, and the wall clock for timestamps that users read.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -7,24 +7,25 @@ use rustix::time::{ClockId, clock_gettime};
 use super::ports::Clock;
 use baton_core::time::Mono;
 
-/// Counts on while the machine sleeps: a process must not take the time before a suspend for the present.
-/// (`std::time::Instant` stops then.) A machine whose whole hypervisor is halted cannot notice by any clock.
+/// Monotonic clock that keeps counting while the machine is suspended, unlike `std::time::Instant`. A process must not
+/// treat the time before a suspend as the present. No clock can detect a halt of the whole hypervisor.
 #[cfg(target_os = "linux")]
 const FORWARD: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
 const FORWARD: ClockId = ClockId::Monotonic;
 
-/// What the clock shows at first, in milliseconds: what began before this process has a time, too.
+/// Initial reading of the monotonic clock, in milliseconds. The offset makes times before the process started
+/// representable.
 const FIRST_MS: u64 = 86_400_000;
 
-/// The machine's clocks; [`Mono`] is the time since a day before this value was made.
+/// The system clocks. [`Mono`] counts from one day before this value was created.
 #[derive(Debug, Clone)]
 pub struct SystemClock {
     started: Duration,
 }
 
 impl SystemClock {
-    /// One per process: times of different clocks do not compare.
+    /// Starts the clock. Create only one per process, because readings of different instances are not comparable.
     #[must_use]
     pub fn start() -> Self {
         Self { started: forward() }

@@ -1,8 +1,8 @@
-//! The task of one cluster: looks and wishes in, a view out and, on the leader, recoveries and
-//! housekeeping.
+//! The task of one cluster. It receives probe results and the spec, and publishes the cluster's status. On the leader
+//! it also runs recoveries and housekeeping actions.
 //!
-//! Everything happens in one loop over one snapshot, so nothing is decided on half of the picture.
-//! Standbys run the same loop; they differ by the gate (see [`super::ports::Leadership`]) alone.
+//! One loop processes all inputs into one snapshot, so no decision is based on partially updated state. Standby
+//! operators run the same loop. Only the leadership check (see [`super::ports::Leadership`]) keeps them from acting.
 
 mod answering;
 mod channels;
@@ -51,28 +51,29 @@ use baton_core::{
     time::Mono,
 };
 
-/// Looks folded before decisions are made anew.
+/// Maximum number of queued probe results that are applied before a reconcile pass.
 const LOOKS_PER_PASS: usize = 64;
 
-/// How a side task ended.
+/// Result of a background task.
 enum Done {
-    /// The server, and how long it is left alone.
+    /// Result of a housekeeping action on a server, with the backoff to apply afterwards.
     Duty(ServerAddr, Rest, Result<Box<Observation>, ActionError>),
-    /// Who may acknowledge was to be written down.
+    /// Result of persisting the set of semi-sync replicas.
     Members(Membership, Result<(), JournalError>),
     Claim(Result<Box<Recovery>, JournalError>),
-    /// All records, because none was known of this epoch, and that one where they do not show it.
+    /// Result of reading all records because none was known for this epoch. Includes the epoch's record if the list
+    /// omitted it and it was fetched by name.
     Read(Epoch, Result<Box<(History, Option<Recovery>)>, JournalError>),
-    /// The request, the reason, and whether it was written.
+    /// Result of writing a refusal, with the refused request and the reason.
     Refused(Box<Request>, String, Result<(), JournalError>),
-    /// What the checks of a switchover came to, if that was written.
+    /// Result of persisting the outcome of a switchover's checks.
     Checked(Box<Request>, Box<Result<Checked, JournalError>>),
     Relocation(relocation::Written),
-    /// How far an operation is was to be written down.
+    /// Result of writing the progress of a `MysqlOperation` to its status.
     Reported(Result<(), JournalError>),
 }
 
-/// The task of one cluster.
+/// The task that monitors and manages one cluster.
 pub struct Cluster<W> {
     key: ClusterKey,
     executor: String,
@@ -81,15 +82,17 @@ pub struct Cluster<W> {
     outputs: Outputs,
     desired: Desired,
     history: History,
-    /// When the records were last read.
+    /// Time at which the records were last read.
     read_at: Mono,
     requests: Requests,
-    /// The newest epoch that turned out to be another's: the next attempt is not to meet what was in its way.
+    /// Highest epoch that this process tried to start and found taken. The next recovery uses a higher one to avoid the
+    /// same conflict.
     spoilt: Epoch,
-    /// The newest epoch for which all records were read because no watch had shown its own.
+    /// Highest epoch for which all records were read because no watch had delivered that epoch's record.
     asked: Epoch,
     snapshot: Snapshot,
-    /// Ackers that nobody named or had found when they were read: they are taken to have been the owner's.
+    /// Persisted semi-sync replicas that were neither in the spec nor discovered when they were read from the status.
+    /// They are assumed to have been in the spec earlier.
     presumed: BTreeSet<ServerAddr>,
     runner: Option<Runner<W>>,
     relocations: Relocations,
@@ -97,30 +100,31 @@ pub struct Cluster<W> {
     repairs: Attempts,
     side: FuturesUnordered<BoxFuture<'static, Done>>,
     busy: BTreeMap<ServerAddr, Mono>,
-    /// Somebody's recovery ended then: what was seen before may be of the time before it.
+    /// Time at which another process's recovery last ended. Probes that began earlier may show the state before that
+    /// recovery.
     settled: Mono,
-    /// The earliest time at which an action may be repeated on a server, by action name. Other actions are not held up.
+    /// Earliest time at which an action may be repeated, by server and action name. Other actions are not delayed.
     backoff: BTreeMap<(ServerAddr, &'static str), Mono>,
-    /// Actions on servers that are under way besides a recovery.
+    /// Number of actions running on servers outside a recovery.
     duties: usize,
-    /// Servers that those make replicas, and whether they may acknowledge then.
+    /// Servers that a running action is pointing to a source, and whether each may then send semi-sync ACKs.
     joining: BTreeMap<ServerAddr, bool>,
-    /// Whose receiver is being made to connect anew.
+    /// Replica whose receiver is being reconnected.
     reconnecting: Option<ServerAddr>,
     admitted: Option<(ServerAddr, u32)>,
     writing_members: bool,
     members_not_before: Mono,
     claiming: Option<Mono>,
-    /// Since when the record that is held is as it is.
+    /// Version of the record that is reserved for a Job, and the time at which this process first saw that version.
     held: Option<(String, Mono)>,
-    /// What is under way and no read shows.
+    /// State of an unfinished recovery whose record is missing from all reads.
     gone: Gone,
     not_before: Mono,
-    /// After a recovery that came to nothing; what was begun is carried on all the same.
+    /// End of the backoff after a failed automatic failover. An unfinished recovery is still resumed during it.
     rest_until: Mono,
     rhythm: Rhythm,
     place: Place,
-    /// What those who asked since the last turn were given.
+    /// Cached copy of the cluster state. All readers share it until the task next wakes up for another input.
     given: Option<Arc<Picture>>,
 }
 
@@ -131,7 +135,7 @@ impl<W> std::fmt::Debug for Cluster<W> {
 }
 
 impl<W: World> Cluster<W> {
-    /// A task that has seen nothing yet. `executor` is this process' identity in records.
+    /// Creates a task without any probe results. `executor` identifies this process in records.
     pub fn new(key: ClusterKey, executor: &str, world: Arc<W>, mut inputs: Inputs, outputs: Outputs) -> Self {
         let now = world.now();
         let desired = inputs.desired.borrow_and_update().clone();
@@ -186,7 +190,7 @@ impl<W: World> Cluster<W> {
         cluster
     }
 
-    /// Runs until the inputs are closed.
+    /// Runs the task until its input channels are closed.
     pub async fn run(mut self) {
         let world = Arc::clone(&self.world);
         let tick_ms = |own: &Self| own.rhythm.tick_ms(own.runner.is_some());
@@ -217,7 +221,8 @@ impl<W: World> Cluster<W> {
                     news = !self.is_idle_and_down();
                 }
                 () = &mut tick => news = false,
-                // However many ask, they cost no thought and put off no tick.
+                // Requests for the cached state neither cause a reconcile pass nor delay the tick, however many there
+                // are.
                 Some(ask) = self.inputs.asks.recv() => {
                     self.show(ask);
                     continue;
@@ -228,7 +233,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Thinks, unless all was well a moment ago and nothing is new since.
+    /// Runs a reconcile pass if one is due. A cluster that was healthy at a recent pass skips it, unless `news` reports
+    /// a changed input.
     fn go_on(&mut self, news: bool) {
         self.given = None;
         let now = self.world.now();
@@ -242,13 +248,13 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Whether all servers are down, and no recovery or request waits for them.
+    /// Checks whether all servers are down, and no recovery or request is waiting for them.
     fn is_idle_and_down(&self) -> bool {
         let busy = self.runner.is_some() || self.history.unfinished.is_some();
         !busy && is_down(&self.snapshot) && self.requests.first(self.snapshot.at).is_none()
     }
 
-    /// Takes what looks there are; whether any shows something new.
+    /// Applies this probe result and any queued ones. Returns whether any of them shows a change.
     fn take_looks(&mut self, addr: &ServerAddr, look: Look) -> bool {
         let mut news = self.take_look(addr, look);
         for _ in 1..LOOKS_PER_PASS {
@@ -276,7 +282,8 @@ impl<W: World> Cluster<W> {
         news
     }
 
-    /// One pass: what is wrong, what is shown, what is to be done.
+    /// Runs one reconcile pass: analyzes the snapshot, publishes the status and, on the leader, starts the actions that
+    /// are due.
     fn pass(&mut self, now: Mono) {
         self.adopt_servers();
         if let Some(runner) = &mut self.runner {
@@ -312,7 +319,8 @@ impl<W: World> Cluster<W> {
         self.rhythm.passed(now, calm && self.side.is_empty() && self.claiming.is_none());
         let mut watching = watching::watching(&self.snapshot, &self.desired.policy, self.runner.is_some());
         let until = self.world.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
-        // Whoever executes it decides who writes.
+        // Only the leader writes to Baton's tables. It does not do so during an unfinished recovery, whose executor
+        // decides which server is writable.
         if until.is_none() || self.history.unfinished.is_some() {
             (watching.canary, watching.prepared, watching.reigned) = (None, None, None);
         }
@@ -326,7 +334,7 @@ impl<W: World> Cluster<W> {
             (Some(until), None) => {
                 decision.outlook.free &= !self.operations.moving();
                 let (repairs, free) = (std::mem::take(&mut decision.outlook.repairs), decision.outlook.free);
-                // Also where a failover is due and held back.
+                // `Next::Duties` includes the case that a failover is due but blocked. Operations may run then, too.
                 let open = matches!(decision.next, Next::Duties(_)) && self.history.unfinished.is_none();
                 self.relocate(now, until, decision.outlook);
                 self.act(now, until, decision.next);
@@ -338,7 +346,7 @@ impl<W: World> Cluster<W> {
                 self.operate(now, until, open);
             }
             (Some(_), Some(_)) => self.refuse_others(now),
-            // Whoever leads goes on with it, and may write.
+            // Not the leader. The next leader resumes this work and may change the persisted semi-sync replicas.
             (None, _) => {
                 self.relocations.now = None;
                 self.operations.leave();
@@ -353,10 +361,13 @@ impl<W: World> Cluster<W> {
             Next::Answer(answer) => self.answer(now, answer),
             _ if now < self.not_before => {}
             Next::Resume(record) => self.resume(now, record),
-            // That has its own rest: it is another thing to try.
+            // Making a read-only primary writable has its own cooldown. It is a different remedy, so the backoff after
+            // a failed failover does not apply.
             Next::Reopen(analysis) if self.ackers_are_sure(now) => self.begin_in_turn(now, &analysis),
             Next::Reopen(_) => {}
-            // Before it gets what only the old primary has, and before that takes writes: it may be back any moment.
+            // The old primary may return at any moment, so protective actions run even during the backoff. A replica
+            // must be detached before it receives errant transactions, and the old primary must be fenced before it
+            // accepts writes.
             Next::Duties(mut duties) if now < self.rest_until => {
                 let protects = |action: &Action| matches!(action, Action::ForgetSource | Action::Fence);
                 duties.retain(|duty| protects(&duty.action) || duties::moves_workload(&duty.action));
@@ -388,7 +399,7 @@ impl<W: World> Cluster<W> {
     }
 }
 
-/// Replaces and tells whether anything changed.
+/// Replaces `old` with `new`, and returns whether the value changed.
 fn replace<T: PartialEq>(old: &mut T, new: T) -> bool {
     let changed = *old != new;
     *old = new;

@@ -1,5 +1,5 @@
-//! From a snapshot to what is shown and what is done next: the one place where analysis, readiness,
-//! throttle and housekeeping come together. Pure, like the core it calls.
+//! Computes a cluster's status and the leader's next action from a snapshot. This is the only place that combines
+//! analysis, failover readiness, cooldown and housekeeping. Like `baton_core`, it performs no I/O.
 
 use super::{
     calm::is_calm,
@@ -30,47 +30,47 @@ use baton_core::{
     version::Flavor,
 };
 
-/// What is to be done next by the leader.
+/// The leader's next action.
 #[derive(Debug, Clone)]
 pub enum Next {
-    /// Continue an unfinished recovery.
+    /// Resume the unfinished recovery with this record name.
     Resume(String),
-    /// Answer what a person asks for.
+    /// Answer a user's request for a failover or switchover.
     Answer(Answer),
-    /// Begin one.
+    /// Start an automatic failover.
     Failover(Box<Analysis>),
-    /// Begin to open the primary there is, which refuses writes.
+    /// Make the current primary writable again, because it is read-only.
     Reopen(Box<Analysis>),
-    /// Nothing urgent: keep house.
+    /// Run housekeeping actions, because no recovery can or needs to start.
     Duties(Vec<Duty>),
 }
 
-/// What is shown and done.
+/// Outcome of evaluating a snapshot: the status to show and the actions to take.
 #[derive(Debug, Clone)]
 pub struct Decision {
-    /// The cluster as it is shown.
+    /// The cluster's status as shown to users.
     pub view: ClusterView,
-    /// What the leader does.
+    /// The leader's next action.
     pub next: Next,
-    /// What it writes down about who may acknowledge.
+    /// Set of semi-sync replicas that the leader should persist, if any.
     pub record: Option<Membership>,
-    /// What is done about intermediate primaries, besides.
+    /// Planned relocations and replica repairs, which run in addition to `next`.
     pub outlook: Outlook,
-    /// The checks of the switchover that is asked for and cannot begin yet.
+    /// Check results of a requested switchover that cannot start yet.
     pub put_off: Option<Box<Checked>>,
-    /// All is well, and nothing is to be done.
+    /// Whether the cluster is healthy and no action is due.
     pub calm: bool,
-    /// The primary is lost, as far as looks can tell.
+    /// Whether an analysis calls for a failover of the primary.
     pub lost: bool,
 }
 
-/// Works out everything that follows from a snapshot.
+/// Evaluates a snapshot, and returns the cluster's status and the actions that are due.
 #[must_use]
 pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let policy = &facts.desired.policy;
     let topology = Topology::of(snapshot);
     let mut analyses = analysis::analyse_topology(snapshot, policy, &topology);
-    // What is being made of it would be told as many things that are wrong with it.
+    // Ignore analyses of the server that is being promoted. Its intermediate states would be reported as problems.
     let promoted = facts.recovering.and_then(|record| record.new_primary.as_ref());
     analyses.retain(|analysis| Some(&analysis.server) != promoted);
     let failing = analyses.iter().find(|analysis| analysis.calls_for_failover());
@@ -102,7 +102,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     if let Some(Reopening::Held(addr, reason)) = reopening.filter(|_| facts.recovering.is_none()) {
         outlook.reasons.insert(addr, reason);
     }
-    // Only what is shown: it is tried again all the same.
+    // These two cases change only the reported readiness. A failover is still attempted.
     let readiness = match &history.barred {
         Some((until, reason)) if snapshot.at < *until => readiness.barred(reason),
         _ => readiness.refused_by(&policy.hooks),
@@ -112,12 +112,12 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     Decision { view, next, record, outlook, put_off, calm, lost: failing }
 }
 
-/// What shows that a primary is to be replaced.
+/// Classifies the failure of a primary as stalled commits, a dead process or no response.
 fn sign(snapshot: &Snapshot, analysis: &Analysis) -> Sign {
     let failure = snapshot.servers.get(&analysis.server).and_then(|state| state.failure.as_ref());
     match analysis.code {
         Code::StalledPrimary => Sign::Stalled,
-        // The newest look found its host without the process.
+        // The latest probe got "connection refused": the host is up, but `mysqld` is not running.
         _ if failure.is_some_and(|failure| failure.kind == FailureKind::Refused) => Sign::Gone,
         _ => Sign::Silent,
     }
@@ -140,7 +140,7 @@ fn next(
     }
     let dead = analyses.iter().find(|analysis| analysis.calls_for_failover());
     match dead {
-        // One that answers is not fenced for a failover that would wait.
+        // Do not fence a stalled primary that still responds if the failover would then have to wait.
         Some(analysis) if readiness.begins() && !(readiness.waits() && analysis.code == Code::StalledPrimary) => {
             Next::Failover(Box::new(analysis.clone()))
         }
@@ -156,9 +156,12 @@ fn next(
     }
 }
 
-/// The primary as the topology shows it, or the one remembered. Whom a failover replaced, the newest or, where it has
-/// no part in what came after, one before, is not the primary again because the new one is away, read-only or without
-/// replicas: only when that one follows it.
+/// Returns the primary according to the replication topology, or else the last known primary.
+///
+/// A server that a failover replaced does not become the primary again merely because the new primary is unreachable,
+/// read-only or without replicas. The new primary must replicate from it. This rule covers the server that the last
+/// failover replaced. It also covers one that an earlier failover replaced, unless that server has since caught up with
+/// the current primary's epoch.
 #[must_use]
 pub fn primary(snapshot: &Snapshot, history: &History) -> Option<ServerAddr> {
     let known = snapshot.primary.clone();
@@ -173,8 +176,11 @@ pub fn primary(snapshot: &Snapshot, history: &History) -> Option<ServerAddr> {
     if stays { known } else { found }
 }
 
-/// Whether a server that was replaced has had a part in the reign of the one that is the primary now: it has some of
-/// what that one wrote, or what it had when it was made the primary. A person may have handed over to it since.
+/// Checks whether the replaced server `old` took part in the epoch of the current primary `new`. If so, a user may have
+/// switched over to it since.
+///
+/// This is the case if `old` has any transaction that originated on `new`. If `new` was never probed, `old` must have
+/// the GTID set that `new` had at its promotion.
 fn took_part(snapshot: &Snapshot, old: &ServerAddr, new: &ServerAddr, last: Option<&Recovery>) -> bool {
     let Some(has) = snapshot.last(old).map(|seen| &seen.executed) else { return false };
     match snapshot.last(new) {
@@ -187,19 +193,19 @@ fn took_part(snapshot: &Snapshot, old: &ServerAddr, new: &ServerAddr, last: Opti
     }
 }
 
-/// Servers to add and to drop.
+/// Returns the servers to add to the cluster and the servers to remove from it.
 #[must_use]
 pub fn membership(snapshot: &Snapshot, policy: &Policy) -> (Vec<ServerAddr>, Vec<ServerAddr>) {
     (discovery::found(snapshot, policy), discovery::forgotten(snapshot, policy))
 }
 
-/// The cause of a recovery, from the analysis.
+/// Returns the cause to record for a recovery that this analysis triggers.
 #[must_use]
 pub fn cause(analysis: &Analysis) -> Cause {
     Cause { analysis: analysis.code.name().to_owned(), server: analysis.server.clone(), reason: String::new() }
 }
 
-/// The evidence as it is recorded, relative to the first sign.
+/// Converts the evidence of an analysis for the record, with times relative to the first sign of the failure.
 #[must_use]
 pub fn evidence(analysis: &Analysis, first_sign: Mono) -> Vec<Evidence> {
     let relative = |at: Mono| {
@@ -231,7 +237,7 @@ mod tests {
         throttle::Past,
     };
 
-    /// Problems shown for the old primary `r1`, after `p` was promoted.
+    /// Returns the problems reported for the old primary `r1` after `p` was promoted.
     fn problems(cluster: &Cluster) -> Vec<String> {
         let desired = Desired::new(policy(), None, Epoch(1));
         let mut last = recovery(1, "baton-0", &addr("r1"));
@@ -287,7 +293,7 @@ mod tests {
         cluster.server("r1").observation.executed = shared.union(&transactions(2, 3));
         cluster.look();
         assert!(quarantined(&cluster), "{:?}", problems(&cluster));
-        // A look at the old primary alone proves nothing new.
+        // A probe of only the old primary neither proves nor disproves its errant transactions.
         cluster.advance(10);
         cluster.look_at("r1");
         assert!(quarantined(&cluster), "{:?}", problems(&cluster));
@@ -311,7 +317,7 @@ mod tests {
         assert!(!empty(&cluster), "nobody has written anything: {:?}", problems(&cluster));
     }
 
-    /// `r1` was replaced by `p`; `r2` was left behind with `r1`, which is back as its configuration has it.
+    /// `p` replaced `r1`. `r2` still replicates from `r1`, which has restarted writable.
     #[test]
     fn whom_a_failover_replaced_is_not_the_primary_again_because_the_new_one_is_away() {
         let mut cluster = Cluster::default();
@@ -328,7 +334,7 @@ mod tests {
         let history = History { last: Some(last), ..History::default() };
         assert_eq!(primary(&snapshot, &History::default()), Some(addr("r1")), "as the topology shows it");
         assert_eq!(primary(&snapshot, &history), Some(addr("p")));
-        // It comes back as its configuration has it.
+        // `p` restarts read-only.
         cluster.server("p").failure = None;
         cluster.server("p").observation.settings.read_only = true;
         assert_eq!(primary(&cluster.look(), &history), Some(addr("p")));
@@ -336,7 +342,7 @@ mod tests {
         assert_eq!(primary(&cluster.look(), &history), Some(addr("r1")), "somebody handed over");
     }
 
-    /// `r1` was replaced two failovers ago, and `r2` was left with it.
+    /// `r1` was replaced two failovers ago, and `r2` still replicates from it.
     #[test]
     fn whom_an_earlier_failover_replaced_is_the_primary_again_only_if_it_was_there_since() {
         let found = |follows: bool| {

@@ -1,5 +1,5 @@
-//! What is known of a cluster besides what its servers show: the owner's wishes, the records, the reign.
-//! The task is fed with it, decisions and what is shown follow from it.
+//! Inputs of a cluster's task other than probe results: the spec, the persisted status, the recovery records and the
+//! epoch.
 
 use std::collections::BTreeSet;
 
@@ -18,70 +18,73 @@ use baton_core::{
     time::Mono,
 };
 
-/// What is wanted and what the resource says, as last read.
+/// The spec and persisted status of a `MysqlCluster`, as last read.
 #[derive(Debug, Clone)]
 pub struct Desired {
-    /// The owner's wishes.
+    /// The configuration from the spec.
     pub policy: Policy,
     /// `status.primary`.
     pub primary: Option<ServerAddr>,
     /// `status.epoch`.
     pub epoch: Epoch,
-    /// `status.semiSync`, where it is kept.
+    /// `status.semiSync`, if Baton manages semi-sync.
     pub semi_sync: Option<Membership>,
-    /// Those of `status.servers` that discovery found, and that have a part in the cluster: a process that begins while no
-    /// other server can name them knows them from there.
+    /// Entries of `status.servers` that were discovered and have a role in the cluster. A process that starts while no
+    /// other server can report them learns of them here.
     pub known: BTreeSet<ServerAddr>,
     /// `status.primaryWorkload`.
     pub workload: Option<Recorded>,
 }
 
 impl Desired {
-    /// What a new resource says: no more than whose wishes there are, which server is the primary and the reign.
+    /// Creates a value with only a policy, a primary and an epoch. The rest of the status is empty.
     #[must_use]
     pub fn new(policy: Policy, primary: Option<ServerAddr>, epoch: Epoch) -> Self {
         Self { policy, primary, epoch, semi_sync: None, known: BTreeSet::new(), workload: None }
     }
 }
 
-/// Recoveries of this cluster, as last read. What people ask for is nowhere else written down than in their objects.
+/// Recovery records and open requests of a cluster, as last read. A user's request is persisted only in its own
+/// resource.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct History {
-    /// All that are remembered.
+    /// Summaries of all retained recovery records.
     pub past: Vec<Past>,
-    /// Name of one that is not finished.
+    /// Name of the record of an unfinished recovery.
     pub unfinished: Option<String>,
-    /// That one is a switchover.
+    /// Whether the unfinished recovery is a switchover.
     #[serde(default)]
     pub switching: bool,
-    /// Why the leader is not to go on with that one.
+    /// Reservation of the unfinished recovery for a Job. The leader must not resume the recovery until it expires.
     #[serde(skip)]
     pub hold: Option<Hold>,
-    /// The newest that put one server in another's place.
+    /// The latest recovery that replaced the primary.
     pub last: Option<Recovery>,
-    /// What people ask for and nobody has begun, oldest first.
+    /// Failover and switchover requests that have not started, oldest first.
     #[serde(skip)]
     pub requests: Vec<Request>,
-    /// Recoveries of intermediate primaries.
+    /// Relocations of the replicas of failed intermediate primaries.
     pub relocations: Vec<Earlier>,
-    /// Name of one of those that is not finished.
+    /// Name of the record of an unfinished relocation.
     pub relocating: Option<String>,
-    /// What else people ask to be done, and has not ended, oldest first; `None`: that was not read.
+    /// Unfinished `MysqlOperation` requests, oldest first, or `None` if they were not read.
     #[serde(skip)]
     pub operations: Option<Vec<Operation>>,
-    /// Why no record can be created, as this process was told, and until when that counts.
+    /// Set after the API server forbade creating a record: the time until which this is reported, and the reason.
     #[serde(skip)]
     pub barred: Option<(Mono, String)>,
 }
 
 impl History {
-    /// The records as read, `passed_ms` after the last time; what this process has just done and the read does not show
-    /// yet is kept. Somebody may have removed the record: it grows old all the same. One that is known is no older than by
-    /// the time that has passed: a wall clock that jumps ahead must not end the block period.
+    /// Replaces the history with `read`, which was read `passed_ms` after the previous one.
+    ///
+    /// Recoveries that this process has just run are kept if `read` does not show them yet. They keep aging, even if
+    /// their record was deleted. A known record ages by at most `passed_ms`, so a wall clock that jumps ahead cannot
+    /// end a cooldown early.
     pub fn renew(&mut self, mut read: Self, passed_ms: u64) {
         let newer = |own: &Recovery| read.last.as_ref().is_none_or(|last| last.epoch < own.epoch);
         let own = self.last.take().filter(newer);
-        // A read that is late shows it as not begun, or as not ended.
+        // A stale read omits the record, or shows it as unfinished.
         let late = |past: &Past| {
             let known = read.past.iter().find(|known| known.name == past.name);
             known.is_none_or(|known| past.phase.finished() && !known.phase.finished())
@@ -108,7 +111,7 @@ impl History {
         self.past.extend(kept);
     }
 
-    /// Whether the newest failover that a server had a part in put another one in its place.
+    /// Checks whether the last failover that involved `server` replaced it with another server.
     #[must_use]
     pub fn replaced(&self, server: &ServerAddr) -> bool {
         let about = |past: &&Past| {
@@ -121,8 +124,8 @@ impl History {
     }
 }
 
-/// The primary by the newest word. A record that promoted a server is newer than a status that still
-/// names the one it replaced: who wrote the record may have died before the status.
+/// Returns the primary according to the newer of the status and the last record. The record wins if the status still
+/// names the server that it replaced, because the executor may have died before the status was updated.
 #[must_use]
 pub fn recorded_primary(desired: &Desired, last: Option<&Recovery>) -> Option<ServerAddr> {
     let replaced = |record: &&Recovery| {
@@ -132,24 +135,24 @@ pub fn recorded_primary(desired: &Desired, last: Option<&Recovery>) -> Option<Se
     promoted.or_else(|| desired.primary.clone())
 }
 
-/// What the decision depends on besides the snapshot.
+/// Inputs of a decision in addition to the snapshot.
 #[derive(Debug, Clone, Copy)]
 pub struct Facts<'a> {
-    /// The owner's wishes.
+    /// The spec and persisted status.
     pub desired: &'a Desired,
-    /// The records.
+    /// The recovery records.
     pub history: &'a History,
-    /// The newest reign.
+    /// The highest known epoch.
     pub epoch: Epoch,
-    /// A person asks for the primary to be made writable.
+    /// Whether a `MysqlOperation` asks to make the primary writable.
     pub opening: bool,
-    /// What a person asks for, and for how many milliseconds it has been open.
+    /// The next failover or switchover request, and its age in milliseconds.
     pub request: Option<(&'a Request, u64)>,
-    /// The recovery under way.
+    /// The recovery that this process is executing.
     pub recovering: Option<&'a Recovery>,
-    /// Recoveries of intermediate primaries, ended or not.
+    /// Relocations of the replicas of failed intermediate primaries, finished or not.
     pub relocations: &'a [Earlier],
-    /// Replicas that clients were to read from until now; `None`: nobody could say.
+    /// Replicas to which read traffic was routed so far, or `None` if that is unknown.
     pub readers: Option<&'a BTreeSet<ServerAddr>>,
 }
 
@@ -183,8 +186,7 @@ mod tests {
         assert_eq!(replaced(&history), [false, true, true]);
     }
 
-    /// A watch that is late must not let the next failover through within the block period, nor have the one that has
-    /// ended carried on.
+    /// A lagging watch must not allow another failover during the cooldown, or cause a finished recovery to be resumed.
     #[test]
     fn a_late_read_does_not_undo_what_this_process_has_done() {
         let done = recovery(7, "a", &addr("p"));
@@ -197,7 +199,7 @@ mod tests {
             assert_eq!(history.past, [Past { age_ms: 700, ..past(Phase::Succeeded) }]);
             assert_eq!((history.unfinished, history.last.as_ref()), (None, Some(&done)));
         }
-        // One that was left to a Job is under way.
+        // A recovery that was handed to a Job stays unfinished.
         let mut history = History { past: vec![past(Phase::Writable)], ..own() };
         let left = History { past: vec![past(Phase::Writable)], unfinished: Some("shop-7".to_owned()), ..own() };
         history.renew(left, 0);

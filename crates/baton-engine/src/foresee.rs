@@ -1,5 +1,5 @@
-//! "What if this server died now": the decision that its death would lead to, put in words. Every rule is asked where it
-//! is; there is none in here.
+//! What-if analysis: predicts and describes what Baton would do if a given server died now. The prediction calls the
+//! real decision code, so this module has no failover rules of its own.
 
 use std::collections::BTreeSet;
 
@@ -23,21 +23,21 @@ use baton_core::{
     status::ClusterView,
 };
 
-/// What is known before and after the death.
+/// Cluster state before and after the simulated failure.
 struct Scene<'a> {
     picture: &'a Picture,
     view: &'a ClusterView,
     server: &'a ServerAddr,
     after: Snapshot,
     decided: Decision,
-    /// What is wrong after it.
+    /// Analyses of the snapshot after the failure.
     analyses: Vec<Analysis>,
 }
 
-/// What would happen if the process of `server` ended now.
+/// Predicts what would happen if the `mysqld` process of `server` ended now.
 ///
 /// # Errors
-/// Why nobody can say.
+/// Returns a message if the cluster has not been probed yet, or if `server` is not one of its servers.
 pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String> {
     let view = picture.view.as_ref().ok_or("nothing was seen of the cluster yet")?;
     let found = view.servers.iter().find(|one| one.addr == *server);
@@ -67,7 +67,8 @@ pub fn kill(picture: &Picture, server: &ServerAddr) -> Result<Prognosis, String>
     })
 }
 
-/// What a pass over `snapshot` decides when nobody asks for anything, in this reign and with these readers before.
+/// Returns what a reconcile pass would decide for `snapshot` without any user request, given the epoch and the previous
+/// set of read replicas. Also returns the snapshot with its primary updated.
 #[must_use]
 pub fn decided(
     policy: &Policy,
@@ -92,7 +93,7 @@ pub fn decided(
 }
 
 impl Scene<'_> {
-    /// What is wrong after the death and was not before.
+    /// Returns the analyses that the failure would add.
     fn news(&self) -> Vec<Finding> {
         let before = analyse(&self.picture.snapshot, &self.picture.policy);
         let new = |it: &&Analysis| !before.iter().any(|old| old.code == it.code && old.server == it.server);
@@ -141,7 +142,7 @@ impl Scene<'_> {
         busy.then(|| "another recovery is under way: nothing is begun before it has ended".to_owned())
     }
 
-    /// Why the death is not held to be one that calls for a failover.
+    /// Explains why the failure would not trigger a failover.
     fn doubts(&self) -> String {
         let about = self.analyses.iter().find(|it| it.server == *self.server);
         let saw = about.into_iter().flat_map(|it| &it.evidence).map(|seen| format!("{} {}", seen.server, seen.saw));
@@ -149,7 +150,7 @@ impl Scene<'_> {
         if saw.is_empty() { "nothing would prove its death".to_owned() } else { saw.join("; ") }
     }
 
-    /// What would become of the replicas of the primary, but for the promoted one.
+    /// Predicts what would happen to each replica of the primary, except the promoted one.
     fn followers(&self, promoted: &ServerAddr, set: &GtidSet) -> Vec<Fate> {
         let answering = |addr: &ServerAddr| self.after.servers.get(addr).and_then(|state| state.answering());
         let fate = |addr: &ServerAddr| match (answering(addr), answering(promoted)) {
@@ -171,14 +172,15 @@ impl Scene<'_> {
         runs.map(|run| Called { may_refuse: hook::gates(wanted, &run), hook: run.hook, on: run.on }).collect()
     }
 
-    /// A host that falls silent may be held to be cut off, where an ended process is not.
+    /// Returns a note if the cooldown would block a failover of an unresponsive host. An unresponsive host may only be
+    /// partitioned, whereas a refused connection proves that the process ended.
     fn if_silent(&self) -> Option<String> {
         let now = &self.view.readiness;
         let message = &now.message;
         (now.reason == "Blocked").then(|| format!("if its host fell silent instead, Baton would wait: {message}"))
     }
 
-    /// Rights without which a step may be refused.
+    /// Returns a note for each server where missing privileges may make a recovery step fail.
     fn lacking(&self) -> Vec<String> {
         let lacking = self.analyses.iter().filter(|it| it.code == Code::MissingRights);
         let told = |it: &Analysis| {
@@ -218,7 +220,7 @@ impl Scene<'_> {
         }
     }
 
-    /// What its death would mean for promises that hold now.
+    /// Describes how the server's failure would change durability, failover readiness and read routing.
     fn consequences(&self) -> Vec<String> {
         let (before, after) = (self.view, &self.decided.view);
         let mut told = Vec::new();

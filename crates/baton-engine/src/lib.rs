@@ -1,5 +1,5 @@
-//! The part that runs: one task per cluster turns looks into snapshots, snapshots into decisions and,
-//! on the leader, decisions into steps. It knows the outside only through the ports below.
+//! Baton's engine. One task per cluster merges probe results into a snapshot and evaluates it. On the leader, the task
+//! also executes the resulting actions. All access to MySQL, Kubernetes and time goes through the traits in `ports`.
 
 mod calm;
 pub mod carry;

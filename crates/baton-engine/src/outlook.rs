@@ -1,5 +1,5 @@
-//! What is to be done about intermediate primaries that are lost and about replicas in disorder, and why it
-//! is not: worked out with every decision, so that it is shown whoever leads.
+//! Plans relocations for failed intermediate primaries and repairs of broken replicas. The plan includes the reasons
+//! why something is not done. It is computed in every reconcile pass, so that standby operators can show it too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,22 +15,23 @@ use baton_core::{
     topology::Topology,
 };
 
-/// What is to be done about intermediate primaries that are lost.
+/// Planned relocations and replica repairs.
 #[derive(Debug, Clone, Default)]
 pub struct Outlook {
-    /// Nothing more urgent is going on, and the primary answers: replicas may be moved.
+    /// Whether replicas may be moved: the primary responds, the cluster is not paused, and nothing more urgent is going
+    /// on.
     pub free: bool,
-    /// Servers whose replicas are to be moved.
+    /// Failed intermediate primaries whose replicas should be moved.
     pub lost: BTreeSet<ServerAddr>,
-    /// The recovery to begin next.
+    /// The relocation to start next.
     pub begin: Option<(Analysis, Plan)>,
-    /// Repairs that the owner asked for.
+    /// Replica repairs that are due and enabled in the spec.
     pub repairs: Vec<Duty>,
-    /// Why the replicas of a server stay where they are, or why one of them cannot be moved.
+    /// Explanation, by server, of why it or its replicas are not moved or repaired.
     pub reasons: BTreeMap<ServerAddr, String>,
 }
 
-/// The outlook. `urgent`: something else is to be done first.
+/// Plans relocations and repairs. `urgent` is true if other work must come first.
 pub(super) fn outlook(
     snapshot: &Snapshot,
     facts: &Facts<'_>,
@@ -69,7 +70,7 @@ pub(super) fn outlook(
         }
     }
     let repairs = repair::find(snapshot, topology, policy, facts.history.last.as_ref());
-    // Who is to be moved is not to be repaired where it is.
+    // A replica that is about to be relocated is not repaired under its failed source.
     let orphaned = |addr: &ServerAddr| outlook.lost.iter().any(|lost| topology.replicas(lost).any(|one| one == addr));
     outlook.repairs = repairs.due.into_iter().filter(|duty| !orphaned(&duty.server)).collect();
     for (addr, reason) in repairs.reasons {

@@ -1,5 +1,5 @@
-//! What others may read of a cluster while its task goes on: a copy, made after decisions or when somebody asks, and given to all
-//! who ask before something comes in.
+//! Read-only copy of a cluster's state for use outside its task. The copy is made after a reconcile pass or on request,
+//! and all readers share it until the task handles another input.
 
 use std::{
     collections::BTreeSet,
@@ -14,35 +14,35 @@ use baton_core::{
     topology::Topology,
 };
 
-/// A cluster as its task knew it at one moment.
+/// Copy of a cluster task's state at one moment.
 #[derive(Debug, Clone)]
 pub struct Picture {
-    /// All that was seen.
+    /// The latest probe results of all servers.
     pub snapshot: Snapshot,
-    /// The owner's wishes.
+    /// The configuration from the spec.
     pub policy: Policy,
-    /// What was done, as far as decisions depend on it.
+    /// The part of the recovery history that affects decisions.
     pub history: History,
-    /// What is shown of it; `None`: nothing yet.
+    /// The cluster's status as shown to users, or `None` before the first reconcile pass.
     pub view: Option<ClusterView>,
     topology: OnceLock<Topology>,
 }
 
 impl Picture {
-    /// What is known at one moment.
+    /// Creates a copy of the cluster state from its parts.
     #[must_use]
     pub fn new(snapshot: Snapshot, policy: Policy, history: History, view: Option<ClusterView>) -> Self {
         Self { snapshot, policy, history, view, topology: OnceLock::new() }
     }
 
-    /// Who replicates from whom, worked out when it is first asked for: many never ask.
+    /// Returns the replication topology. It is computed on first use, because many readers do not need it.
     #[must_use]
     pub fn topology(&self) -> &Topology {
         self.topology.get_or_init(|| Topology::of(&self.snapshot))
     }
 
-    /// Lag of the replica that is furthest behind, in seconds. Those that are delayed on purpose or under maintenance do not count,
-    /// nor do those below them. `None`: it is not known.
+    /// Returns the highest replication lag in seconds, or `None` if it is unknown. Delayed replicas, replicas under
+    /// maintenance, and all replicas below them are excluded.
     #[must_use]
     pub fn worst_lag(&self) -> Option<u64> {
         let meant = meant_to_lag(self);
@@ -52,8 +52,8 @@ impl Picture {
     }
 }
 
-/// Replicas that are delayed on purpose or under maintenance, and all below them: how far one is behind counts from the commit
-/// on the primary.
+/// Returns the replicas that are expected to lag: delayed replicas, replicas under maintenance, and all replicas below
+/// them. Lag is measured from the commit on the primary, so a replica inherits the lag of its source.
 fn meant_to_lag(picture: &Picture) -> BTreeSet<&ServerAddr> {
     let maintenance = &picture.policy.maintenance;
     let meant = |addr: &ServerAddr, seen: &Observation| {
@@ -65,14 +65,14 @@ fn meant_to_lag(picture: &Picture) -> BTreeSet<&ServerAddr> {
     while let Some(addr) = open.pop() {
         if found.insert(addr) {
             let topology = picture.topology();
-            // The primary may replicate from one of them, too, and is not behind for that.
+            // Skip the primary. It may replicate from one of these servers, but that does not make it lag.
             open.extend(topology.replicas(addr).filter(|replica| topology.primary.as_ref() != Some(*replica)));
         }
     }
     found
 }
 
-/// Where a picture is wanted.
+/// Reply channel of a request for a copy of the cluster state.
 pub type Ask = oneshot::Sender<Arc<Picture>>;
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! What the engine needs from the outside, as traits: MySQL sessions, durable records, leadership and
-//! a clock. The shells implement them, tests and the simulation do too.
+//! Traits through which the engine reaches MySQL sessions, persisted records, Jobs, leadership and the clock. The MySQL
+//! and Kubernetes adapters implement them, as do the tests and the simulation.
 
 use std::future::Future;
 
@@ -19,13 +19,14 @@ use baton_core::{
 use super::{facts::History, turns::Turn};
 pub use baton_core::step::ActionError;
 
-/// Acts on MySQL servers: one session per server kept ready for it, apart from the observing one.
+/// Executes actions on MySQL servers. Each server has a dedicated session for actions, separate from the one for
+/// probes.
 pub trait Servers: Send + Sync + 'static {
-    /// Does `action` on `addr` within `budget_ms` and answers with a look taken right after it in the
-    /// same session (before it where the action closes the session).
+    /// Executes `action` on `addr` within `budget_ms`, and returns a probe result from the same session. The probe runs
+    /// right after the action, or before it if the action closes the session.
     ///
     /// # Errors
-    /// [`ActionError`]; after `Contact` the action may or may not have happened.
+    /// [`ActionError`]. After a `Contact` error it is unknown whether the action took effect.
     fn act(
         &self,
         addr: &ServerAddr,
@@ -33,66 +34,72 @@ pub trait Servers: Send + Sync + 'static {
         budget_ms: u64,
     ) -> impl Future<Output = Result<Box<Observation>, ActionError>> + Send;
 
-    /// Sets the boundary of the cluster. From now on actions leave outside channels alone, and return scoped observations.
+    /// Sets which servers and channels belong to the cluster. Later actions leave other channels alone, and return
+    /// observations limited to this scope.
     fn set_scope(&self, _scope: &Scope) {}
 }
 
-/// Time.
+/// Source of time.
 pub trait Clock: Send + Sync + 'static {
-    /// Now, on the process' monotonic clock.
+    /// Returns the current time on the process's monotonic clock.
     fn now(&self) -> Mono;
-    /// Seconds since the Unix epoch, for what people read; never for decisions.
+    /// Returns the milliseconds since the Unix epoch. Use this only for timestamps that users read, never for
+    /// decisions.
     fn wall_ms(&self) -> u64;
-    /// Waits.
+    /// Waits for `ms` milliseconds.
     fn sleep_ms(&self, ms: u64) -> impl Future<Output = ()> + Send;
 }
 
-/// Whether this process may act.
+/// Source of this process's permission to act.
 pub trait Leadership: Send + Sync + 'static {
-    /// Until when this process is surely the leader; `None` or the past: it is not.
+    /// Returns the time until which this process is guaranteed to be the leader. `None` or a past time means that it is
+    /// not the leader.
     fn leader_until(&self) -> Option<Mono>;
 }
 
-/// Why a record could not be written.
+/// Error from reading or writing a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JournalError {
-    /// Somebody else won the epoch or executes this record, or it is gone: stop acting.
+    /// Another process won the epoch or executes this record, or the record was deleted. The caller must stop acting.
     #[error("another executor has this recovery: {0}")]
     Lost(String),
-    /// The API server could not be asked or answered with an error: unknown whether it happened.
+    /// The API server was unreachable or returned an error. It is unknown whether the write took effect.
     #[error("cannot write the record: {0}")]
     Unavailable(String),
-    /// The API server lets nobody create the record: there is none.
+    /// The API server forbade creating the record, so the record does not exist.
     #[error("{0}")]
     Forbidden(String),
-    /// The record is begun, and a hook of the owner's that was asked before anything is done refuses it.
+    /// The record was created, but a hook vetoed the recovery before any server was changed.
     #[error("{0}")]
     Vetoed(String),
 }
 
-/// The durable record of recoveries, and where clients are sent. One per cluster.
+/// Persists the recovery records of one cluster, and routes its clients.
 pub trait Journal: Send + Sync + 'static {
-    /// Creates the record of `recovery` and wins its epoch by compare-and-swap on a fresh read: both
-    /// or an error; then waits for the hooks that may refuse it. Doing it twice with the same recovery is the same as once.
+    /// Creates the record of `recovery`, and wins its epoch by compare-and-swap on a fresh read. Fails unless both
+    /// succeed. Then waits for the hooks that can veto the recovery. Idempotent.
     fn begin(&self, recovery: &Recovery) -> impl Future<Output = Result<(), JournalError>> + Send;
 
-    /// All records of this cluster, read freshly. Where nobody else writes there are none but one's own.
+    /// Reads all records of this cluster, bypassing any cache. The default returns none, which suits an implementation
+    /// without other writers.
     fn history(&self) -> impl Future<Output = Result<History, JournalError>> + Send {
         async { Ok(History::default()) }
     }
 
-    /// The turn of `cluster` to begin a recovery, where many need one at the same moment, higher priorities first; `None`:
-    /// others are before it, and it asks again. Where nobody else writes it always is.
+    /// Requests a permit for `cluster` to start a recovery. When many clusters need one at once, higher priorities come
+    /// first. `None` means that the caller must wait and ask again. The default always grants a permit.
     fn turn(&self, _cluster: &ClusterKey, _priority: u32, _now: Mono) -> Option<Turn> {
         Some(Turn::free())
     }
 
-    /// Writes the record.
+    /// Writes the current state of `recovery` to its record.
     fn save(&self, recovery: &Recovery) -> impl Future<Output = Result<(), JournalError>> + Send;
 
-    /// Claims the unfinished record `name` for `executor` and reads it freshly. One that cannot go on is
-    /// answered as finished. One that is a Job's, or left to one, is claimed only over the very version
-    /// that `over` found to be nobody's.
+    /// Makes `executor` the executor of the unfinished record `name`, and returns a fresh read of it. A record that
+    /// cannot be resumed is returned as finished.
+    ///
+    /// A record that is reserved for a Job is taken over only if it still has the version in `over`, which the caller
+    /// saw expire.
     fn claim(
         &self,
         name: &str,
@@ -100,12 +107,11 @@ pub trait Journal: Send + Sync + 'static {
         over: Option<&Hold>,
     ) -> impl Future<Output = Result<Recovery, JournalError>> + Send;
 
-    /// Writes into the request `name`, which nobody has begun, why it is refused.
+    /// Writes the reason for refusing the request `name` to its status. The request must not have started.
     fn refuse(&self, name: &str, reason: &str) -> impl Future<Output = Result<(), JournalError>> + Send;
 
-    /// Asks the hooks that may refuse a switchover which passed all checks, and writes into the object by which a person
-    /// asked for it what the checks came to, which is the answer. One that has ended stays as it is. Where nobody asks
-    /// there is nothing to write.
+    /// Writes the check results to the status of a switchover request, and returns them. If all checks passed, first
+    /// runs the hooks that can veto the switchover. A finished request is not changed. The default writes nothing.
     fn checked(
         &self,
         _asked: &Request,
@@ -114,38 +120,40 @@ pub trait Journal: Send + Sync + 'static {
         async { Ok(checked) }
     }
 
-    /// Writes into the object by which a person asked for an operation how far it is. Where nobody asks there is nothing to
-    /// write.
+    /// Writes the progress of an operation to the status of its `MysqlOperation`. The default writes nothing.
     fn report(&self, _report: &Report) -> impl Future<Output = Result<(), JournalError>> + Send {
         async { Ok(()) }
     }
 
-    /// Writes down who may acknowledge, where `from` is written; that it is there already is as good.
+    /// Updates the persisted set of semi-sync replicas by compare-and-swap, expecting `from`. Also succeeds if the set
+    /// already equals `to`.
     fn members(
         &self,
         from: Option<&Membership>,
         to: &Membership,
     ) -> impl Future<Output = Result<(), JournalError>> + Send;
 
-    /// Routes writing clients to `primary`, or to nobody.
+    /// Routes write traffic to `primary`, or to no server if it is `None`.
     fn route(&self, primary: Option<&ServerAddr>) -> impl Future<Output = Result<(), JournalError>> + Send;
 }
 
-/// Jobs that recoveries are left to.
+/// Creates Jobs and hands recoveries over to them.
 pub trait Jobs: Send + Sync + 'static {
-    /// Name of the Job for the record `record`, whether it is there or not; `None`: there are no Jobs. `request`: UID of
-    /// the object that a person made, whose name may have been another's before; else empty.
+    /// Returns the name of the Job for `record`, whether or not that Job exists, or `None` if Jobs are unavailable.
+    ///
+    /// `request` is the UID of the user's request, or empty for an automatic recovery. The UID is needed because an
+    /// earlier request may have had the same name.
     fn job_for(&self, record: &str, request: &str) -> Option<String>;
 
-    /// Creates the Job that `recovery` names; that it is there already is as good. The error says why not.
+    /// Creates the Job that `recovery` names. Also succeeds if the Job already exists. The error is a description of
+    /// the failure.
     fn start_job(&self, recovery: &Recovery) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// Writes the record without its executor, `recovery.executor`: from then on it is its Job's. That it is so
-    /// already is as good.
+    /// Hands the record to its Job by writing it without its current executor, `recovery.executor`. Idempotent.
     fn leave(&self, recovery: &Recovery) -> impl Future<Output = Result<(), JournalError>> + Send;
 }
 
-/// Says of a world that there are no Jobs.
+/// Marker for an implementation of the ports that does not support Jobs.
 pub trait NoJobs: Send + Sync + 'static {}
 
 impl<T: NoJobs> Jobs for T {
@@ -162,7 +170,7 @@ impl<T: NoJobs> Jobs for T {
     }
 }
 
-/// All the ports of one cluster.
+/// Combination of all the ports that one cluster's task needs.
 pub trait World: Servers + Journal + Jobs + Leadership + Clock {}
 
 impl<T: Servers + Journal + Jobs + Leadership + Clock> World for T {}

@@ -1,5 +1,5 @@
-//! What Baton saw and decided at one moment, to be played again: by somebody who cannot look at the servers, or by another
-//! version that may decide otherwise.
+//! Recording of the inputs and outcome of one decision. It can be replayed without access to the servers, or with
+//! another version of Baton that may decide differently.
 
 use std::collections::BTreeSet;
 
@@ -17,43 +17,44 @@ use baton_core::{
     snapshot::Snapshot,
 };
 
-/// How it is written; another number when an older program could not read it.
+/// Version of the recording format. Increase it when an older program could not read the new format.
 const FORMAT: u32 = 1;
 
-/// Everything that a decision depends on, and the decision.
+/// A decision together with all of its inputs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Recording {
     format: u32,
-    /// Version of the program that decided.
+    /// Version of Baton that made the decision.
     pub version: String,
     snapshot: Snapshot,
     policy: Policy,
     history: History,
     epoch: Epoch,
     readers: Option<BTreeSet<ServerAddr>>,
-    /// What was decided, line by line.
+    /// The decision as lines of text.
     pub decided: Vec<String>,
 }
 
-/// Why a recording cannot be played.
+/// Error from reading a recording.
 #[derive(Debug, thiserror::Error)]
 pub enum Unplayable {
-    /// It is none, or not all of one.
+    /// The text is not a recording, or is incomplete.
     #[error("this is no recording of Baton: {0}")]
     Unreadable(#[from] serde_json::Error),
-    /// A newer program made it.
+    /// The recording has a format version that this program does not support.
     #[error("it is a recording of format {0}, and this program reads {known}: take the version that made it", known = FORMAT)]
     Newer(u32),
 }
 
-/// As much as every format says.
+/// The fields that all format versions share.
 #[derive(Deserialize)]
 struct Head {
     format: u32,
 }
 
 impl Recording {
-    /// What is known now, with what follows from it; `None`: nothing was seen yet.
+    /// Records the given cluster state and the decision that follows from it. Returns `None` before the first reconcile
+    /// pass.
     #[must_use]
     pub fn of(picture: Picture, version: &str) -> Option<Self> {
         let Picture { snapshot, policy, history, view, .. } = picture;
@@ -71,10 +72,10 @@ impl Recording {
         Some(Self { decided: recording.play(), ..recording })
     }
 
-    /// Reads one.
+    /// Parses a recording from JSON.
     ///
     /// # Errors
-    /// [`Unplayable`].
+    /// [`Unplayable`] if the text is not a recording in the supported format.
     pub fn read(text: &str) -> Result<Self, Unplayable> {
         match serde_json::from_str::<Head>(text)?.format {
             FORMAT => Ok(serde_json::from_str(text)?),
@@ -82,7 +83,7 @@ impl Recording {
         }
     }
 
-    /// What this program decides on it, line by line.
+    /// Replays the recording, and returns the decision of this version of Baton as lines of text.
     #[must_use]
     pub fn play(&self) -> Vec<String> {
         let known = (self.epoch, self.readers.as_ref());
@@ -90,7 +91,7 @@ impl Recording {
     }
 }
 
-/// A decision in words that stay the same as long as it does.
+/// Renders a decision as lines of text. Equal decisions give equal text.
 fn told(decision: &Decision) -> Vec<String> {
     let Decision { view, next, outlook, .. } = decision;
     let primary = view.primary.as_ref().map_or("nobody".to_owned(), ToString::to_string);

@@ -1,5 +1,5 @@
-//! Carries out a recovery: performs what the state machine asks for, side by side, and feeds the
-//! outcomes back, as long as this process surely leads.
+//! Driver of the recovery state machine. It executes the machine's effects concurrently and feeds their results back,
+//! as long as this process is guaranteed to be the leader.
 
 use std::sync::{
     Arc,
@@ -25,20 +25,20 @@ use baton_core::{
     step::Action,
 };
 
-/// A recovery under way.
+/// Driver of one running recovery.
 pub struct Runner<W> {
     world: Arc<W>,
     machine: Machine,
     flight: FuturesUnordered<BoxFuture<'static, Event>>,
     saving: bool,
     save_again: bool,
-    /// The record is to be left when no write of it is under way.
+    /// Whether to hand the record to its Job as soon as no write of the record is in flight.
     leave: bool,
-    /// The record is carried out by another process.
+    /// Whether another process has become the record's executor, or the record was deleted.
     replaced: Arc<AtomicBool>,
-    /// The record that was to be begun, or its epoch, is another's.
+    /// Whether the recovery could not begin because its record name or epoch was already taken.
     taken: Arc<AtomicBool>,
-    /// Nobody may create the record.
+    /// Whether the API server forbade creating the record.
     forbidden: Arc<AtomicBool>,
 }
 
@@ -51,16 +51,16 @@ impl<W> std::fmt::Debug for Runner<W> {
     }
 }
 
-/// Leadership is not sure any more: whoever leads now continues from the record.
+/// Error returned when leadership is no longer guaranteed. The next leader resumes the recovery from its record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("leadership is not sure any more")]
 pub struct NotLeading;
 
 impl<W: World> Runner<W> {
-    /// Begins (or continues) the recovery that `machine` describes.
+    /// Starts or resumes the recovery in `machine`.
     ///
     /// # Errors
-    /// [`NotLeading`]: nothing was done.
+    /// [`NotLeading`] if leadership is not guaranteed. Nothing was executed.
     pub fn start(world: Arc<W>, machine: Machine) -> Result<Self, NotLeading> {
         let mut runner = Self {
             world,
@@ -77,77 +77,77 @@ impl<W: World> Runner<W> {
         Ok(runner)
     }
 
-    /// The record as it is now.
+    /// Returns the current in-memory state of the record.
     pub fn record(&self) -> &Recovery {
         self.machine.record()
     }
 
-    /// As [`Machine::bar_leaving`].
+    /// Blocks or allows the handover to a Job. See [`Machine::bar_leaving`].
     pub fn bar_leaving(&mut self, barred: bool) {
         self.machine.bar_leaving(barred);
     }
 
-    /// As [`Machine::lose_primary`].
+    /// Reports that probes show the current primary to have failed. See [`Machine::lose_primary`].
     pub fn lose_primary(&mut self) {
         self.machine.lose_primary();
     }
 
-    /// As [`Machine::readdress`].
+    /// Updates the addresses of recreated pods. See [`Machine::readdress`].
     pub fn readdress(&mut self, snapshot: &Snapshot, policy: &Policy) {
         self.machine.readdress(snapshot, policy);
     }
 
-    /// As [`Machine::give_up_on`].
+    /// Proceeds without servers that a user declared permanently gone. See [`Machine::give_up_on`].
     pub fn give_up_on(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
         self.machine.give_up_on(gone, snapshot, policy)
     }
 
-    /// As [`Machine::left_stopped`].
+    /// Returns the replicas whose receivers this recovery has left stopped. See [`Machine::left_stopped`].
     pub fn left_stopped(&self) -> Vec<ServerAddr> {
         self.machine.left_stopped()
     }
 
-    /// As [`Machine::left_halfway`].
+    /// Returns whether the recovery has gone too far to be undone or started over. See [`Machine::left_halfway`].
     pub fn left_halfway(&self) -> bool {
         self.machine.left_halfway()
     }
 
-    /// As [`Machine::may_be_left`].
+    /// Returns whether a handover to a Job was attempted with an unknown result. See [`Machine::may_be_left`].
     pub fn may_be_left(&self) -> bool {
         self.machine.may_be_left()
     }
 
-    /// The record was left to a Job.
+    /// Returns whether the record was handed to a Job.
     pub fn left(&self) -> bool {
         self.machine.left()
     }
 
-    /// The record that was to be begun, or its epoch, is another's.
+    /// Returns whether the recovery could not begin because its record name or epoch was already taken.
     pub fn taken(&self) -> bool {
         self.taken.load(Ordering::Relaxed)
     }
 
-    /// Nobody may create the record that was to be begun.
+    /// Returns whether the API server forbade creating the record.
     pub fn forbidden(&self) -> bool {
         self.forbidden.load(Ordering::Relaxed)
     }
 
-    /// Nothing more will happen.
+    /// Returns whether the state machine has finished and no effect is still running.
     pub fn finished(&self) -> bool {
         self.machine.finished() && self.flight.is_empty()
     }
 
-    /// Tells the machine what a look at a server showed.
+    /// Passes a probe result to the state machine.
     ///
     /// # Errors
-    /// As [`Self::feed`].
+    /// See [`Self::feed`].
     pub fn looked(&mut self, addr: &ServerAddr, seen: &Observation) -> Result<(), NotLeading> {
         let seen = Box::new(seen.clone());
         let old = *addr == self.record().old_primary && self.record().is_old(&seen);
         self.feed(if old { Event::OldAnswers(seen) } else { Event::Looked(addr.clone(), seen) })
     }
 
-    /// Waits for something to end. Never ends while nothing is under way.
+    /// Waits for the next running effect to complete. Never returns while no effect is running.
     pub async fn next(&mut self) -> Event {
         match self.flight.next().await {
             Some(event) => event,
@@ -155,10 +155,11 @@ impl<W: World> Runner<W> {
         }
     }
 
-    /// Tells the machine what happened and performs what it asks for.
+    /// Passes an event to the state machine, and starts the effects that it returns.
     ///
     /// # Errors
-    /// [`NotLeading`]: the machine was told nothing, and the runner is to be dropped.
+    /// [`NotLeading`] if this process may no longer execute the recovery. The event was not delivered, and the caller
+    /// must drop the runner.
     pub fn feed(&mut self, event: Event) -> Result<(), NotLeading> {
         let now = self.world.now();
         let leader_until = self.world.leader_until().filter(|until| *until > now).ok_or(NotLeading)?;
@@ -182,8 +183,8 @@ impl<W: World> Runner<W> {
         Ok(())
     }
 
-    /// `sure_ms`: for how long leadership is sure. What has not been said to a server by then is not said
-    /// any more, so that a process that freezes meanwhile does not wake up into another's work.
+    /// Starts one effect. `sure_ms` is the time for which leadership is still guaranteed. No statement is sent to a
+    /// server after that time, so a process that was paused cannot interfere with the next leader when it resumes.
     fn perform(&mut self, effect: Effect, sure_ms: u64) {
         let world = Arc::clone(&self.world);
         match effect {
@@ -218,7 +219,8 @@ impl<W: World> Runner<W> {
             Effect::Act(server, action, budget_ms) => {
                 let decided = world.now();
                 let act = async move {
-                    // A process that froze between the decision and its first word has that much less time.
+                    // If the process was paused between the decision and the first statement, deduct that time from the
+                    // timeout.
                     let late_ms = world.now().since_ms(decided);
                     let action = begun_late(action, late_ms);
                     let result = world.act(&server, action, budget_ms.min(sure_ms).saturating_sub(late_ms)).await;
@@ -242,7 +244,8 @@ impl<W: World> Runner<W> {
         self.flight.push(leave.boxed());
     }
 
-    /// One write at a time; what changes meanwhile is written by the next.
+    /// Writes the record, with only one write in flight at a time. The next write includes any changes made in the
+    /// meantime.
     fn save(&mut self) {
         self.save_again = self.saving;
         if self.saving {
@@ -261,7 +264,8 @@ impl<W: World> Runner<W> {
     }
 }
 
-/// The action as it is `late_ms` after it was decided: a claim does not outlast the right that it rests on.
+/// Adjusts an action that starts `late_ms` after it was decided. The validity of a promotion lock is shortened, so that
+/// it does not outlast leadership.
 fn begun_late(action: Action, late_ms: u64) -> Action {
     match action {
         Action::Claim { epoch, valid_ms } => Action::Claim { epoch, valid_ms: valid_ms.saturating_sub(late_ms) },
@@ -284,7 +288,7 @@ mod tests {
         time::Mono,
     };
 
-    /// Leads until 1500; remembers the budgets of what is done.
+    /// Fake ports that hold leadership until time 1500 and record the timeout of each action.
     #[derive(Default)]
     struct Leader {
         now: AtomicU64,

@@ -1,5 +1,5 @@
-//! A failover played up to the choice of a new primary, by the state machine of the real one, over servers that do as they
-//! are told. What it would wait for shows here and not in an election alone.
+//! Dry run of a failover up to the choice of the new primary. It runs the real state machine against fake servers on
+//! which every action succeeds. Unlike candidate selection alone, this reveals what the failover would wait for.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,17 +17,17 @@ use baton_core::{
     time::Mono,
 };
 
-/// Time between two steps, in milliseconds.
+/// Simulated time between two steps, in milliseconds.
 const STEP_MS: u64 = 20;
-/// Steps after which a choice that was not made is not made soon: ten seconds.
+/// Number of steps after which the failover counts as blocked. This equals ten simulated seconds.
 const STEPS_MAX: usize = 500;
-/// For how long leadership is always sure, in milliseconds.
+/// Remaining leadership time that the state machine is given at every step, in milliseconds.
 const SURE_MS: u64 = 2000;
 
-/// Whom a failover would promote that is begun on this snapshot, and all that it would have by then.
+/// Returns the server that a failover on this snapshot would promote, and the GTID set that it would have by then.
 ///
 /// # Errors
-/// What it would wait for.
+/// Returns a description of what the failover would wait for.
 pub(super) fn promotes(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -65,7 +65,8 @@ pub(super) fn promotes(
     Err(message.strip_prefix("blocked: ").unwrap_or(message).to_owned())
 }
 
-/// Who answers does it; before somebody is chosen nothing but receivers is touched.
+/// Simulates an action, which succeeds on every responding server. Only stopping a receiver changes state, because a
+/// failover touches nothing else before it chooses a server.
 fn act(
     servers: &mut BTreeMap<ServerAddr, Observation>,
     server: &ServerAddr,

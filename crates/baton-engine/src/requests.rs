@@ -1,4 +1,5 @@
-//! Failovers that people ask for, as last read, apart from what was done about them meanwhile.
+//! Queue of the failovers and switchovers that users request. It tracks local progress separately from the last read of
+//! the resources.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +11,12 @@ use baton_core::{
     time::Mono,
 };
 
-/// Pause after an answer that could not be written, in milliseconds.
+/// Backoff after an answer to a request could not be written, in milliseconds.
 const RETRY_MS: u64 = 1000;
-/// How long a switchover may still be checked after its server was moved, in milliseconds.
+/// Grace period for checking a switchover, for example after its target was moved, in milliseconds.
 const MOMENT_MS: u64 = 3000;
 
-/// Requests as last read, apart from what was done about them meanwhile.
+/// Open requests as last read, each with this process's progress on it.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     open: Vec<Open>,
@@ -26,11 +27,11 @@ pub(super) struct Requests {
 struct Open {
     request: Request,
     since: Mono,
-    /// It is being answered, or was, and the records that were read do not show it yet.
+    /// Whether the request is being answered, or was answered and reads do not show that yet.
     taken: bool,
-    /// When it was last found that it cannot begin yet.
+    /// Time at which the request was last deferred because it could not start yet.
     put_off: Mono,
-    /// The checks of which people were told that they fail: one that comes and goes is told once.
+    /// Names of the failed checks that were already reported. A check that fails intermittently is reported only once.
     told: BTreeSet<&'static str>,
 }
 
@@ -39,20 +40,20 @@ impl Open {
         Self { request, since, taken: false, put_off: Mono::default(), told: BTreeSet::new() }
     }
 
-    /// Until when a switchover is checked.
+    /// Returns the deadline until which a switchover's checks are retried.
     fn until(&self) -> Mono {
         self.since.plus_ms(self.request.switchover.as_ref().map_or(0, |wish| wish.patience_ms))
     }
 }
 
 impl Requests {
-    /// Takes what was read at `now`.
+    /// Replaces the queue with the requests read at `now`, keeping the local progress of those already known.
     pub(super) fn read(&mut self, read: Vec<Request>, now: Mono) {
         let mut known = std::mem::take(&mut self.open);
         for request in read {
             let old = known.iter().position(|open| open.request.uid == request.uid);
             self.open.push(match old.map(|index| known.swap_remove(index)) {
-                // Its deadline has passed while nobody could answer it.
+                // The deadline passed while the request could not be answered. Adopt the new read, which reports that.
                 Some(old) if request.problem.is_some() && old.until().plus_ms(MOMENT_MS) < now => {
                     Open { request: Request { server: old.request.server, ..request }, ..old }
                 }
@@ -62,34 +63,36 @@ impl Requests {
         }
     }
 
-    /// The oldest that nobody has taken, and for how many milliseconds it has been open. Of those that cannot begin yet, the
-    /// one that was put off first.
+    /// Returns the oldest request that is not being answered, and its age in milliseconds. Deferred requests come last,
+    /// the least recently deferred one first.
     pub(super) fn first(&self, now: Mono) -> Option<(&Request, u64)> {
         let open = self.open.iter().filter(|open| !open.taken && now >= self.not_before);
         let open = open.min_by_key(|open| open.put_off)?;
         Some((&open.request, now.since_ms(open.since)))
     }
 
-    /// Takes the oldest.
+    /// Marks the next request as being answered, and returns it.
     pub(super) fn take(&mut self, now: Mono) -> Option<Request> {
         let uid = self.first(now)?.0.uid.clone();
         self.take_this(&uid)
     }
 
-    /// Takes the one with this UID, if it is open.
+    /// Marks the request with this UID as being answered and returns it, if it is still open.
     pub(super) fn take_this(&mut self, uid: &str) -> Option<Request> {
         let open = self.open.iter_mut().find(|open| !open.taken && open.request.uid == uid)?;
         open.taken = true;
         Some(open.request.clone())
     }
 
-    /// The first cannot begin yet: the next one comes before it. It is taken where people are to be told why it waits: for
-    /// something that they were never told, and for more than a moment.
+    /// Defers the next request, which cannot start yet, to the end of the queue.
+    ///
+    /// Takes and returns the request if its status should report why it waits. That is the case if a failed check was
+    /// not reported before, and more than `MOMENT_MS` remain until the deadline.
     pub(super) fn put_off(&mut self, now: Mono, checked: &Checked) -> Option<Request> {
         let uid = self.first(now)?.0.uid.clone();
         let open = self.open.iter_mut().find(|open| open.request.uid == uid)?;
         open.put_off = now;
-        // Nobody meant a primary that comes meanwhile.
+        // Pin the request to the current primary, because it was not meant for a later one.
         open.request.server = open.request.server.take().or_else(|| checked.from.clone());
         let failed = checked.checks.iter().filter(|check| !check.passed).map(|check| check.name);
         let before = open.told.len();
@@ -101,27 +104,27 @@ impl Requests {
         Some(open.request.clone())
     }
 
-    /// People were told why the one with this UID waits.
+    /// Returns the request with this UID to the queue, for example after its reason for waiting was reported.
     pub(super) fn give_back(&mut self, uid: &str) {
         self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.taken = false);
     }
 
-    /// Whether there is a switchover among them, whoever answers it.
+    /// Checks whether any request is a switchover, including those that are being answered.
     pub(super) fn hands_over(&self) -> bool {
         self.open.iter().any(|open| open.request.switchover.is_some())
     }
 
-    /// Whether the one with this UID is there and nobody has taken it.
+    /// Checks whether the request with this UID exists and is not being answered.
     pub(super) fn is_open(&self, uid: &str) -> bool {
         self.open.iter().any(|open| !open.taken && open.request.uid == uid)
     }
 
-    /// The server that the one with this UID names.
+    /// Returns the candidate that the request with this UID names.
     pub(super) fn candidate(&self, uid: &str) -> Option<ServerAddr> {
         self.open.iter().find(|open| open.request.uid == uid)?.request.candidate.clone()
     }
 
-    /// What was asked for with this UID has a moment left to begin, whatever its deadline.
+    /// Extends the deadline of the request with this UID, so that at least `MOMENT_MS` remain for it to start.
     pub(super) fn renew(&mut self, uid: &str, now: Mono) {
         for open in self.open.iter_mut().filter(|open| open.request.uid == uid) {
             let patience_ms = open.request.switchover.as_ref().map_or(0, |wish| wish.patience_ms);
@@ -129,7 +132,8 @@ impl Requests {
         }
     }
 
-    /// What was asked for with this UID was found to be about `primary`: it is never about another one.
+    /// Pins the request with this UID to `primary`, unless it is already pinned. It then never applies to another
+    /// primary.
     pub(super) fn means(&mut self, uid: &str, primary: &ServerAddr) {
         let open = self.open.iter_mut().find(|open| open.request.uid == uid);
         if let Some(open) = open {
@@ -137,14 +141,15 @@ impl Requests {
         }
     }
 
-    /// Nothing came of answering the request with this UID: again, after a pause.
+    /// Requeues the request with this UID after a failed attempt to answer it, and pauses the queue for `RETRY_MS`.
     pub(super) fn again(&mut self, uid: &str, now: Mono) {
         self.open.iter_mut().filter(|open| open.request.uid == uid).for_each(|open| open.told.clear());
         self.give_back(uid);
         self.not_before = now.plus_ms(RETRY_MS);
     }
 
-    /// A recovery that was begun for a request ended; `Pending`: it was not begun at all.
+    /// Handles the end of a recovery that a request triggered. If the record is still `Pending`, the recovery never
+    /// started and the request is requeued.
     pub(super) fn ended(&mut self, record: &Recovery, now: Mono) {
         let of = |request: &Request| match &record.switchover {
             Some(switchover) => request.uid == switchover.uid,
@@ -232,7 +237,7 @@ mod tests {
         for primary in ["db-1:3306", "db-2:3306"] {
             requests.means("1", &primary.parse().unwrap());
         }
-        // As the API server has it.
+        // The request as read from the API server names no primary.
         requests.read(vec![request("a", "1")], Mono(10));
         let server = requests.take(Mono(10)).unwrap().server;
         assert_eq!(server.map(|server| server.to_string()), Some("db-1:3306".to_owned()));

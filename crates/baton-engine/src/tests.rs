@@ -1,5 +1,5 @@
-//! What looks show is thought about at the moment it comes, not with the next tick. Time is simulated:
-//! it moves only while everything waits, so "at once" means that it did not move at all.
+//! Tests that a cluster's task evaluates a changed probe result on arrival, not at the next tick. Time is simulated and
+//! advances only while all tasks wait, so "at once" means that the clock did not move.
 
 mod leader;
 
@@ -30,7 +30,7 @@ use baton_core::{
     time::Mono,
 };
 
-/// Follows, and does nothing.
+/// Fake ports of a standby operator, which never leads and never acts.
 struct Standby(Instant);
 
 impl Servers for Standby {
@@ -75,7 +75,7 @@ impl Leadership for Standby {
 
 impl Clock for Standby {
     fn now(&self) -> Mono {
-        // Not zero, so that "before" exists.
+        // Start above zero, so that earlier times are representable.
         Mono(100_000 + u64::try_from(self.0.elapsed().as_millis()).unwrap())
     }
 
@@ -88,7 +88,7 @@ impl Clock for Standby {
     }
 }
 
-/// A running task, fed by hand.
+/// A running cluster task whose inputs the test supplies.
 struct Fed {
     seen: snapshot::Cluster,
     clock: Standby,
@@ -101,13 +101,14 @@ struct Fed {
 }
 
 impl Fed {
-    /// A standby.
+    /// Starts the task on a standby operator.
     async fn start() -> Self {
         let started = Instant::now();
         Self::of(Arc::new(Standby(started)), started, policy(), History::default()).await
     }
 
-    /// A primary `p` with replicas `r1` and `r2`, of which the owner names all, looked at twice.
+    /// Starts the task for a primary `p` with replicas `r1` and `r2`, all listed in the spec, and probes each server
+    /// twice.
     async fn of(world: Arc<impl World>, started: Instant, mut policy: Policy, read: History) -> Self {
         policy.servers = ["p", "r1", "r2"].map(|name| (addr(name), ServerFacts::default())).into();
         let desired = watch::Sender::new(Desired::new(policy, Some(addr("p")), Epoch(0)));
@@ -146,14 +147,14 @@ impl Fed {
         }
     }
 
-    /// What the task knows now.
+    /// Requests a copy of the task's current state.
     async fn ask(&self) -> Arc<Picture> {
         let (ask, answer) = oneshot::channel();
         self.asks.send(ask).await.unwrap();
         answer.await.unwrap()
     }
 
-    /// All is well, for longer than a tick.
+    /// Feeds healthy probe results for long enough that the task reaches a steady state.
     async fn rest(&mut self) {
         for _ in 0..5 {
             sleep(Duration::from_millis(450)).await;
@@ -162,7 +163,7 @@ impl Fed {
         sleep(Duration::from_millis(100)).await;
     }
 
-    /// Waits until the view is as wanted; answers how long that took, in milliseconds.
+    /// Waits until the status satisfies `wanted`, and returns the elapsed time in milliseconds.
     async fn shown(&mut self, wanted: impl Fn(&ClusterView) -> bool) -> u64 {
         let before = self.clock.now();
         let found = self.view.wait_for(|view| view.as_ref().is_some_and(&wanted));
@@ -204,7 +205,7 @@ async fn a_heartbeat_that_is_overdue_is_thought_about_with_the_look_that_shows_i
         fed.seen.server(name).observation.channels[0].heartbeats += 1;
     }
     fed.look().await;
-    // Overdue: 500 ms, half of it, and 200 ms of grace.
+    // A heartbeat is overdue after 950 ms: the interval of 500 ms, half an interval more, and a grace period of 200 ms.
     for _ in 0..4 {
         sleep(Duration::from_millis(230)).await;
         fed.look().await;
@@ -233,7 +234,7 @@ async fn an_unknown_replica_is_looked_at_at_once() {
 async fn what_only_time_brings_comes_with_the_tick() {
     let mut fed = Fed::start().await;
     fed.rest().await;
-    // The task itself does not run for a while: what was known is void until all were looked at again.
+    // Pause the task. Its probe results are then stale until every server has been probed again.
     tokio::time::advance(Duration::from_secs(3)).await;
     assert!(fed.shown(|view| says(view, "WatchingAnew")).await <= 250);
     fed.look().await;

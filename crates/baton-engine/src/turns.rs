@@ -1,10 +1,10 @@
-//! Whose turn it is to begin a recovery when many clusters need one at the same moment, as when a zone is lost:
-//! some at a time, in the order in which they asked, those first that matter most to their owners. Who has begun gets through quickly and whoever comes later
-//! waits before it has done anything, instead of all of them waiting for each other's writes until none of them
-//! comes in time.
+//! Limits the number of concurrent recoveries when many clusters fail at once, for example after the loss of a zone.
+//! Permits are granted by priority, and then in request order. An admitted recovery finishes quickly, and the others
+//! wait before they have changed anything. Without the limit, all recoveries would compete for the API server until
+//! none of their writes finished in time.
 //!
-//! Namespaces share the permits evenly, and priorities count only within a namespace. A namespace without a running recovery
-//! can use a reserve, so that it does not wait for the recoveries of another.
+//! Namespaces share the permits evenly, and priorities count only within a namespace. A namespace without a running
+//! recovery can use a reserve, so that it does not wait for the recoveries of another.
 
 use std::{
     cmp::Reverse,
@@ -14,17 +14,19 @@ use std::{
 
 use baton_core::{id::ClusterKey, time::Mono};
 
-/// Recoveries that have begun and whose clients cannot write yet. Each has a write to the API server under way, nearly
-/// always, and waits two seconds for it at most: with so many, 16 writes in a second are enough.
+/// Maximum number of recoveries that have started and have no writable primary yet, not counting the reserve.
+///
+/// Each of them almost always has a write to the API server in flight, which times out after two seconds. With this
+/// limit, an API server that handles 16 writes per second is fast enough.
 pub const AT_ONCE: usize = 16;
 /// Additional permits, each for the first recovery of a namespace.
 const RESERVE: usize = 8;
-/// Who has not asked for this long wants no turn any more, in milliseconds.
+/// Time after which a cluster that has not repeated its request is removed from the queue, in milliseconds.
 const STALE_MS: u64 = 2000;
-/// Who has waited for so long comes before all priorities, in milliseconds.
+/// Waiting time after which a cluster comes before all priorities in its namespace, in milliseconds.
 const PATIENT_MS: u64 = 10_000;
 
-/// The turns of all clusters of a process. Clones are the same.
+/// Recovery limiter for all clusters of a process. Clones share the same queue.
 #[derive(Debug, Clone, Default)]
 pub struct Turns(Arc<Mutex<Queue>>);
 
@@ -34,11 +36,11 @@ struct Queue {
     /// The permits in use, by namespace.
     taken_by: BTreeMap<String, usize>,
     next: u64,
-    /// At most one per cluster.
+    /// Clusters that are waiting for a permit, each with at most one entry.
     waiting: BTreeMap<ClusterKey, Waiting>,
 }
 
-/// A cluster that wants a turn.
+/// Queue entry of a cluster that is waiting for a permit.
 #[derive(Debug, Clone, Copy)]
 struct Waiting {
     number: u64,
@@ -48,7 +50,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// Its place in the queue, lowest first.
+    /// Returns the sort key within a namespace. The lowest key is served first.
     fn rank(&self, now: Mono) -> (bool, Reverse<u32>, u64) {
         let patient = now.since_ms(self.since) >= PATIENT_MS;
         (!patient, Reverse(if patient { 0 } else { self.priority }), self.number)
@@ -56,8 +58,9 @@ impl Waiting {
 }
 
 impl Queue {
-    /// Whether a waiting cluster gets a permit now. A cluster's round is the number of recoveries of its namespace that run
-    /// or come before it. Lower rounds come first, and within a round the cluster that asked first.
+    /// Checks whether a waiting cluster gets a permit now. A cluster's round is the number of recoveries in its
+    /// namespace that are running or queued before it. Lower rounds come first, and within a round the cluster that
+    /// asked first.
     fn admits(&self, cluster: &ClusterKey, now: Mono) -> bool {
         let taken_by = |namespace: &str| self.taken_by.get(namespace).copied().unwrap_or_default();
         let limit = |round: usize| if round == 0 { AT_ONCE + RESERVE } else { AT_ONCE };
@@ -78,12 +81,12 @@ impl Queue {
     }
 }
 
-/// A turn; it is over when this is dropped.
+/// Permit to run a recovery. Dropping it releases the permit.
 #[derive(Debug)]
 pub struct Turn(Option<(Turns, String)>);
 
 impl Turn {
-    /// One that nobody waits for.
+    /// Creates a permit that does not count against any limit.
     #[must_use]
     pub fn free() -> Self {
         Self(None)
@@ -107,17 +110,18 @@ impl Turns {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The number of recoveries that currently hold a turn.
+    /// Returns the number of permits in use.
     #[must_use]
     pub fn taken(&self) -> usize {
         self.queue().taken
     }
 
-    /// The turn of `cluster`, which asks at `now`; `None`: it waits, and is to ask again soon. Higher priorities first.
+    /// Requests a permit for `cluster` at `now`. Higher priorities come first. `None` means that the cluster is queued
+    /// and must ask again soon.
     #[must_use]
     pub fn ask(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
         let mut queue = self.queue();
-        // What somebody wanted long ago is over, also what this one did.
+        // Drop stale entries, including this cluster's own, so that an old request earns no waiting time.
         queue.waiting.retain(|_, waiting| now.since_ms(waiting.asked) <= STALE_MS);
         let new = Waiting { number: queue.next, priority, since: now, asked: now };
         let own = queue.waiting.entry(cluster.clone()).or_insert(new);
@@ -146,7 +150,7 @@ mod tests {
     #[test]
     fn so_many_have_a_turn_and_the_others_in_the_order_in_which_they_asked() {
         let turns = Turns::default();
-        // Not the order of their names.
+        // Request in reverse name order, to show that names do not determine the order.
         let wanted: Vec<_> = (0..AT_ONCE + 3).rev().map(key).collect();
         let mut asked: Vec<_> = wanted.iter().map(|key| turns.ask(key, 0, Mono(0))).collect();
         let waiting: Vec<_> = wanted.iter().skip(AT_ONCE).collect();

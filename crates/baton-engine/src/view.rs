@@ -1,5 +1,5 @@
-//! Renders a snapshot as what people are shown: roles, problems and the answers behind conditions.
-//! Nothing in it ticks, so that an idle cluster costs no write.
+//! Renders a snapshot as the cluster's status: server roles, problems and condition values. The status contains no
+//! timestamps or counters that change on their own, so an idle cluster causes no write to the API server.
 
 mod clients;
 mod security;
@@ -25,12 +25,12 @@ use baton_core::{
     warnings::warnings,
 };
 
-/// Problems shown for one server.
+/// Maximum number of problems reported for one server.
 const PROBLEMS_MAX: usize = 8;
-/// Evidence shown for one analysis.
+/// Maximum number of evidence items reported for one analysis.
 const EVIDENCE_MAX: usize = 8;
 
-/// The cluster as it is shown.
+/// Builds the cluster's status.
 pub(super) fn view(
     snapshot: &Snapshot,
     facts: &Facts<'_>,
@@ -52,7 +52,7 @@ pub(super) fn view(
     let held_back = analyses.iter().find(|analysis| analysis.calls_for_failover());
     let held_back = held_back.filter(|_| free && readiness.held_back()).map(shown);
     let writable = writable(snapshot, primary.as_ref(), facts.recovering);
-    // What another process has begun is under way before this one carries it on.
+    // A recovery that another process started counts as running even before this process resumes it.
     let left_open = facts.history.unfinished.as_ref().filter(|_| holds(Rule::UnderWay)).map(|_| facts.epoch);
     let told = primary.as_ref().and_then(|addr| snapshot.last(addr)).map(|seen| &seen.facts);
     ClusterView {
@@ -81,8 +81,8 @@ pub(super) fn view(
     }
 }
 
-/// The servers without the addresses that turned out to be binlog readers. An address that may be one is left out until its first
-/// probe ends, because the status is also what a restarted operator takes for the cluster's servers.
+/// Returns the servers, without the addresses that turned out to be binlog readers. An address that may be one is
+/// omitted until its first probe ends, because a restarted operator also takes the cluster's servers from the status.
 fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&ServerAddr, &ServerState)> + Clone {
     let unprobed = |state: &ServerState| state.listed && !state.named && state.reach() == Reach::Unknown;
     snapshot.servers.iter().filter(move |(_, state)| !state.is_binlog_reader() && !unprobed(state))
@@ -96,7 +96,7 @@ fn binlog_readers(snapshot: &Snapshot) -> BTreeSet<String> {
     probed.map(|(addr, _)| addr.host().to_owned()).chain(listed.cloned()).chain(unregistered).collect()
 }
 
-/// Adds why a server is left as it is.
+/// Adds the reasons why servers are not moved, repaired or made writable to their lists of problems.
 pub(super) fn explain(view: &mut ClusterView, reasons: &BTreeMap<ServerAddr, String>) {
     for server in &mut view.servers {
         let room = server.problems.len() < PROBLEMS_MAX;
@@ -104,7 +104,8 @@ pub(super) fn explain(view: &mut ClusterView, reasons: &BTreeMap<ServerAddr, Str
     }
 }
 
-/// What an analysis says, with what it rests on where that does not tick; the rest is in the record.
+/// Returns the status message for an analysis. Evidence is included only if it is stable between probes. Other evidence
+/// appears only in a recovery's record.
 fn message(analysis: &Analysis) -> String {
     let about = analysis.code.description();
     if !is_steady(analysis) {
@@ -114,8 +115,8 @@ fn message(analysis: &Analysis) -> String {
     format!("{} ({})", about.trim_end_matches('.'), saw.collect::<Vec<_>>().join("; "))
 }
 
-/// Whether the evidence stays the same while nothing changes: settings and states of threads, and no
-/// counts of looks, transactions or time.
+/// Checks whether the evidence of an analysis stays the same while the cluster does not change. Settings and thread
+/// states do. Counts of probes or transactions, and durations, do not.
 fn is_steady(analysis: &Analysis) -> bool {
     let states = matches!(
         analysis.code,
@@ -182,23 +183,23 @@ fn server(
     }
 }
 
-/// Whether a server answers and has nothing at all, while the primary has something.
+/// Checks whether a responding server has an empty GTID set although the primary's is not empty.
 fn is_empty(snapshot: &Snapshot, addr: &ServerAddr, state: &ServerState) -> bool {
     let primary = snapshot.primary.as_ref().filter(|primary| *primary != addr);
     let wrote = primary.and_then(|primary| snapshot.last(primary)).is_some_and(|seen| !seen.executed.is_empty());
     wrote && state.answering().is_some_and(|seen| seen.total().is_empty())
 }
 
-/// Why a server is not used: it has transactions that nobody else has. What one pair of looks proved is shown
-/// until the next pair proves something.
+/// Describes why a server is quarantined: it has errant transactions. The result of one pair of probes (this server's
+/// and the primary's) is reported until another pair proves something else.
 fn quarantine(one: &Quarantined) -> String {
     let count = one.extra.as_ref().map_or(String::new(), |extra| format!("{} ", extra.count()));
     let close = if one.extra.is_none() { "; they may become more" } else { "" };
     format!("quarantined: it has {count}transactions that the primary lacks{close}; see status.quarantined")
 }
 
-/// Whether clients can write. While a recovery has promoted nobody they are sent nowhere, whatever the
-/// server that it replaces accepts.
+/// Returns the condition `Writable`. It is false while a recovery has not yet promoted a server, even if the old
+/// primary still accepts writes, because clients are routed nowhere then.
 fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Option<&Recovery>) -> Answer {
     let Some(addr) = primary else { return Answer::new(Some(false), "NoPrimary", "no primary is known") };
     match recovering.filter(|record| !record.phase.promoted()) {
@@ -217,13 +218,13 @@ fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Optio
     match (state.and_then(|state| state.answering()), state.map(|state| state.reach())) {
         (Some(seen), _) if seen.settings.writable() => say(Some(true), "Writable", "accepts writes"),
         (Some(_), _) => say(Some(false), "ReadOnly", "is read only"),
-        // Clients may write to it: it is Baton that it does not let in.
+        // The server is alive and rejects only Baton's connection. Clients may still be able to write.
         (None, Some(Reach::Failing(failure))) if failure.kind.alive() => failing(None, addr, failure),
         (None, _) => say(None, "Unreachable", "does not answer"),
     }
 }
 
-/// Why a server cannot be looked at.
+/// Returns a condition value that explains why probes of a server fail.
 fn failing(value: Option<bool>, addr: &ServerAddr, failure: &Failure) -> Answer {
     let (reason, hint) = (failure.kind.reason(), failure.kind.hint());
     Answer::new(value, reason, format!("{addr}: {}; hint: {hint}", failure.shown()))
@@ -288,7 +289,7 @@ fn ready(snapshot: &Snapshot, writable: &Answer, analyses: &[Analysis]) -> Answe
         (Some(true), Some(broken), _) => {
             Answer::new(Some(true), "Degraded", format!("{}: {}", broken.code.name(), told(broken)))
         }
-        // Nothing is broken, but a failover would be worse for it.
+        // Nothing is broken, but a structural weakness would make a failover worse.
         (Some(true), None, Some(weak)) => Answer::new(Some(true), weak.code.name(), told(weak)),
         (Some(true), None, None) => Answer::new(Some(true), "Healthy", "the primary accepts writes"),
         (_, _, Some(first)) => {

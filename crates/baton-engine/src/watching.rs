@@ -1,4 +1,4 @@
-//! How each server is to be looked at, and where something may be written meanwhile.
+//! Computes the probe schedule of a cluster, and selects the server on which Baton may write to its own tables.
 
 use std::collections::BTreeMap;
 
@@ -8,41 +8,44 @@ use baton_core::{
     snapshot::{Reach, ServerState, Snapshot},
 };
 
-/// Pause between looks while a primary is in doubt, in milliseconds.
+/// Pause between probes while the primary is failing its probes, in milliseconds.
 const SUSPICIOUS_MS: u64 = 20;
 
-/// The same during a recovery, in milliseconds. Each of its steps ends with a look of its own, and the
-/// servers have enough to do.
+/// Pause between probes during a recovery, in milliseconds. It is longer than for a failing primary, because every
+/// recovery step ends with its own probe and the servers are already busy.
 const RECOVERING_MS: u64 = 100;
 
-/// Looks are made back to back for at most this long after a primary fell silent, in milliseconds.
+/// Longest time for which probes run at the fast rate after the primary starts failing them, in milliseconds.
 const URGENT_MS: u64 = 60_000;
 
-/// How each server is to be looked at.
+/// Probe schedule of a cluster, and the targets of its background tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Watching {
-    /// Servers with the time between looks in milliseconds.
+    /// Servers to probe, each with its probe interval in milliseconds.
     pub servers: BTreeMap<ServerAddr, u64>,
-    /// The primary, whose closed connection is to be seen at once.
+    /// The primary. Its probe must notice a closed connection immediately.
     pub primary: Option<ServerAddr>,
-    /// A look that takes longer counts as silence, in milliseconds.
+    /// Time after which a probe counts as unanswered, in milliseconds.
     pub answer_ms: u64,
-    /// Something is wrong: look with this pause, in milliseconds, instead.
+    /// Pause between probes that replaces the normal intervals during a failure or recovery, in milliseconds.
     pub hurry_ms: Option<u64>,
-    /// The user's query for lag is asked: a table of heartbeats tells nothing while nobody can write there.
+    /// Whether to run the user-defined lag query. A heartbeat table gives no useful lag while the primary cannot
+    /// commit.
     pub lag: bool,
-    /// The primary that is to refuse writes soon, as a person asked: it is asked who would hold that up.
+    /// The primary, if a requested switchover will soon make it read-only. Its probes also list the sessions that would
+    /// block that.
     pub closes: Option<ServerAddr>,
-    /// Where the write canary is to sing.
+    /// Server on which to run the write canary.
     pub canary: Option<ServerAddr>,
-    /// Where the table of epochs is to be made, before a failover needs it.
+    /// Server on which to create the table `baton.epoch` before a failover needs it.
     pub prepared: Option<ServerAddr>,
-    /// Where the newest reign is read that is written down there: the cluster's object may be younger.
+    /// Server from which to read the highest stored epoch. The `MysqlCluster` may have been recreated and have a lower
+    /// one.
     pub reigned: Option<ServerAddr>,
 }
 
-/// How servers are to be looked at: the primary more often, all of them back to back when something
-/// is wrong with it.
+/// Returns the probe schedule. The primary has its own, shorter interval. While the primary is failing, all servers are
+/// probed at the fast rate.
 #[must_use]
 pub fn watching(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> Watching {
     let detection = &policy.detection;
@@ -72,7 +75,8 @@ pub fn watching(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> Watch
     }
 }
 
-/// Whether every server that answers is known to be able to apply writes to Baton's own schema.
+/// Checks whether every responding server is known to be able to apply writes to Baton's own schema, and no other
+/// `MysqlCluster` owns the servers.
 fn writes_replicate(snapshot: &Snapshot) -> bool {
     let applies = |state: &ServerState| {
         let unread = state.reach() == Reach::Unknown || state.answering().is_some_and(|seen| seen.setup.pending);
@@ -81,8 +85,8 @@ fn writes_replicate(snapshot: &Snapshot) -> bool {
     snapshot.servers.values().all(applies) && snapshot.other_owner().is_none()
 }
 
-/// The primary, where nothing speaks against writing there. A commit that hangs is what the canary is there for, so a
-/// primary that answers keeps it.
+/// Returns the primary if Baton may write to it: it is the only writable server without a source, and the cluster is
+/// not paused. A primary whose commits hang still qualifies, because the write canary exists to detect that.
 fn open(snapshot: &Snapshot, policy: &Policy) -> Option<ServerAddr> {
     let open = |(_, state): &(&ServerAddr, &ServerState)| {
         state.answering().is_some_and(|seen| seen.settings.writable() && seen.channels.is_empty())
@@ -100,7 +104,8 @@ mod tests {
         testing::snapshot::{Cluster, addr, policy},
     };
 
-    /// Lag by a table of heartbeats grows while nobody writes there, and would exclude everybody in the end.
+    /// Lag measured by a heartbeat table grows while the primary cannot commit, and would eventually exclude every
+    /// candidate.
     #[test]
     fn nobody_asks_for_lag_while_the_primary_takes_no_writes() {
         let mut cluster = Cluster::primary_and_replicas(1);

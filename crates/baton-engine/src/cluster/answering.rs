@@ -1,4 +1,4 @@
-//! How the task answers what people ask for: a failover, or a switchover.
+//! Handling of user requests for a forced failover or a switchover, and of requests for the cached cluster state.
 
 use std::sync::Arc;
 
@@ -18,20 +18,21 @@ use baton_core::{
     time::Mono,
 };
 
-/// While nothing is new, what is known is published at most this often, in milliseconds: a little less than the second after
-/// which a calm cluster is thought about.
+/// Minimum time between two publications of unchanged cluster state, in milliseconds. It is slightly shorter than the
+/// one second between the reconcile passes of a healthy cluster.
 const PUBLISHED_MS: u64 = 900;
-/// The same during a recovery, whose steps would wait for the copy.
+/// Minimum time between two publications during a recovery, in milliseconds. Copying the state delays the recovery's
+/// steps.
 const RECOVERING_MS: u64 = 100;
 
 impl<W: World> Cluster<W> {
-    /// Shows what is known to who asks. A copy costs much: all who ask at the same time are given one.
+    /// Replies with a copy of the cluster state. Copying is expensive, so concurrent readers share one copy.
     pub(super) fn show(&mut self, ask: Ask) {
-        // Whoever asked may not wait any more.
+        // The reader may have stopped waiting.
         let _unread = ask.send(self.shared());
     }
 
-    /// Leaves what is known for lists of all clusters, which would wait for every task otherwise.
+    /// Publishes the cluster state, so that a listing of all clusters does not have to wait for every cluster's task.
     pub(super) fn publish(&mut self, news: bool) {
         let due = |last: &Arc<Picture>| match self.snapshot.at.since_ms(last.snapshot.at) {
             age_ms if self.runner.is_some() => age_ms >= RECOVERING_MS,
@@ -61,13 +62,14 @@ impl<W: World> Cluster<W> {
         Picture::new(self.snapshot.clone(), self.desired.policy.clone(), history, view)
     }
 
-    /// What is to be answered next. No switchover begins while a server is moved for another one, or an operation is half done.
+    /// Returns the next request to answer, and its age in milliseconds. A switchover is withheld while a server is
+    /// being moved for a switchover, or while an operation is partly done.
     pub(super) fn to_answer(&self, now: Mono) -> Option<(&Request, u64)> {
         let busy = || self.operations.moving() || self.operations.half_done().is_some();
         self.requests.first(now).filter(|(request, _)| request.switchover.is_none() || !busy())
     }
 
-    /// Refuses a switchover that has waited for an operation as long as it may.
+    /// Refuses a switchover whose deadline has passed while it waited for a partly done operation.
     pub(super) fn refuse_late(&mut self, now: Mono) {
         let Some(operation) = self.operations.half_done() else { return };
         let first = self.requests.first(now).and_then(|(request, open_ms)| Some((request.switchover?, open_ms)));
@@ -85,7 +87,7 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Begins what a person asked for.
+    /// Starts the forced failover that a user requested.
     fn force(&mut self, now: Mono, old_primary: ServerAddr, dead: bool) {
         let Some(request) = self.requests.take(now) else { return };
         let cause = Cause { analysis: FORCED.to_owned(), server: old_primary, reason: request.reason };
@@ -101,7 +103,7 @@ impl<W: World> Cluster<W> {
         if dead {
             machine.presume_dead();
         }
-        // Before a Job is named: it could not tell.
+        // This must precede the choice of a Job as executor, because a Job could not know that commits are stalled.
         machine.note_stall(&self.snapshot);
         if !request.gone.is_empty() {
             machine.give_up_on(&request.gone, &self.snapshot, policy);
@@ -110,7 +112,7 @@ impl<W: World> Cluster<W> {
         self.launch(machine);
     }
 
-    /// Writes into a request why it is refused.
+    /// Refuses the next request and writes the reason to its status.
     fn refuse(&mut self, now: Mono, reason: String) {
         if let Some(request) = self.requests.take(now) {
             self.refuse_taken(request, reason);
@@ -122,7 +124,8 @@ impl<W: World> Cluster<W> {
         let refuse = async move {
             let result = match request.switchover {
                 Some(_) => {
-                    // Something else may be under way when one comes that could not be begun anyway.
+                    // Report the request's own failed check only if that is the reason. An invalid request can also be
+                    // refused because other work is in progress.
                     let own = request.problem.as_ref().filter(|(_, problem)| *problem == reason);
                     let check = own.map_or(switchover::IDLE, |(check, _)| *check);
                     world.checked(&request, Checked::refused(check, &reason)).await.map(drop)
@@ -134,7 +137,7 @@ impl<W: World> Cluster<W> {
         self.side.push(refuse.boxed());
     }
 
-    /// Refuses the switchover with this UID: its server could not be moved below the primary.
+    /// Refuses the switchover with this UID, because its target could not be made a direct replica of the primary.
     pub(super) fn refuse_unmoved(&mut self, uid: &str, reason: &str) {
         let request = self.requests.take_this(uid);
         if let Some((to, request)) = request.and_then(|request| Some((request.candidate.clone()?, request))) {
@@ -148,14 +151,15 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// The oldest switchover waits for what its checks tell, and is not in the way of others.
+    /// Defers the next switchover until its checks pass, so that it does not block other requests. Reports any new
+    /// reason for waiting in its status.
     pub(super) fn put_off(&mut self, now: Mono, checked: Checked) {
         if let Some(request) = self.requests.put_off(now, &checked) {
             self.tell_checked(request, checked);
         }
     }
 
-    /// Writes down what the checks of a switchover came to.
+    /// Persists the outcome of a switchover's checks.
     fn tell_checked(&mut self, request: Request, checked: Checked) {
         let world = Arc::clone(&self.world);
         let write = async move {
@@ -165,7 +169,7 @@ impl<W: World> Cluster<W> {
         self.side.push(write.boxed());
     }
 
-    /// What the checks came to is written down, or not: one that passed them all is begun.
+    /// Handles the result of persisting a switchover's checks, and starts the switchover if all of them passed.
     pub(super) fn checked(&mut self, request: &Request, result: Result<Checked, JournalError>) {
         let now = self.world.now();
         let name = &request.record;
@@ -199,16 +203,17 @@ impl<W: World> Cluster<W> {
 
     fn hand_over(&mut self, now: Mono, request: &Request, (from, to): (&ServerAddr, &ServerAddr), wish: Wish) {
         if self.snapshot.primary.as_ref() != Some(from) {
-            // Who was to be replaced was, while a hook was asked: nobody meant the new one.
+            // The primary was replaced while a hook was running. The request was not meant for the new primary.
             return self.refuse_taken(request.clone(), format!("{from} is not the primary any more"));
         }
         let busy = self.runner.is_some() || self.claiming.is_some() || self.history.unfinished.is_some();
         let half_done = self.operations.half_done().is_some();
-        // Much may have happened while that was written down, another switchover among it.
+        // Check again. The cluster may have changed while the checks were persisted, for example by another switchover.
         let now_found = switchover::check(Some(to), &self.snapshot, &self.desired.policy);
         if busy || half_done || now_found.as_ref().and_then(Checked::servers) != Some((from, to)) {
-            // It is checked again, and refused with the reason. Nobody meant a primary that comes meanwhile. The hooks that were
-            // asked may have taken all the time there was.
+            // Requeue the request, so that it is checked again and refused with the reason. Pin it to this primary,
+            // because it was not meant for a later one. Extend its deadline, because the hooks may have used up all its
+            // time.
             self.requests.means(&request.uid, from);
             self.requests.renew(&request.uid, now);
             self.requests.again(&request.uid, now);
@@ -230,15 +235,17 @@ impl<W: World> Cluster<W> {
         self.launch(machine);
     }
 
-    /// One recovery at a time: what else is asked for meanwhile is refused.
+    /// Refuses the next request while a recovery is running, because only one recovery may run at a time.
     pub(super) fn refuse_others(&mut self, now: Mono) {
-        // A finished record is visible before its finalizers are removed. A request that follows it waits for that moment.
+        // A finished record is visible before its finalizers are removed. A request that arrives in between waits and
+        // is not refused.
         let running = self.runner.as_ref().filter(|runner| !runner.record().phase.finished());
         let ours = running.map(|runner| runner.record().record.clone());
         let under_way = ours.or_else(|| self.with_a_job());
         let first = self.requests.first(now).map(|(request, _)| request.uid.clone());
         if let Some((record, uid)) = under_way.zip(first) {
-            // It is not about whoever is the primary when the refusal is at last written down.
+            // Pin the request to the current primary. If writing the refusal is delayed, the request must not apply to
+            // a later primary.
             if let Some(primary) = &self.snapshot.primary {
                 self.requests.means(&uid, primary);
             }
@@ -247,8 +254,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// The recovery under way does without servers of which the person who asks for another one vouches that they are gone for good.
-    /// What is told of that.
+    /// Lets the running recovery proceed without the servers that the next request declares permanently gone
+    /// (`goneServers`). Returns the text to append to that request's refusal.
     fn give_up_on_gone(&mut self, now: Mono) -> &'static str {
         let gone = self.requests.first(now).map(|(request, _)| request.gone.clone()).unwrap_or_default();
         let there = gone.is_empty() || not_gone(&gone, &self.snapshot).is_some();

@@ -1,4 +1,4 @@
-//! What goes into the task of a cluster, and what comes out.
+//! Input and output channels of a cluster's task.
 
 use std::sync::Arc;
 
@@ -11,27 +11,27 @@ use crate::{
 };
 use baton_core::{id::ServerAddr, observation::Look, status::ClusterView};
 
-/// What the task is fed with.
+/// Input channels of a cluster's task.
 #[derive(Debug)]
 pub struct Inputs {
-    /// Looks as they come; bounded.
+    /// Bounded queue of probe results.
     pub looks: mpsc::Receiver<(ServerAddr, Look)>,
-    /// The owner's wishes.
+    /// The spec and persisted status of the cluster.
     pub desired: watch::Receiver<Desired>,
-    /// The records.
+    /// The cluster's recovery records and open requests.
     pub history: watch::Receiver<History>,
-    /// Who wants to know what is known.
+    /// Requests for a copy of the cluster state.
     pub asks: mpsc::Receiver<Ask>,
 }
 
-/// What the task tells.
+/// Output channels of a cluster's task.
 #[derive(Debug)]
 pub struct Outputs {
-    /// The cluster as it is shown.
+    /// The cluster's status as shown to users.
     pub view: watch::Sender<Option<ClusterView>>,
-    /// How servers are to be looked at.
+    /// The probe schedule for the cluster's servers.
     pub watching: watch::Sender<Watching>,
-    /// All that was known when decisions were last made: at once when something is new, else every second or two. Not made
-    /// while nobody has a receiver.
+    /// The cluster state at the last reconcile pass. It is published immediately after a change, and otherwise every
+    /// one or two seconds. No copy is made while the channel has no receiver.
     pub picture: watch::Sender<Option<Arc<Picture>>>,
 }

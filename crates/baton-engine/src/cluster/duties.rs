@@ -1,4 +1,4 @@
-//! How the task does what housekeeping asks for: one thing per server at a time, with a rest after it.
+//! Execution of housekeeping actions. Each server runs one action at a time, followed by a backoff.
 
 use std::sync::Arc;
 
@@ -13,51 +13,53 @@ use baton_core::{
     time::Mono,
 };
 
-/// Budget of one housekeeping action, in milliseconds.
+/// Timeout of one housekeeping action, in milliseconds.
 const DUTY_MS: u64 = 3000;
-/// Pause before a housekeeping action on the same server is tried again, in milliseconds.
+/// Backoff for a server after a housekeeping action failed on it, in milliseconds.
 const DUTY_RETRY_MS: u64 = 2000;
-/// Receivers of one server are restarted at most this often, in milliseconds.
+/// Minimum time between two receiver restarts on one server, in milliseconds.
 const RESTART_MS: u64 = 30_000;
-/// Replication settings of one server are set at most this often, in milliseconds.
+/// Minimum time between two changes of one server's replication settings, in milliseconds.
 const SETTINGS_MS: u64 = 5000;
-/// The same for semi-sync, whose status may follow a little later, in milliseconds.
+/// Backoff after changing a server's semi-sync settings, in milliseconds. The status variables can lag behind the
+/// change.
 const SEMI_SYNC_MS: u64 = 1000;
-/// A replica that was made to connect anew is let be for so long, in milliseconds: its looks are seldom complete.
+/// Backoff after reconnecting a replica, in milliseconds. Only some of its probes read the full state, so the change
+/// may not show immediately.
 const RECONNECT_MS: u64 = 1500;
-/// Plugins that could not be loaded are tried again after this long, in milliseconds.
+/// Backoff after the semi-sync plugins failed to load, in milliseconds.
 const LOAD_RETRY_MS: u64 = 60_000;
-/// Receivers that were refused have so long to connect before more connections are allowed, in milliseconds.
+/// Time that rejected receivers get to connect before `max_connections` is raised again, in milliseconds.
 const ADMIT_MS: u64 = 5000;
-/// After a commit of Baton's own those of clients have so long to be acknowledged, in milliseconds.
+/// Time that waiting client commits get to receive their semi-sync ACK after Baton's empty commit, in milliseconds.
 const COMMIT_MS: u64 = 2000;
-/// Backoff for moving feeds and events, in milliseconds. The status of events is read every few seconds.
+/// Backoff for moving feeds and scheduled events, in milliseconds. The status of events is read only every few seconds.
 const WORKLOAD_MS: u64 = 5000;
-/// Connections that this process allows a primary besides, at most.
+/// Maximum total by which this process raises `max_connections` on one primary.
 const ADMITTED_MAX: u32 = 60;
 
-/// How long a server is left alone after a housekeeping action, in milliseconds.
+/// Backoffs that apply to a server after a housekeeping action, in milliseconds.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rest {
     done_ms: u64,
     failed_ms: u64,
     /// Name of the action.
     action: &'static str,
-    /// How long this action alone is not repeated after it succeeded, and after it failed.
+    /// Time for which only this action is not repeated: after success, and after failure.
     backoff_ms: (u64, u64),
 }
 
 impl Rest {
     fn after(action: &Action) -> Self {
         let (done_ms, failed_ms) = match action {
-            // Looks show it only with their next slow part.
+            // The new settings appear only in the next probe that reads the full state.
             Action::EnforceReplicationSettings { .. } => (SETTINGS_MS, DUTY_RETRY_MS),
             Action::Acknowledge { .. } => (RECONNECT_MS, DUTY_RETRY_MS),
             Action::LosslessSemiSync { .. } => (SEMI_SYNC_MS, DUTY_RETRY_MS),
             Action::LoadSemiSync => (SEMI_SYNC_MS, LOAD_RETRY_MS),
             Action::AllowConnections { .. } => (ADMIT_MS, DUTY_RETRY_MS),
             Action::EmptyCommit => (COMMIT_MS, DUTY_RETRY_MS),
-            // These have a backoff of their own, and must not keep the server from other actions when they fail.
+            // These actions have their own backoff. Their failure must not delay other actions on the server.
             _ if moves_workload(action) => (0, 0),
             _ => (0, DUTY_RETRY_MS),
         };
@@ -71,8 +73,8 @@ impl Rest {
     }
 }
 
-/// Whether an action makes a replica connect anew: one at a time, so that commits which wait for replicas
-/// do not have to wait for all of them.
+/// Checks whether an action reconnects a replica. Such actions run one at a time, so that semi-sync commits never lose
+/// all their replicas at once.
 fn reconnects(action: &Action) -> bool {
     matches!(action, Action::Acknowledge { .. } | Action::EnforceReplicationSettings { .. })
 }
@@ -82,13 +84,13 @@ pub(super) fn moves_workload(action: &Action) -> bool {
     matches!(action, StartFeed { .. } | ReleaseFeed { .. } | RestoreEvents { .. } | DisableEvents { .. })
 }
 
-/// Whether an action makes a replica acknowledge.
+/// Checks whether an action makes a replica send semi-sync ACKs.
 fn acknowledges(action: &Action) -> bool {
     matches!(action, Action::Acknowledge { on: true } | Action::Repoint { semi_sync: Some(true), .. })
 }
 
 impl<W: World> Cluster<W> {
-    /// Begins what can be begun now; the rest comes again with the next pass.
+    /// Starts the actions that can start now. The next reconcile pass plans the others again.
     pub(super) fn begin_duties(&mut self, now: Mono, until: Mono, duties: Vec<Duty>) {
         self.backoff.retain(|_, until| *until > now);
         for duty in duties {
@@ -100,7 +102,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Notes connections that a primary is allowed besides; whether it is not too many.
+    /// Counts a planned increase of a primary's `max_connections`, and returns whether the total stays within
+    /// `ADMITTED_MAX`. Returns true for any other action.
     fn admits(&mut self, duty: &Duty) -> bool {
         let Action::AllowConnections { more } = duty.action else { return true };
         let before = self.admitted.take().filter(|(server, _)| *server == duty.server);
@@ -111,20 +114,21 @@ impl<W: World> Cluster<W> {
         few
     }
 
-    /// Whether nothing is being done to a server, and it has been looked at since somebody last worked on it.
+    /// Checks whether a server has no running action or backoff, and was probed after another process's recovery last
+    /// ended.
     pub(super) fn free_at(&self, server: &ServerAddr, now: Mono) -> bool {
         let fresh = self.snapshot.last(server).is_none_or(|seen| seen.began() >= self.settled);
         fresh && self.busy.get(server).is_none_or(|until| *until <= now)
     }
 
-    /// Does one thing to a server, besides everything else. `until`: leadership is sure till then.
+    /// Starts one action on a server in the background. Leadership is guaranteed up to the time `until`.
     pub(super) fn start(&mut self, now: Mono, until: Mono, duty: Duty) {
         let Duty { server, action, reason } = duty;
         if reconnects(&action) {
             self.reconnecting = Some(server.clone());
         }
         if let Action::Repoint { semi_sync, .. } = &action {
-            // What is switched off is so before it connects.
+            // If the action disables semi-sync, it does so before the replica connects, so the replica sends no ACK.
             self.joining.insert(server.clone(), *semi_sync != Some(false));
         }
         if acknowledges(&action) {
@@ -134,10 +138,10 @@ impl<W: World> Cluster<W> {
         self.busy.insert(server.clone(), now.plus_ms(DUTY_MS.saturating_add(DUTY_RETRY_MS)));
         tracing::info!(cluster = %self.key, server = %server, "{server}: {}: {reason}", action.name());
         let world = Arc::clone(&self.world);
-        // Whoever leads next must not be met by it.
+        // The action must end before the next leader can start acting.
         let budget_ms = DUTY_MS.min(until.since_ms(now));
         let act = async move {
-            // Time in which this process did not run counts.
+            // Time for which this process was paused counts against the timeout.
             let late_ms = world.now().since_ms(now);
             let result = world.act(&server, action, budget_ms.saturating_sub(late_ms)).await;
             Done::Duty(server, rest, result)

@@ -1,4 +1,4 @@
-//! The failover of a cluster, from the moment the task begins or resumes it until it is over.
+//! Lifecycle of a failover in the cluster's task: starting or resuming it, feeding it events, and handling its end.
 
 use std::sync::Arc;
 
@@ -20,9 +20,10 @@ use baton_core::{
     topology::Topology,
 };
 
-/// Pause after a recovery that came to nothing, in milliseconds.
+/// Backoff after an automatic failover that promoted no server, in milliseconds.
 const RETRY_MS: u64 = 30_000;
-/// The same when nobody may create the record: an API server that has just started may not know yet who may do what.
+/// Backoff after the API server forbade creating the record, in milliseconds. It is short because an API server that
+/// has just started may not have loaded its RBAC rules yet.
 const FORBIDDEN_MS: u64 = 5000;
 
 impl<W: World> Cluster<W> {
@@ -44,7 +45,8 @@ impl<W: World> Cluster<W> {
         self.launch(machine);
     }
 
-    /// A reign that is above all that are known and that nothing stood in the way of.
+    /// Returns the epoch for the next recovery. It is higher than every known epoch, and than every epoch that this
+    /// process found taken.
     pub(super) fn next_epoch(&self) -> Epoch {
         self.epoch().max(self.spoilt).next()
     }
@@ -67,12 +69,14 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// An unfinished recovery is ours, or turned out to be finished.
+    /// Resumes a recovery whose record this process has taken over. If the record turns out to be finished, only
+    /// applies its outcome.
     pub(super) fn claimed(&mut self, record: Recovery) {
         let since = self.claiming.take().unwrap_or_else(|| self.world.now());
         if record.phase.finished() {
             self.none_under_way();
-            // A watch that shows old versions has an older one claimed that ended long ago.
+            // A watch that replays old versions can make a long-finished record appear unfinished. Its outcome must not
+            // replace a newer one.
             let newest = self.history.last.as_ref().is_none_or(|last| last.epoch <= record.epoch);
             if record.phase.promoted() && newest {
                 self.made_elsewhere(record.new_primary.clone());
@@ -108,15 +112,15 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Whether nothing calls for the failover any more that begins: hooks were asked before, which may have taken a minute, or commits
-    /// hung, which may be over since it was written down.
+    /// Checks whether the cause of an automatic failover disappeared before the failover touched any server.
+    /// Pre-failover hooks may have taken a minute, and stalled commits may have resumed while the record was created.
     fn is_over(&self) -> bool {
         let policy = &self.desired.policy;
         let own =
             |record: &&Recovery| !record.cause.is_forced() && !record.cause.hands_over() && !record.cause.reopens();
         let Some(record) = self.runner.as_ref().map(Runner::record).filter(own) else { return false };
         if !record.hooks.iter().any(|run| hook::gates(&policy.hooks, run)) {
-            // One that falls silent instead of hanging is no better off.
+            // A stalled primary that has stopped responding has not recovered.
             let well = |state: &ServerState| state.answering().is_some() && state.stall.is_none();
             let old = self.snapshot.servers.get(&record.old_primary);
             return record.cause.analysis == Code::StalledPrimary.name() && old.is_some_and(well);
@@ -152,13 +156,14 @@ impl<W: World> Cluster<W> {
             self.snapshot.follow(record.new_primary.clone());
             self.remember(record);
         } else if left {
-            // It is under way.
+            // The recovery was handed to a Job and is still running.
         } else if record.phase == Phase::Pending {
-            // It could not be written down, or half of it: nothing was done, and the next attempt completes that.
+            // Creating the record or winning the epoch failed. No server was changed, and the next attempt completes
+            // the missing part.
             self.not_before = now.plus_ms(GAP_MS);
             if runner.taken() {
                 self.spoilt = record.epoch;
-                // No watch has shown it yet: what it came to is to be known before another one begins.
+                // No watch has delivered the conflicting record yet. Read its outcome before starting another recovery.
                 self.read_again(now, record.epoch);
             } else if runner.forbidden() {
                 self.forbidden(now, record);
@@ -170,8 +175,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Nobody may create the record, as in a namespace that is being deleted: a switchover is refused for that, and what Baton
-    /// begins by itself is tried again.
+    /// Handles a record that the API server forbids creating, for example in a terminating namespace. A switchover is
+    /// refused. Any other recovery is retried after a backoff.
     fn forbidden(&mut self, now: Mono, record: Recovery) {
         let asked = record.switchover.as_ref().and_then(|asked| self.requests.take_this(&asked.uid));
         if let Some(request) = asked {

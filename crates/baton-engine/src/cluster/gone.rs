@@ -1,6 +1,8 @@
-//! Records that no read shows: a watch is late, or somebody has deleted one in the middle of a recovery. Then nobody else knows
-//! which receivers that had stopped, and while they are, nobody tells whether the primary is dead. Nor does anybody know which server
-//! was to take over, and may have.
+//! Handling of an unfinished recovery whose record is missing, because a watch lags or the record was deleted.
+//!
+//! Without the record, only this process knows which receivers the recovery stopped. While they are stopped, the
+//! replicas cannot show whether the primary is dead. Likewise, only this process knows which server was chosen and may
+//! already be the new primary.
 
 use std::sync::Arc;
 
@@ -19,37 +21,39 @@ use baton_core::{
     time::Mono,
 };
 
-/// What is known of the record under way beside what reads show.
+/// In-memory state of an unfinished recovery whose record may be missing.
 #[derive(Debug, Default)]
 pub(super) struct Gone {
-    /// Since when none has shown it.
+    /// Time since which the record has been missing from all reads.
     pub(super) since: Option<Mono>,
-    /// What this process had done when the record was not its own any more. That is kept while its Lease is renewed late: nobody else
-    /// knows it, and this task ends with the Lease.
+    /// Progress of this process when it stopped executing the recovery. The value survives a late Lease renewal,
+    /// because no other process has it. It cannot outlive leadership, because this task ends when the Lease is lost.
     pub(super) left: Option<Left>,
 }
 
 impl Gone {
-    /// Whether this process was in the middle of that recovery: then no Job had it, whatever a late watch shows.
+    /// Checks whether this process was executing that recovery itself. If so, no Job held it, even if a lagging watch
+    /// shows one.
     pub(super) fn was_own(&self, record: &str) -> bool {
         self.left.as_ref().is_some_and(|left| left.record == record && !left.to_job)
     }
 }
 
-/// Replicas that a recovery has left without what the old primary writes.
+/// State of an interrupted recovery, including the replicas whose receivers it left stopped.
 #[derive(Debug)]
 pub(super) struct Left {
     record: String,
     epoch: Epoch,
     stopped: Vec<ServerAddr>,
-    /// It was being left to a Job, which may have claimed it.
+    /// Whether the record was being handed to a Job, which may have taken the executor lease.
     to_job: bool,
-    /// How far it was, if nobody could begin anew from there.
+    /// The record, if the recovery had gone too far to be started over.
     halfway: Option<Box<Recovery>>,
 }
 
 impl<W: World> Cluster<W> {
-    /// This process carries a recovery out no more. Whether somebody else does, its record tells, which is asked for by its name.
+    /// Remembers the progress of a recovery that this process has stopped executing. The record is later fetched by
+    /// name to learn whether another process executes it.
     pub(super) fn note_left(&mut self, runner: &Runner<W>) {
         let (stopped, record) = (runner.left_stopped(), runner.record());
         let halfway = runner.left_halfway().then(|| Box::new(record.clone()));
@@ -61,8 +65,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Writes the record of the recovery again that this process was in the middle of, and goes on with it; not where another one was
-    /// begun since, as `read` shows. Whether it does.
+    /// Recreates the deleted record of a recovery that this process had partly executed, and resumes it. Does nothing
+    /// if `read` shows that another recovery has started since. Returns whether the record is being recreated.
     pub(super) fn write_again(&mut self, now: Mono, record: &str, read: &History) -> bool {
         let newest = read.last.as_ref().map_or(Epoch(0), |last| last.epoch).max(self.epoch());
         let leads = self.world.leader_until().is_some_and(|until| until > now) && read.unfinished.is_none();
@@ -73,7 +77,7 @@ impl<W: World> Cluster<W> {
         let world = Arc::clone(&self.world);
         let begin = async move {
             match world.begin(&halfway).await {
-                // Hooks were asked before anything was done.
+                // A veto is ignored, because the hooks already ran before the recovery changed any server.
                 Ok(()) | Err(JournalError::Vetoed(_)) => Done::Claim(Ok(halfway)),
                 Err(error) => Done::Claim(Err(error)),
             }
@@ -82,8 +86,8 @@ impl<W: World> Cluster<W> {
         true
     }
 
-    /// Starts the receivers that the recovery of `record`, which is gone, had stopped, as if it had been given up; not where another
-    /// one was begun since, as `read` shows.
+    /// Restarts the receivers that the recovery of the deleted `record` had stopped, as an aborted recovery would. Does
+    /// nothing if `read` shows that another recovery has started since.
     pub(super) fn start_left(&mut self, now: Mono, record: &str, read: &History) {
         let newest = read.last.as_ref().map_or(Epoch(0), |last| last.epoch).max(self.epoch());
         let left = self.gone.left.take().filter(|left| left.record == record && left.epoch >= newest);

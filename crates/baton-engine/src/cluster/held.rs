@@ -1,7 +1,8 @@
-//! Recoveries that are left to a Job: when the leader leaves one, and when it takes one back.
+//! Handover of recoveries between the leader and a Job, in both directions.
 //!
-//! Whether a Job lives is judged by changes of its record that this process saw, on its own clock. What it takes
-//! over is the very version that did not change: a Job that renewed its claim meanwhile keeps it.
+//! The leader considers a Job alive while it sees the record change, measured on the leader's own clock. It takes over
+//! by compare-and-swap on the exact version that stayed unchanged, so a Job that renewed its executor lease in the
+//! meantime keeps it.
 
 use std::sync::Arc;
 
@@ -20,23 +21,27 @@ use baton_core::{
     time::Mono,
 };
 
-/// Why a recovery that is to be a Job's is none.
+/// Message for a recovery that is configured to run in a Job but cannot.
 const NO_JOBS: &str = "the operator knows no image for Jobs";
 
-/// [`Hold::version`] of a record that is gone.
+/// Value of [`Hold::version`] for a record that was deleted.
 const GONE: &str = "gone";
-/// How long a Job is left alone whose record is not to be seen, in milliseconds: it may have claimed it all the same.
+/// Time for which the leader waits for a Job whose record it cannot see, in milliseconds. The Job may still hold the
+/// executor lease.
 const UNSEEN_MS: u64 = 10_000;
 
-/// All records are read because one could not be claimed, and not for the sake of a reign.
+/// Placeholder epoch for a read of all records that follows a failed takeover, and does not search for a specific
+/// epoch.
 pub(super) const UNCLAIMED: Epoch = Epoch(0);
 
 impl<W: World> Cluster<W> {
-    /// Names the Job that `machine`'s recovery, which is new, is left to. `request`: UID of what a person asked for.
+    /// Assigns a Job to the new recovery in `machine`, and decides when to hand it over. `request` is the UID of the
+    /// user's request, or empty.
     pub(super) fn employ(&self, machine: &mut Machine, request: &str) {
         let cause = &machine.record().cause;
         if cause.reopens() || cause.hands_over() {
-            // A Job would not know who is written down as ackers, and little is left to do after it.
+            // No Job is used for a switchover or for making a read-only primary writable. A Job would not know the
+            // persisted semi-sync replicas, and little work remains after the primary is writable.
             return;
         }
         let by_job = self.desired.policy.failover.by_job;
@@ -50,7 +55,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// The same for one that a leader began which is no more: its Job may still be of use.
+    /// Plans the handover for a recovery that a previous leader started. The Job that its record names may still be
+    /// usable.
     pub(super) fn employ_again(&self, machine: &mut Machine) {
         let job = machine.record().job.clone().filter(|job| job.problem.is_empty());
         let jobs = self.world.job_for(&machine.record().record, "").is_some();
@@ -61,16 +67,22 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// What is under way, with its hold, while records are read that do not show it: a watch may be late, or dead. Who
-    /// leads asks for it by its name before it counts as gone; a standby keeps only what a Job has.
+    /// Returns the unfinished recovery and its Job reservation if `read` omits the record but it must still count as
+    /// running. The watch may be lagging or dead.
+    ///
+    /// The leader fetches the record by name before it treats it as deleted. A standby keeps only a record that is
+    /// reserved for a Job.
     pub(super) fn unshown(&self, read: &History) -> Option<(String, Option<Hold>)> {
         let (record, hold) = (self.history.unfinished.as_ref()?, &self.history.hold);
         let stays = !is_shown(record, read) && (hold.is_some() || self.world.leader_until().is_some());
         stays.then(|| (record.clone(), hold.clone()))
     }
 
-    /// All records were read because what is under way could not be claimed: that is tried again after a pause, unless
-    /// somebody removed the record. Its Job notices that only when it renews its claim, or cannot.
+    /// Handles the read of all records that follows a failed takeover of the unfinished recovery. If the record exists,
+    /// the takeover is retried after a pause.
+    ///
+    /// If the record was deleted while a Job had it, the leader waits first. The Job notices the deletion only when it
+    /// next tries to renew its executor lease.
     pub(super) fn unclaimed(&mut self, now: Mono, read: &History) {
         let Some((record, hold)) = self.unshown(read) else {
             self.not_before = now.plus_ms(GAP_MS);
@@ -97,13 +109,14 @@ impl<W: World> Cluster<W> {
         self.history.hold = None;
     }
 
-    /// The recovery that is a Job's, while its record is to be seen.
+    /// Returns the name of the recovery that is reserved for a Job, as long as its record is visible.
     pub(super) fn with_a_job(&self) -> Option<String> {
         let held = self.history.hold.as_ref().is_some_and(|hold| hold.version != GONE);
         self.history.unfinished.clone().filter(|record| held && is_shown(record, &self.history))
     }
 
-    /// Records were read.
+    /// Restarts the takeover timer if the version of the record that is reserved for a Job has changed. Called after
+    /// records are read.
     pub(super) fn note_hold(&mut self, now: Mono) {
         let version = self.history.hold.as_ref().map(|hold| &hold.version);
         if self.held.as_ref().map(|(version, _)| version) != version {
@@ -111,7 +124,7 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Claims an unfinished recovery, unless a Job has it or may still take it.
+    /// Takes over an unfinished recovery, unless a Job holds its executor lease or may still take it.
     pub(super) fn resume(&mut self, now: Mono, record: String) {
         let hold = self.history.hold.clone();
         if hold.as_ref().is_some_and(|hold| !self.overdue(hold, now)) {
@@ -129,7 +142,7 @@ impl<W: World> Cluster<W> {
                 Ok(recovery) => return Done::Claim(Ok(Box::new(recovery))),
                 Err(error) => error,
             };
-            // It may be gone, or not be as it was seen: its Job may have renewed its claim.
+            // The record may have been deleted, or changed because its Job renewed the executor lease.
             match world.history().await {
                 Ok(read) if matches!(error, JournalError::Lost(_)) || is_shown(&record, &read) => {
                     tracing::warn!(cluster = %key, recovery = record, "{key}: {record} is not claimed: {error}");
@@ -146,7 +159,8 @@ impl<W: World> Cluster<W> {
         held.is_some_and(|(_, since)| claim::overdue(hold, *since, now))
     }
 
-    /// The recovery was left to its Job. Until a read shows how it goes, it is nobody's to take.
+    /// Notes that the recovery was handed to its Job. Until a read shows the record's new version, the leader waits
+    /// `UNSEEN_MS` before taking it back.
     pub(super) fn left(&mut self, record: &Recovery) {
         let name = record.job.as_ref().map(|job| job.name.clone()).unwrap_or_default();
         tracing::info!(cluster = %self.key, recovery = record.record, "{}: {} is left to Job {name}", self.key, record.record);

@@ -1,4 +1,5 @@
-//! What the task knows of recoveries: as records are read, and as this process has just done or found.
+//! The task's recovery history. It merges the records from the API server with what this process has just done or
+//! learned.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -18,7 +19,7 @@ use baton_core::{
 };
 
 impl<W: World> Cluster<W> {
-    /// The newest reign known.
+    /// Returns the highest known epoch.
     pub(super) fn epoch(&self) -> Epoch {
         let last = self.history.last.as_ref().map_or(Epoch(0), |record| record.epoch);
         self.desired.epoch.max(last)
@@ -41,7 +42,7 @@ impl<W: World> Cluster<W> {
         if let Some((record, hold)) = unshown {
             (self.history.unfinished, self.history.hold) = (Some(record), hold);
         }
-        // One that began and ended unseen is as good as one that was under way.
+        // A recovery that started and finished between two reads is handled like one that was seen running.
         if (under_way.is_some() || unseen) && self.history.unfinished.is_none() {
             self.none_under_way();
         }
@@ -51,7 +52,8 @@ impl<W: World> Cluster<W> {
         self.remember_lost(&lost);
     }
 
-    /// Somebody's recovery has ended: who was closed meanwhile may be open by now, which no look shows yet.
+    /// Notes that another process's recovery has ended. A server that was read-only during it may be writable now,
+    /// although no probe shows that yet.
     pub(super) fn none_under_way(&mut self) {
         let now = self.world.now();
         self.history.unfinished = None;
@@ -59,8 +61,8 @@ impl<W: World> Cluster<W> {
         self.snapshot.servers.values_mut().for_each(|state| state.count_closed_from(now));
     }
 
-    /// Whether the newest reign was begun by a record that no watch has shown, which may hold the next failover back: then
-    /// all are read, once.
+    /// Checks whether the record of the current epoch is unknown because no watch has delivered it. That record may
+    /// impose a cooldown on the next failover, so this starts a read of all records, once per epoch.
     pub(super) fn unread(&mut self, now: Mono) -> bool {
         let epoch = self.desired.epoch;
         let name = record_name(&self.key.name, epoch);
@@ -87,11 +89,11 @@ impl<W: World> Cluster<W> {
             if shown {
                 return Done::Read(epoch, Ok(Box::new((read, None))));
             }
-            // Reading takes time: who leads no more takes nothing from who does.
+            // Leadership may have ended during the read. A former leader must not take a record from the current one.
             if world.leader_until().is_none_or(|until| until <= world.now()) {
                 return Done::Read(epoch, Err(JournalError::Unavailable("leadership is not sure".to_owned())));
             }
-            // A list of before: it is asked for by its name, or there is none of that name.
+            // The list may be stale, so take over the record by name. This fails if the record does not exist.
             let found = world.claim(&name, &executor, None).await.ok();
             Done::Read(epoch, Ok(Box::new((read, found))))
         };
@@ -124,7 +126,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Another process made a primary; servers may not tell (one left behind still points at the old).
+    /// Adopts a primary that another process promoted. The topology may not show the promotion, because a replica that
+    /// was left behind still points to the old primary.
     pub(super) fn made_elsewhere(&mut self, primary: Option<ServerAddr>) {
         if let Some(new) = primary {
             self.snapshot.servers.entry(new.clone()).or_default().made_primary();
@@ -132,7 +135,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Takes in what a recovery that promoted a server came to: no watch may show it for long.
+    /// Adds a recovery that promoted a server to the local history. The watch may take a long time to deliver its
+    /// record.
     pub(super) fn remember(&mut self, record: Recovery) {
         self.history.past.retain(|past| past.name != record.record);
         self.history.past.push(past(&record));
@@ -143,13 +147,13 @@ impl<W: World> Cluster<W> {
     }
 }
 
-/// How a recovery that has just ended is remembered.
+/// Returns the history entry for a recovery that has just ended.
 pub(super) fn past(record: &Recovery) -> Past {
     Past {
         name: record.record.clone(),
         phase: record.phase,
         age_ms: 0,
-        // Who asked for a switchover knows of it.
+        // A switchover counts as an acknowledged recovery, because a user requested it.
         acknowledged: record.acknowledged || record.cause.hands_over(),
         made: record.new_primary.clone(),
         old: Some(record.old_primary.clone()),

@@ -1,4 +1,5 @@
-//! How the task writes down who may acknowledge, before it lets anybody.
+//! Persistence of the set of semi-sync replicas. A replica is persisted in the status before it may send semi-sync
+//! ACKs.
 
 use std::sync::Arc;
 
@@ -8,18 +9,18 @@ use super::{Cluster, Done};
 use crate::ports::{JournalError, World};
 use baton_core::{membership::Membership, snapshot::ServerState, time::Mono};
 
-/// Pause after a write that failed, in milliseconds.
+/// Backoff after a failed write of the set, in milliseconds.
 const RETRY_MS: u64 = 1000;
 
 impl<W: World> Cluster<W> {
-    /// Writes `to` in place of what is believed to be written; one write at a time.
+    /// Replaces the last known set of semi-sync replicas with `to` by compare-and-swap. Only one write runs at a time.
     pub(super) fn write_members(&mut self, now: Mono, mut to: Membership) {
         if self.writing_members || now < self.members_not_before {
             return;
         }
         self.writing_members = true;
         let from = self.snapshot.ledger.newest().cloned();
-        // Another duty may have it acknowledge again since that was worked out.
+        // Keep a replica on which an action has started to enable semi-sync again since `to` was computed.
         let known = from.iter().filter(|from| from.source == to.source).flat_map(|from| &from.ackers);
         to.ackers.extend(known.filter(|addr| self.snapshot.ledger.beginning.get(*addr) == Some(&None)).cloned());
         let world = Arc::clone(&self.world);
@@ -30,11 +31,12 @@ impl<W: World> Cluster<W> {
         self.side.push(write.boxed());
     }
 
-    /// Writes down who is to acknowledge, and before that where those are by now who may: pods that were made anew.
+    /// Persists the `wanted` set of semi-sync replicas. If recreated pods have changed the addresses of the current
+    /// members, persists the new addresses first.
     pub(super) fn note_members(&mut self, now: Mono, wanted: Option<Membership>) {
         let keeps = self.desired.policy.semi_sync.is_some() && self.runner.is_none();
         let moved = self.snapshot.ledger.readdressed().filter(|_| keeps);
-        // Whom somebody else's recovery has attached only a look shows that began after it had ended.
+        // Only a probe that began after another process's recovery ended shows which replicas that recovery attached.
         let fresh = |_: &Membership| {
             let mut answering = self.snapshot.servers.values().filter_map(ServerState::answering);
             answering.all(|seen| seen.began() >= self.settled)
@@ -44,7 +46,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Whether it is sure who is written down; else it is asked.
+    /// Returns whether the known set of semi-sync replicas is certain to match the persisted one. If not, starts a
+    /// compare-and-swap to confirm it.
     pub(super) fn ackers_are_sure(&mut self, now: Mono) -> bool {
         let ledger = &self.snapshot.ledger;
         let moved = ledger.readdressed();
@@ -52,7 +55,7 @@ impl<W: World> Cluster<W> {
         let newest = moved.or_else(|| ledger.newest().cloned());
         let newest = newest.filter(|_| !sure && self.desired.policy.semi_sync.is_some());
         let Some(newest) = newest else { return true };
-        // What is there already costs no write.
+        // This causes no write if the status already holds the same set.
         self.write_members(now, newest);
         false
     }
@@ -62,7 +65,7 @@ impl<W: World> Cluster<W> {
         match result {
             Ok(()) => self.snapshot.ledger.written = Some(to),
             Err(error) => {
-                // What was read counts again, and comes anew when it was old.
+                // Fall back to the set from the last read. If that set is stale, the watch delivers a newer one.
                 self.snapshot.ledger.written = None;
                 self.members_not_before = self.world.now().plus_ms(RETRY_MS);
                 tracing::warn!(cluster = %self.key, "the ackers are not written down: {error}");

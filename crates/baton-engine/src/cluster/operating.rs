@@ -1,4 +1,5 @@
-//! What people ask to be done to replication: one thing at a time, when nothing else is to be done.
+//! Execution of the replication operations that users request with `MysqlOperation`. They run one at a time, and only
+//! when no recovery is running or starting.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -18,28 +19,30 @@ use baton_core::{
     topology::Topology,
 };
 
-/// How far an operation is.
+/// Stage of the current operation.
 #[derive(Debug)]
 enum Operating {
-    /// That it begins is being written down.
+    /// The start of the operation is being persisted.
     Beginning(Box<Course>),
-    /// It is under way, or waits for being begun.
+    /// The operation is running, or waiting until it can start.
     Acting(Box<Course>),
-    /// The server that a switchover is to make the primary is moved below the primary, from this one, or back if that fails. The
-    /// switchover's own object tells whoever leads next: nothing more is written down.
+    /// A switchover's target is being moved directly below the primary. The address is its previous source, or `None`
+    /// while it is moved back after a failure. Nothing is persisted, because the next leader can tell what to do from
+    /// the switchover resource.
     Moving(Box<Course>, Option<ServerAddr>),
-    /// What it came to is being written down, again from when. Until it is, nobody can begin another one either.
+    /// The outcome is being persisted. The time is that of the next attempt, if a write failed. No other operation can
+    /// start until then.
     Closing(Box<Course>, Option<Mono>),
 }
 
-/// What is remembered of them.
+/// In-memory state of a cluster's operations.
 #[derive(Debug, Default)]
 pub(super) struct Operations {
     now: Option<Operating>,
-    /// UIDs of those that ended here, while the objects that were read do not show it.
+    /// UIDs of the operations that this process finished, kept until reads no longer list them as open.
     ended: BTreeSet<String>,
     not_before: Mono,
-    /// UID of the last switchover for which a server was moved.
+    /// UID of the last switchover whose target was moved.
     moved: Option<String>,
 }
 
@@ -48,12 +51,12 @@ impl Operations {
         self.now.is_none()
     }
 
-    /// Whether a server is moved for a switchover.
+    /// Returns whether a switchover's target is being moved.
     pub(super) fn moving(&self) -> bool {
         matches!(self.now, Some(Operating::Moving(..)))
     }
 
-    /// Name of the operation that may be half done.
+    /// Returns the name of the operation that may be partly done.
     pub(super) fn half_done(&self) -> Option<String> {
         match &self.now {
             Some(Operating::Beginning(course)) => Some(course.report().name),
@@ -62,7 +65,7 @@ impl Operations {
         }
     }
 
-    /// The primary that a person wants to be made writable.
+    /// Returns the primary that the current operation asks to make writable.
     pub(super) fn opening(&self, now: Mono) -> Option<&ServerAddr> {
         match &self.now {
             Some(Operating::Acting(course)) => course.opens(now),
@@ -70,12 +73,12 @@ impl Operations {
         }
     }
 
-    /// This process does not lead any more.
+    /// Drops the current operation, because this process is no longer the leader.
     pub(super) fn leave(&mut self) {
         (self.now, self.moved) = (None, None);
     }
 
-    /// An action on a server ended.
+    /// Passes the result of an action on a server to the current operation.
     pub(super) fn acted(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         if let Some(Operating::Acting(course) | Operating::Moving(course, _)) = &mut self.now {
             course.acted(now, server, error);
@@ -84,7 +87,7 @@ impl Operations {
 }
 
 impl<W: World> Cluster<W> {
-    /// Does what is due for the oldest. `free`: nothing else is to be done.
+    /// Advances the current operation, or starts the oldest open one. `free` is true if no more urgent work is pending.
     pub(super) fn operate(&mut self, now: Mono, until: Mono, free: bool) {
         self.refuse_late(now);
         match self.operations.now.take() {
@@ -100,7 +103,7 @@ impl<W: World> Cluster<W> {
                 }
             }
             Some(Operating::Acting(course)) if free => self.carry_out(now, until, course),
-            // Nobody wants it any more, or something else came first.
+            // The switchover was deleted or already answered, so stop moving its target.
             Some(Operating::Moving(course, Some(_))) if !self.requests.is_open(&course.report().uid) => {}
             Some(Operating::Moving(course, from)) if free => self.move_first(now, until, course, from),
             Some(Operating::Closing(course, Some(at))) if now >= at => self.tell_end(course),
@@ -136,18 +139,19 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// The move without which the switchover that is asked for cannot be begun, and where that server replicates from.
+    /// Returns the move that the next switchover needs before it can start, and the current source of its target.
     fn first_move(&mut self, now: Mono) -> Option<(Operation, Option<ServerAddr>)> {
         let (request, _) = self.requests.first(now)?;
         let other = request.server.is_some() && request.server != self.snapshot.primary;
         if request.problem.is_some() || other {
-            // It is refused next.
+            // The request will be refused next.
             return None;
         }
         let to = to_move(request, &self.snapshot, &self.desired.policy)?.clone();
         let (name, uid) = (request.record.clone(), request.uid.clone());
         if self.operations.moved.as_ref() == Some(&uid) {
-            // Whoever has moved it back since means it.
+            // The target was already moved once. If it is no longer below the primary, assume that it was moved back on
+            // purpose.
             self.refuse_unmoved(&uid, "that was tried before");
             return None;
         }
@@ -161,7 +165,7 @@ impl<W: World> Cluster<W> {
         Some((Operation::new(name, uid, to, Task::Relocate(None)), from))
     }
 
-    /// Goes on with it. Once it is done everything is checked again.
+    /// Advances the move of a switchover's target. After the move succeeds, all checks of the switchover run again.
     fn move_first(&mut self, now: Mono, until: Mono, mut course: Box<Course>, from: Option<ServerAddr>) {
         let due = self.due(&mut course);
         if course.finished() {
@@ -171,7 +175,7 @@ impl<W: World> Cluster<W> {
                 (_, Some(from)) => {
                     let to = self.requests.candidate(&uid);
                     self.refuse_unmoved(&uid, &message);
-                    // It may point at a primary that it cannot reach.
+                    // Move the target back, because it may now point to a primary that it cannot reach.
                     self.operations.now = to.map(|to| {
                         let back = Operation::new(name, uid, to, Task::Relocate(Some(from)));
                         Operating::Moving(Box::new(Course::hurried(back, now)), None)
@@ -194,7 +198,7 @@ impl<W: World> Cluster<W> {
         self.side.push(async move { Done::Reported(world.report(&report).await) }.boxed());
     }
 
-    /// How far an operation is was written down, or not.
+    /// Handles the result of writing an operation's progress to its status.
     pub(super) fn reported(&mut self, now: Mono, result: Result<(), JournalError>) {
         match (self.operations.now.take(), result) {
             (Some(Operating::Beginning(mut course)), Ok(())) => {
@@ -221,7 +225,7 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Objects were read.
+    /// Forgets finished operations that the latest read no longer lists as open.
     pub(super) fn forget_operations(&mut self) {
         let read = || self.history.operations.iter().flatten();
         self.operations.ended.retain(|uid| read().any(|operation| operation.uid == *uid));

@@ -1,5 +1,8 @@
-//! Recoveries of intermediate primaries, one at a time: record, moves, end. They stand back for whatever
-//! concerns the primary, and go on from what the servers show then.
+//! Relocation of the replicas of a failed intermediate primary. One relocation runs at a time: it creates a record,
+//! moves the replicas, and writes the outcome.
+//!
+//! A relocation pauses for any work that concerns the primary, and then continues from the current state of the
+//! servers.
 
 use std::sync::Arc;
 
@@ -26,35 +29,36 @@ use baton_core::{
     topology::Topology,
 };
 
-/// How long it is tried to close a record, in milliseconds; then it is left to whoever reads it next.
+/// Time for which writing the outcome of a relocation is retried, in milliseconds. After that, the next process that
+/// reads the record finishes it.
 const CLOSE_MS: u64 = 30_000;
 
-/// How far the recovery of an intermediate primary is.
+/// Stage of the current relocation.
 #[derive(Debug)]
 pub(super) enum Relocating {
-    /// Its record is being written.
+    /// The record is being created.
     Beginning(Box<Course>),
-    /// One that another process has begun is being taken over.
+    /// A relocation that another process started is being taken over.
     Claiming,
     /// Replicas are being moved.
     Acting(Box<Course>),
-    /// Its record is being closed, since when and again from when.
+    /// The outcome is being persisted. Holds the time of the first attempt and, if a write failed, of the next.
     Closing(Box<Course>, Mono, Option<Mono>),
 }
 
-/// What is remembered of these recoveries.
+/// In-memory state of a cluster's relocations.
 #[derive(Debug, Default)]
 pub(super) struct Relocations {
     pub(super) now: Option<Relocating>,
-    /// The newest that ended here, and when, while the records that were read do not show it.
+    /// The last relocation that this process finished, and when. It is used until a read shows the record as finished.
     ended: Option<(Earlier, Mono)>,
-    /// The next is begun at this moment at the earliest.
+    /// Earliest time at which the next relocation may start.
     not_before: Mono,
-    /// Numbers up to this one are not to be tried again.
+    /// Highest record number that was found taken. The next relocation uses a higher one.
     spoilt: u64,
 }
 
-/// How a write of a record ended.
+/// Result of a write to a relocation's record.
 pub(super) enum Written {
     Begun(Result<(), JournalError>),
     Claimed(Result<Box<Recovery>, JournalError>),
@@ -62,7 +66,7 @@ pub(super) enum Written {
 }
 
 impl Relocations {
-    /// All that are known at `now`: those that were read and the one that has just ended here.
+    /// Returns all relocations known at `now`: those in `read`, and the one that this process has just finished.
     pub(super) fn known(&self, read: &[Earlier], now: Mono) -> Vec<Earlier> {
         let unread = |(past, _): &&(Earlier, Mono)| {
             read.iter().all(|known| known.record != past.record || !known.phase.finished())
@@ -76,7 +80,7 @@ impl Relocations {
         others.cloned().chain(own.clone()).collect()
     }
 
-    /// An action on a server ended.
+    /// Passes the result of an action on a server to the current relocation.
     pub(super) fn acted(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
         if let Some(Relocating::Acting(course)) = &mut self.now {
             course.acted(now, server, error);
@@ -85,7 +89,7 @@ impl Relocations {
 }
 
 impl<W: World> Cluster<W> {
-    /// The next thing to do for an intermediate primary that is lost.
+    /// Starts, takes over or advances the relocation for a failed intermediate primary.
     pub(super) fn relocate(&mut self, now: Mono, until: Mono, outlook: Outlook) {
         match self.relocations.now.take() {
             None if !outlook.free || now < self.relocations.not_before => {}
@@ -159,7 +163,7 @@ impl<W: World> Cluster<W> {
         self.side.push(async move { Done::Relocation(Written::Closed(world.save(&record).await)) }.boxed());
     }
 
-    /// A write of a record ended.
+    /// Handles the result of a write to a relocation's record.
     pub(super) fn relocation_written(&mut self, written: Written) {
         let now = self.world.now();
         match (self.relocations.now.take(), written) {
@@ -183,7 +187,7 @@ impl<W: World> Cluster<W> {
                 self.relocation_ended(now, &record);
             }
             (Some(Relocating::Claiming), Written::Claimed(Ok(record))) if record.phase == Phase::Pending => {
-                // Nobody knows whether the hooks that may refuse it have answered.
+                // Begin again, because it is unknown whether the hooks that can veto the relocation have finished.
                 self.begin_relocation(Course::resume(*record, now, self.world.wall_ms()));
             }
             (Some(Relocating::Claiming), Written::Claimed(Ok(record))) => {
@@ -220,7 +224,8 @@ impl<W: World> Cluster<W> {
         self.relocations.ended = Some((past, now));
     }
 
-    /// What the owner wants repaired, after everything else. `free`: nothing more urgent is going on.
+    /// Starts the replica repairs that the spec enables. Repairs have the lowest priority: `free` is true if nothing
+    /// more urgent is going on.
     pub(super) fn repair(&mut self, now: Mono, until: Mono, free: bool, due: Vec<Duty>) {
         for duty in self.repairs.allowed(now, due) {
             if free && self.free_at(&duty.server, now) {

@@ -1,4 +1,5 @@
-//! Which servers the task looks at: named, found, remembered, or written down.
+//! Maintenance of the set of servers to probe. Servers come from the spec, from discovery, from the status and from the
+//! last failover's record.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -15,7 +16,7 @@ use baton_core::{
 };
 
 impl<W: World> Cluster<W> {
-    /// The owner wishes something else, or the resource says more.
+    /// Applies a change of the cluster's spec or persisted status.
     pub(super) fn take_desired(&mut self) {
         let known = self.epoch();
         let before = std::mem::replace(&mut self.desired, self.inputs.desired.borrow_and_update().clone());
@@ -31,7 +32,7 @@ impl<W: World> Cluster<W> {
         self.adopt_servers();
     }
 
-    /// Takes over the feeds and events that an earlier leader recorded in status.
+    /// Loads the primary's feeds and scheduled events that an earlier leader recorded in the status.
     pub(super) fn restore_workload(&mut self) {
         if let Some(recorded) = &self.desired.workload {
             self.snapshot.workload.restore(recorded);
@@ -39,8 +40,10 @@ impl<W: World> Cluster<W> {
         self.snapshot.workload.enter(self.epoch(), self.world.now());
     }
 
-    /// Whoever may acknowledge is looked at, whether somebody who answers names it or not. One that was not found was the owner's,
-    /// and leaves when the owner names it no more: a pod that is gone.
+    /// Adds every persisted semi-sync replica to the probed servers, even if no responding server reports it.
+    ///
+    /// A replica that discovery had not found is assumed to come from the spec. It is removed once the spec no longer
+    /// lists it, as with a deleted pod.
     pub(super) fn adopt_ackers(&mut self) {
         self.presumed.retain(|addr| self.snapshot.servers.contains_key(addr));
         for addr in self.snapshot.ledger.ackers() {
@@ -52,7 +55,7 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Servers that were found before this process began are looked at, too.
+    /// Adds the servers that were discovered before this process started.
     pub(super) fn remember_servers(&mut self) {
         let known: Vec<_> = discovery::remembered(&self.desired.known, &self.desired.policy).cloned().collect();
         for addr in known {
@@ -61,8 +64,10 @@ impl<W: World> Cluster<W> {
         self.remember_lost(&[]);
     }
 
-    /// Those that the newest failover left behind are looked at, though nobody names them any more: whom it replaced, unless that was
-    /// long ago, whom it had chosen first, and replicas without a source. `before` were known to be, and may have been taken out since.
+    /// Adds the servers that the last failover left behind, because no other server reports them any more. These are
+    /// the old primary (unless the failover was long ago), abandoned candidates, and replicas without a source.
+    ///
+    /// Servers in `before` are skipped. They were added earlier and may have been removed since.
     pub(super) fn remember_lost(&mut self, before: &[ServerAddr]) {
         let Some(last) = &self.history.last else { return };
         let recent = |past: &Past| past.name == last.record && past.age_ms < FORGET_MS;
@@ -70,13 +75,15 @@ impl<W: World> Cluster<W> {
         let lost = left_behind(last).filter(|addr| !before.contains(addr) && (recent || **addr != last.old_primary));
         let policy = &self.desired.policy;
         for addr in discovery::remembered(lost, policy) {
-            // An acker that follows nobody is not in the status, and was taken for one that the owner names no more.
+            // A semi-sync replica without a source is missing from `status.servers`, so it was wrongly assumed to have
+            // been removed from the spec. Mark it as discovered.
             let found = !policy.has_pods() && self.presumed.remove(addr);
             self.snapshot.servers.entry(addr.clone()).or_default().named &= !found;
         }
     }
 
-    /// Takes in what a look showed. A pod that was made anew may have the address of another server, even of the primary: both stay known.
+    /// Applies a probe result to the snapshot. A recreated pod may get the former address of another server, even the
+    /// primary's. The two entries are then swapped, so that both servers stay known.
     pub(super) fn fold_look(&mut self, addr: &ServerAddr, look: Look) {
         if let Ok(seen) = &look
             && let Some(was) = pods::came_from(addr, seen, &self.snapshot, &self.desired.policy).cloned()
@@ -89,14 +96,16 @@ impl<W: World> Cluster<W> {
         self.snapshot.apply(addr, look);
     }
 
-    /// Derives the boundary of the cluster again, and passes a change on to the sessions that act on servers.
+    /// Recomputes which servers and channels belong to the cluster, and passes any change to the sessions that act on
+    /// servers.
     pub(super) fn rescope(&mut self) {
         if self.snapshot.rescope(&self.desired.policy) {
             self.world.set_scope(&self.snapshot.scope);
         }
     }
 
-    /// Servers named by the owner or found by discovery are looked at; forgotten ones leave.
+    /// Adds the servers from the spec and from discovery, removes those that have left, and follows pods to their new
+    /// addresses.
     pub(super) fn adopt_servers(&mut self) {
         self.snapshot.adopt(self.desired.policy.servers.keys());
         self.rescope();
@@ -111,7 +120,8 @@ impl<W: World> Cluster<W> {
         for (addr, now) in gone.chain(moved.clone().into_iter().map(|(was, now)| (was, Some(now)))) {
             let known = discovery::same_server(&self.snapshot, &self.desired.policy, &addr).cloned().or(now);
             let ledger = &self.snapshot.ledger;
-            // It has the address of another acker by now, which may be anywhere: there are two.
+            // The server at this address is already known by another one, but the address is persisted for a different
+            // semi-sync replica. That replica may be anywhere, so keep an entry for each.
             let missing =
                 known.is_some() && ledger.uuids().any(|(acker, _)| *acker == addr) && ledger.ackers().contains(&addr);
             if let (Some(last), Some(known)) = (&mut self.history.last, &known) {
@@ -137,12 +147,14 @@ impl<W: World> Cluster<W> {
         self.readdress();
     }
 
-    /// A process that has just begun knows the primary by an address that another pod may have by now.
+    /// Finds the primary by its persisted UUID if its pod has moved. A process that has just started knows the primary
+    /// by an address that another pod may have by now.
     fn follow_moved(&mut self) {
         let ledger = &self.snapshot.ledger;
         let known = ledger.newest().filter(|known| self.snapshot.primary.as_ref() == Some(&known.source));
         let uuid = known.and_then(|known| known.uuids.get(&known.source));
-        // Where it was replaced that other pod is the primary, and what is written down is older.
+        // If a failover replaced the server with that UUID, the persisted semi-sync set is outdated. The pod that now
+        // has the address is the real primary.
         let replaced = self.history.last.as_ref().and_then(|last| last.old_primary_uuid.as_ref());
         let now = uuid.filter(|uuid| Some(*uuid) != replaced).and_then(|uuid| ledger.moved.get(uuid)).cloned();
         if now.is_some() && self.runner.is_none() {
@@ -150,7 +162,7 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// Where pods were that were made anew, and where they are by now.
+    /// Returns a map from the old to the current address of each recreated pod.
     fn moved_away(&self) -> BTreeMap<ServerAddr, ServerAddr> {
         let (snapshot, policy, last) = (&self.snapshot, &self.desired.policy, self.history.last.as_ref());
         let primaries = last.into_iter().flat_map(|last| [&last.old_primary].into_iter().chain(&last.new_primary));
@@ -160,7 +172,7 @@ impl<W: World> Cluster<W> {
         named.filter_map(|was| Some((was.clone(), now(was)?))).collect()
     }
 
-    /// The recovery under way goes on with the addresses that its servers have now.
+    /// Updates the running recovery with the current addresses of its servers.
     fn readdress(&mut self) {
         let Some(runner) = &mut self.runner else { return };
         let before = runner.record().old_primary.clone();
@@ -170,8 +182,8 @@ impl<W: World> Cluster<W> {
         }
     }
 
-    /// The newest failover is read again, with its primaries as they were called when it was written down: they keep
-    /// the addresses that they have by now.
+    /// Keeps the current addresses of the old and new primary when the last failover's record is read again. The record
+    /// holds the addresses that they had when it was written.
     pub(super) fn keep_names(&self, read: &mut Recovery) {
         let Some(last) = self.history.last.as_ref().filter(|last| last.record == read.record) else { return };
         let here = |addr: &ServerAddr| self.snapshot.servers.contains_key(addr);
@@ -183,7 +195,7 @@ impl<W: World> Cluster<W> {
     }
 }
 
-/// A primary of a failover has another address, by which its UUID is known from now on.
+/// Changes the address of a failover's old or new primary, and moves its UUID entry to the new address.
 fn rename(record: &mut Recovery, was: &ServerAddr, now: &ServerAddr) {
     let mut names = primaries(record).filter(|name| *name == was).peekable();
     if names.peek().is_some() {
@@ -192,12 +204,12 @@ fn rename(record: &mut Recovery, was: &ServerAddr, now: &ServerAddr) {
     }
 }
 
-/// The old and the new primary of a failover.
+/// Returns the old and the new primary of a failover.
 fn primaries(record: &mut Recovery) -> impl Iterator<Item = &mut ServerAddr> {
     [&mut record.old_primary].into_iter().chain(&mut record.new_primary)
 }
 
-/// Servers that may follow nobody when a failover is over.
+/// Returns the servers that may have no source after a failover.
 pub(super) fn left_behind(record: &Recovery) -> impl Iterator<Item = &ServerAddr> {
     record.lost_replicas.iter().chain(record.left()).chain([&record.old_primary])
 }

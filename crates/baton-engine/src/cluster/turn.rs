@@ -1,21 +1,23 @@
-//! A recovery begins when it is its cluster's turn, and keeps that until clients can write.
+//! Use of the process-wide limit on concurrent recoveries. An automatic recovery needs a permit to start, and holds it
+//! until the new primary is writable.
 
 use super::Cluster;
 use crate::{ports::World, turns::Turn};
 use baton_core::{analysis::Analysis, time::Mono};
 
-/// A recovery that takes longer makes room for another, in milliseconds: it waits for servers.
+/// Longest time for which a recovery holds its permit, in milliseconds. A recovery that takes longer is waiting for
+/// servers, so it releases the permit for another cluster.
 const HELD_MS: u64 = 3000;
 
-/// A cluster's place among those that need a recovery.
+/// State of a cluster in the queue for recovery permits.
 #[derive(Debug, Default)]
 pub(super) enum Place {
-    /// It needs none.
+    /// The cluster needs no permit.
     #[default]
     Aside,
-    /// Others are before it.
+    /// The cluster is waiting for a permit.
     Waits,
-    /// It is its turn, since then.
+    /// The cluster has held a permit since the given time.
     Has(#[expect(dead_code, reason = "dropped when it is over")] Turn, Mono),
 }
 

@@ -1,4 +1,5 @@
-//! What a leader does with its Jobs: when it leaves a record to one, and how long it lets one have it.
+//! Tests of how the leader handles records: when it hands one to a Job, when it takes one back, and what it does when a
+//! watch misses one.
 
 use std::sync::{
     Mutex,
@@ -10,18 +11,18 @@ use crate::ports::Jobs;
 use baton_core::request::Request;
 use baton_core::switchover::{Checked, Wish};
 
-/// Leads and has Jobs. What it does takes no time, but for replication settings and what hooks are asked for, which take
-/// this long.
+/// Fake ports of a leader that supports Jobs. Calls complete instantly, except that changing replication settings takes
+/// `SETTINGS_MS` and running hooks takes `HOOKS_MS`.
 struct Leader {
     clock: Standby,
     done: Mutex<Vec<(u64, String)>>,
-    /// The record that another one has carried out, which no watch shows, or was carrying out, which no list shows either.
+    /// A record of another executor that no watch delivers. If it is unfinished, lists omit it too.
     unseen: Option<Recovery>,
-    /// It leads no more once it has read all records.
+    /// Whether leadership ends as soon as all records have been read.
     reads_last: bool,
-    /// No record can be read.
+    /// Whether reading records fails.
     deaf: AtomicBool,
-    /// Nobody may create one.
+    /// Whether creating records is forbidden.
     barred: AtomicBool,
 }
 
@@ -33,7 +34,7 @@ impl Leader {
         self.done.lock().unwrap().push((self.clock.now().0, what.to_owned()));
     }
 
-    /// When it did something first.
+    /// Returns the time at which the call `what` was first made.
     fn did(&self, what: &str) -> Option<u64> {
         self.done.lock().unwrap().iter().find(|(_, done)| done == what).map(|(at, _)| *at)
     }
@@ -175,7 +176,7 @@ async fn leader_after(
     (Fed::of(Arc::clone(&leader), started, policy, history).await, leader)
 }
 
-/// Looks go on for some time; then whether it did something.
+/// Feeds probe results for `for_ms`, and then returns the time at which the call `what` was first made, if any.
 async fn did(fed: &mut Fed, leader: &Leader, what: &str, for_ms: u64) -> Option<u64> {
     for _ in 0..for_ms / 100 {
         fed.look().await;
@@ -198,7 +199,7 @@ async fn a_record_is_left_when_nothing_that_was_begun_before_is_under_way_on_a_s
     assert!(left >= ended, "left at {left}, under way until {ended}");
 }
 
-/// Somebody may have mended it by then.
+/// The primary may recover while the pre-failover hooks are running.
 #[tokio::test(start_paused = true)]
 async fn what_is_over_when_hooks_have_answered_is_left_alone() {
     for back in [true, false] {
@@ -218,7 +219,7 @@ async fn what_is_over_when_hooks_have_answered_is_left_alone() {
     }
 }
 
-/// A record that a Job has claimed.
+/// Returns a history with an unfinished record whose executor lease a Job holds.
 fn held() -> History {
     let past = baton_core::throttle::Past {
         name: "shop-2".to_owned(),
@@ -249,7 +250,8 @@ fn request() -> Request {
     }
 }
 
-/// Somebody removes the record that a Job has; `then` makes a failover necessary.
+/// Deletes the record that a Job is executing, and checks that the next failover waits for that Job. `then` causes that
+/// failover.
 async fn after_its_record_is_gone(then: impl FnOnce(&mut Fed) -> History) {
     let (mut fed, leader) = leader(policy(), held()).await;
     assert_eq!(did(&mut fed, &leader, "claim", 1000).await, None, "a Job has it");
@@ -338,15 +340,15 @@ async fn what_may_not_be_written_down_is_refused_and_a_failover_is_tried_now_and
     assert_eq!(fed.view.borrow().as_ref().unwrap().readiness.reason, "RecordForbidden");
 }
 
-/// Watches have lost the record of the failover before, and the reign that it began or not. This one meets it, or asks
-/// for it, and waits like any other after it.
+/// The watches missed the record of the previous failover, and in one case also its epoch. The leader finds the record
+/// through a conflict or by reading all records. It then observes the cooldown as usual.
 #[tokio::test(start_paused = true)]
 async fn a_failover_that_no_watch_shows_holds_the_next_one_back() {
     after_unseen(Epoch(0), 1).await;
     after_unseen(Epoch(1), 0).await;
 }
 
-/// The leader before died in the middle of a failover, and lists are of the time before that.
+/// Starts a leader whose predecessor died during a failover. Lists are stale and omit that failover's record.
 async fn after_unlisted(reads_last: bool) -> (Fed, Arc<Leader>) {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("p"));
     (unseen.record, unseen.phase) = ("shop-1".to_owned(), baton_core::recovery::Phase::Fencing);
@@ -371,7 +373,7 @@ async fn who_leads_no_more_once_the_records_are_read_takes_none() {
     assert_eq!(did(&mut fed, &leader, "claim", 3000).await, None);
 }
 
-/// The leader before may have died while it waited for hooks that may refuse it.
+/// The previous leader may have died while it waited for hooks that can veto the relocation.
 #[tokio::test(start_paused = true)]
 async fn the_recovery_of_an_intermediate_primary_is_begun_again_by_who_takes_it_over() {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("r2"));
@@ -383,7 +385,8 @@ async fn the_recovery_of_an_intermediate_primary_is_begun_again_by_who_takes_it_
     assert!(leader.did("claim").is_some_and(|claimed| begun >= Some(claimed)), "begun at {begun:?}");
 }
 
-/// `begun`: how often one is begun.
+/// Fails the primary after a failover that no watch delivered. `begun` is the expected number of attempts to create a
+/// record.
 async fn after_unseen(epoch: Epoch, begun: usize) {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("x"));
     unseen.record = "shop-1".to_owned();

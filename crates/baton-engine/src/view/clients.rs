@@ -1,4 +1,5 @@
-//! Where clients belong: told to whoever leads them there besides the failover itself.
+//! Determines the servers to which write and read traffic should be routed. The routing controllers use the result, in
+//! addition to the routing that a failover does itself.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use baton_core::{
     topology::Topology,
 };
 
-/// The recovery that is under way, by whomever it is carried out: its phase, and what is known of it.
+/// Returns the phase of the running recovery, and its record if known. The executor may be another process.
 fn under_way<'a>(facts: &'a Facts<'_>) -> Option<(Phase, Option<&'a Recovery>)> {
     if let Some(record) = facts.recovering {
         return Some((record.phase, Some(record)));
@@ -22,21 +23,22 @@ fn under_way<'a>(facts: &'a Facts<'_>) -> Option<(Phase, Option<&'a Recovery>)> 
     Some((phase, facts.history.last.as_ref().filter(|last| last.record == *name)))
 }
 
-/// Whether the recovery that is under way is a switchover.
+/// Checks whether the running recovery is a switchover.
 fn hands_over(facts: &Facts<'_>) -> bool {
     facts.recovering.map_or(facts.history.switching, |record| record.cause.hands_over())
 }
 
-/// Where writing clients belong.
+/// Returns the server to which write traffic should be routed, if any.
 pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&ServerAddr>) -> Option<Writer> {
     let accepts = |addr: &ServerAddr| {
         let seen = snapshot.servers.get(addr).and_then(|state| state.answering());
         seen.map(|seen| seen.settings.writable())
     };
     match under_way(facts) {
-        // Nothing is touched before the owner's hooks agree.
+        // A pending recovery changes nothing until its hooks have agreed.
         Some((Phase::Pending, _)) | None => {}
-        // Clients write there until the new primary is ready for them, and again when it is given up.
+        // In a switchover, clients keep writing to the old primary until the new one is ready, and again if the
+        // switchover is aborted.
         Some((phase, record))
             if !phase.promoted() && hands_over(facts) && record.is_none_or(|record| record.new_primary.is_none()) =>
         {
@@ -46,7 +48,8 @@ pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&Se
         Some((phase, record)) => {
             let record = record?;
             let server = record.new_primary.clone()?;
-            // A Service that cannot be changed must not keep the others.
+            // The phase does not advance while a Service cannot be updated. That must not keep the other routes from
+            // pointing to a writable new primary.
             let promoted = phase.promoted() || record.timings.writable.is_some() && accepts(&server) == Some(true);
             return promoted.then_some(Writer { server, epoch: record.epoch, sure: true });
         }
@@ -56,13 +59,13 @@ pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&Se
     match accepts(&server) {
         Some(true) => Some(Writer { server, epoch: facts.epoch, sure: under_way(facts).is_none() }),
         Some(false) => None,
-        // Who does not answer Baton may answer them, unless somebody has taken its place.
+        // A primary that Baton cannot reach may still serve clients. Keep them there unless another server is writable.
         None if others().any(|addr| accepts(addr) == Some(true)) => None,
         None => Some(Writer { server, epoch: facts.epoch, sure: false }),
     }
 }
 
-/// The replicas that clients may read from; `None`: nobody can say yet.
+/// Returns the replicas to which read traffic may be routed, or `None` if that is not known yet.
 pub(super) fn readers(
     snapshot: &Snapshot,
     facts: &Facts<'_>,
@@ -89,7 +92,7 @@ mod tests {
         throttle::Past,
     };
 
-    /// Where clients belong while `record` is under way here, as `name` and whether it is sure.
+    /// Returns the host name of the write target and its `sure` flag, while this process executes `record`.
     fn of(cluster: &mut Cluster, record: Option<&Recovery>, history: &History) -> Option<(String, bool)> {
         let (snapshot, desired) = (cluster.look(), Desired::new(policy(), None, Epoch(7)));
         let facts = Facts {
@@ -121,7 +124,7 @@ mod tests {
         assert_eq!(of(&mut cluster, None, &none), is("p", true));
         cluster.fail("p", FailureKind::Silent);
         assert_eq!(of(&mut cluster, None, &none), is("p", false));
-        // Another operator has promoted it, and this one cannot read that.
+        // Another operator has promoted `r1`, and this operator cannot read that record.
         cluster.server("r1").observation.settings.read_only = false;
         cluster.server("r1").observation.settings.super_read_only = false;
         assert_eq!(of(&mut cluster, None, &none), None);
@@ -143,7 +146,7 @@ mod tests {
         assert_eq!(of(&mut cluster, Some(&record), &none), is("r1", true), "the Service cannot be changed");
     }
 
-    /// The target may have to catch up first, and a switchover that is given up must not cost clients their connections.
+    /// The target may have to catch up first, and an aborted switchover must not drop client connections.
     #[test]
     fn in_a_switchover_clients_stay_until_writes_stop() {
         let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());

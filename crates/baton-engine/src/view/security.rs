@@ -8,7 +8,7 @@ use baton_core::{
     status::Answer,
 };
 
-/// Addresses listed in one message.
+/// Maximum number of addresses listed in one message.
 const LISTED_MAX: usize = 8;
 
 const CA_NOT_USED: &str =
@@ -22,7 +22,7 @@ fn list(items: &[String]) -> String {
     }
 }
 
-/// The condition `TlsVerified`.
+/// Returns the condition `TlsVerified`.
 pub(super) fn tls_verified(snapshot: &Snapshot, policy: &Policy) -> Answer {
     let fallback = |addr: &ServerAddr| Some(format!("{addr} ({})", snapshot.last(addr)?.setup.tls_fallback.as_ref()?));
     let plaintext: Vec<_> = snapshot.servers.keys().filter_map(fallback).collect();
@@ -42,7 +42,7 @@ pub(super) fn tls_verified(snapshot: &Snapshot, policy: &Policy) -> Answer {
     }
 }
 
-/// The problem of a server whose source or replicas are outside `discovery.networks`.
+/// Returns the problem to report for a server whose source or replicas are outside `discovery.networks`.
 pub(super) fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> Option<String> {
     let outside: Vec<_> = discovery::outside_networks(snapshot, policy, addr).iter().map(ToString::to_string).collect();
     (!outside.is_empty()).then(|| {

@@ -1,4 +1,4 @@
-//! What is shown of a cluster, by examples.
+//! Tests of the status that is rendered for example clusters.
 
 use super::*;
 use crate::facts::{Desired, History};

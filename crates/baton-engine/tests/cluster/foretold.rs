@@ -1,4 +1,4 @@
-//! What is foretold of a death is what the task does when it comes: it begins a recovery, or does not.
+//! Tests that the what-if analysis correctly predicts whether the task starts a recovery when a server dies.
 
 use baton_core::{
     observation::FailureKind,
@@ -12,10 +12,10 @@ use baton_engine::{facts::History, foresee};
 
 use super::task::Task;
 
-/// What the owner wants other than usual.
+/// A change to the default policy.
 type Wish = fn(&mut Policy);
 
-/// `p` with `r1` and `r2`, and `r3` below `r2`.
+/// Returns a primary `p` with replicas `r1` and `r2`, and `r3` replicating from `r2`.
 fn servers() -> Cluster {
     let mut servers = Cluster::primary_and_replicas(2);
     servers.add("r3");
@@ -23,7 +23,7 @@ fn servers() -> Cluster {
     servers
 }
 
-/// What is foretold of the death of `dead`, and whether a recovery begins when it comes.
+/// Predicts the failure of `dead` and then causes it. Returns the prediction, and whether a recovery started.
 async fn dies(dead: &str, history: History, wish: Wish) -> (Prognosis, bool) {
     let mut task = Task::start_with(servers(), "p", history, |desired| wish(&mut desired.policy));
     task.look(3).await;
@@ -36,7 +36,7 @@ async fn dies(dead: &str, history: History, wish: Wish) -> (Prognosis, bool) {
     (foretold, task.begun() > 0)
 }
 
-/// A failover a moment ago that made `made` the primary.
+/// Returns a history with a failover that promoted `made` one second ago.
 fn after(made: &str) -> History {
     let past = Past {
         name: "shop-6".to_owned(),
@@ -62,7 +62,7 @@ async fn a_primary_is_replaced_if_that_was_foretold() {
         (History::default(), |policy| policy.maintenance.extend([addr("p")]), "Maintenance"),
         (History::default(), nobody, "NoCandidate"),
         (after("r1"), |_| {}, "Blocked"),
-        // Whoever was promoted and is gone is another failure.
+        // The death of the newly promoted primary is a new failure, so the cooldown does not apply.
         (after("p"), |_| {}, "Ready"),
     ];
     for (history, wish, reason) in cases {

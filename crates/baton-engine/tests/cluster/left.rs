@@ -1,5 +1,6 @@
-//! Receivers that are stopped while the primary is away, so that nobody tells whether it is dead: a recovery whose record was
-//! deleted had done it, and nobody else starts them; or somebody who had a reason.
+//! Tests of receivers that are stopped while the primary is unreachable, so that the replicas cannot show whether it is
+//! dead. Baton must restart them if a recovery whose record was deleted stopped them. It must leave them stopped if a
+//! user or another tool did.
 
 use std::sync::atomic::Ordering;
 
@@ -20,7 +21,7 @@ use super::task::{SURE_MS, Task};
 
 const REPLICAS: [&str; 2] = ["r1", "r2"];
 
-/// `p` hangs: its replicas are still connected, and hear nothing.
+/// Starts a cluster whose primary `p` hangs. Its replicas stay connected but receive no heartbeats.
 async fn hung() -> Task {
     let mut task = Task::start(Cluster::primary_and_replicas(REPLICAS.len()), "p", History::default());
     task.look(3).await;
@@ -35,7 +36,7 @@ fn stop_receivers(task: &mut Task) {
     }
 }
 
-/// Whose receivers are started, each time.
+/// Returns the target server of every action that started a receiver.
 fn started(task: &Task) -> Vec<ServerAddr> {
     let starts = task.acts().into_iter().filter(|(_, action, _)| *action == Action::StartReceiver);
     let mut started: Vec<_> = starts.map(|(server, ..)| server).collect();
@@ -43,7 +44,7 @@ fn started(task: &Task) -> Vec<ServerAddr> {
     started
 }
 
-/// A failover has stopped the receivers when its record is deleted; these are `left`.
+/// Deletes the record of a failover after it has stopped the receivers. `left` holds the remaining records.
 async fn deleted(left: History) -> Task {
     let mut task = hung().await;
     for _ in 0..40 {
@@ -54,7 +55,7 @@ async fn deleted(left: History) -> Task {
     }
     *task.world.records.lock().unwrap() = left;
     stop_receivers(&mut task);
-    // The next write of the record says that it is not this process' any more.
+    // The next write of the record fails, which shows that this process is no longer its executor.
     task.look(50).await;
     assert_eq!(task.begun(), 1, "{:?}", task.acts());
     task
@@ -69,7 +70,7 @@ async fn receivers_that_a_deleted_recovery_left_stopped_are_started_so_that_it_b
     assert!(task.begun() > 1, "{:?}", task.acts());
 }
 
-/// They would acknowledge for a primary that was replaced.
+/// Restarted receivers would send semi-sync ACKs to a primary that was replaced.
 #[tokio::test(start_paused = true)]
 async fn they_stay_stopped_when_another_recovery_was_begun_since() {
     let mut other = recovery(9, "other", &addr("p"));
@@ -78,7 +79,7 @@ async fn they_stay_stopped_when_another_recovery_was_begun_since() {
     assert!(started(&task).is_empty(), "{:?}", task.acts());
 }
 
-/// Another leader had chosen `r1`, which may be the primary by now. Nothing else calls for a failover.
+/// A previous leader had chosen `r1`, which may already be the primary. Nothing else in this test calls for a failover.
 #[tokio::test(start_paused = true)]
 async fn a_deleted_record_is_written_again_where_another_server_may_be_the_primary() {
     for (phase, again) in [(Phase::Fencing, false), (Phase::Promoting, true)] {
@@ -92,7 +93,8 @@ async fn a_deleted_record_is_written_again_where_another_server_may_be_the_prima
     }
 }
 
-/// Forgotten, the old primary would be taken for the primary again, and what was written to the other one be lost.
+/// If the recovery were forgotten, the old primary would be treated as the primary again, and writes to the new primary
+/// would be lost.
 #[tokio::test(start_paused = true)]
 async fn it_is_written_again_also_after_a_late_renewal_of_the_lease_or_while_a_watch_shows_it_with_a_job() {
     for (late_ms, held) in [(SURE_MS / 2, false), (0, true)] {
@@ -118,7 +120,7 @@ async fn it_is_written_again_also_after_a_late_renewal_of_the_lease_or_while_a_w
     }
 }
 
-/// A person or another tool, which fences the primary like that.
+/// A user or another tool may have stopped the receivers to fence the primary.
 #[tokio::test(start_paused = true)]
 async fn receivers_that_somebody_else_stopped_during_an_outage_stay_stopped() {
     let mut task = hung().await;
@@ -127,7 +129,7 @@ async fn receivers_that_somebody_else_stopped_during_an_outage_stay_stopped() {
     assert_eq!((task.begun(), task.acts()), (0, Vec::new()));
 }
 
-/// `p` was made the primary in place of `old`, and started anew before `a1` was led to it. It refuses writes.
+/// `p` replaced `old` as the primary, and restarted read-only before `a1` was pointed to it.
 #[tokio::test(start_paused = true)]
 async fn a_new_primary_that_closed_before_anybody_followed_it_is_followed_and_then_opened() {
     for (number, phase) in [(1, Phase::Succeeded), (9, Phase::Succeeded), (1, Phase::Completing)] {

@@ -1,5 +1,5 @@
-//! The task of one cluster over a fake world: who is held to be the primary after a change of leaders,
-//! and for how long anything may still be said to a server.
+//! Tests of a cluster's task against fake ports. They cover, among other things, which server counts as the primary
+//! after a leader change, and that no action outlasts leadership.
 #![allow(missing_docs, unreachable_pub, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 mod foretold;
@@ -32,7 +32,8 @@ use tokio::time::{Duration, Instant, sleep};
 
 use task::{SURE_MS, Task};
 
-/// `p` was replaced by `r1` in epoch 7; `r3` was away and still follows `p`, which is back and writable.
+/// Returns a cluster in which `r1` replaced `p` in epoch 7. `r3` was unreachable then and still replicates from `p`,
+/// which is back and writable.
 fn after_failover() -> (snapshot::Cluster, History) {
     let mut servers = snapshot::Cluster::default();
     for name in ["p", "r1", "r2", "r3"] {
@@ -67,7 +68,7 @@ async fn a_standby_learns_from_the_record_who_was_promoted() {
     task.history.send_replace(history);
     task.look(1).await;
     assert_eq!(task.primary(), Some(addr("r1")));
-    // A status that is written later and says the same changes nothing.
+    // A later status update that names the same primary changes nothing.
     task.desired.send_modify(|desired| desired.primary = Some(addr("r1")));
     task.look(1).await;
     assert_eq!((task.primary(), &task.watching.borrow().primary), (Some(addr("r1")), &Some(addr("r1"))));
@@ -95,7 +96,7 @@ async fn an_old_primary_is_fenced_also_when_the_new_one_has_another_address_by_n
     assert!(fenced, "{:?}", task.acts());
 }
 
-/// The primary dies and every replica loses it.
+/// Starts a cluster, kills its primary, and disconnects all replicas from it.
 async fn dead_primary() -> Task {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.semi_sync(1);
@@ -119,7 +120,7 @@ async fn nothing_is_asked_of_a_server_for_longer_than_leadership_is_sure() {
 async fn a_recovery_whose_record_somebody_else_carries_out_is_left() {
     let mut task = dead_primary().await;
     let saved = || task.world.saved.load(Ordering::Relaxed);
-    // The machine says that it is blocked, and learns that the record is not its own any more.
+    // The state machine tries to persist that it is blocked, and learns that this process is no longer the executor.
     for _ in 0..30 {
         if saved() > 0 {
             break;
@@ -134,7 +135,8 @@ async fn a_recovery_whose_record_somebody_else_carries_out_is_left() {
     assert_eq!(task.begun(), 1);
 }
 
-/// Other clusters have all turns. Once one is over it is this one's, and as no server answers not for long.
+/// Other clusters hold all recovery permits. This cluster gets the first one that is released, and releases it soon
+/// because no server responds to its actions.
 #[tokio::test(start_paused = true)]
 async fn a_recovery_begins_when_it_is_its_clusters_turn_and_makes_room_when_it_waits_for_servers() {
     let key = |number: usize| ClusterKey { namespace: "default".to_owned(), name: format!("other-{number}") };
@@ -159,7 +161,7 @@ async fn a_recovery_begins_when_it_is_its_clusters_turn_and_makes_room_when_it_w
     assert_eq!(task.begun(), 1, "it goes on");
 }
 
-/// `m` is dead, and `a` and `b` below it have lost it.
+/// Starts a cluster whose intermediate primary `m` is dead. Its replicas `a` and `b` have lost their connections.
 async fn dead_intermediate() -> Task {
     let mut servers = snapshot::Cluster::default();
     for name in ["p", "m", "a", "b"] {
@@ -246,7 +248,8 @@ fn request(candidate: Option<ServerAddr>, switchover: Option<Wish>) -> Request {
     }
 }
 
-/// `below` follows `p` through `r1`, and is told to follow `p` itself for what a person asks for.
+/// Submits a request with `ask`, and waits until it makes the task move the server `below` from `r1` to the primary
+/// `p`.
 async fn moved_for(ask: impl FnOnce(&mut History)) -> Task {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.add("below");
@@ -272,7 +275,7 @@ async fn moved_for_a_switchover() -> Task {
     moved_for(|history| history.requests = vec![request(Some(addr("below")), Some(wish(3000)))]).await
 }
 
-/// Three attempts to move the server take more than four seconds.
+/// The three attempts to move the server take more than four seconds.
 #[tokio::test(start_paused = true)]
 async fn a_switchover_waits_for_an_operation_that_is_half_done_as_long_as_it_may() {
     for (patience_ms, begins) in [(1000, false), (20_000, true)] {
@@ -314,7 +317,7 @@ async fn a_failover_does_not_wait_for_a_server_that_is_moved_for_a_switchover() 
     assert!(task.begun() > 0, "{:?}", task.acts());
 }
 
-/// Actions on the primary after a person forces its failover, when commits have hung there for so long.
+/// Returns the actions on the primary after a user forces a failover. Commits have been stalled for `hung` by then.
 async fn forced_after(hung: Duration) -> Vec<Action> {
     let mut task = Task::start(snapshot::Cluster::primary_and_replicas(2), "p", History::default());
     task.desired.send_modify(|desired| desired.policy.failover.stalled = Mode::DetectOnly);
@@ -336,7 +339,8 @@ async fn a_person_replaces_a_primary_whose_commits_hang_without_waiting_for_them
     assert!(hangs.first() == Some(&Action::Fence) && !hangs.contains(&Action::SetReadOnly), "{hangs:?}");
 }
 
-/// Whether a recovery begins when commits hang on `p`, which one for `analysis` made the primary a moment ago.
+/// Returns whether a recovery starts when commits stall on `p`. A recent failover with the cause `analysis` had
+/// promoted `p`.
 async fn begun_for_a_stall_after(analysis: &str) -> bool {
     let mut last = recovery(6, "a", &addr("x"));
     (last.phase, last.new_primary) = (Phase::Succeeded, Some(addr("p")));
@@ -364,8 +368,8 @@ async fn a_new_primary_whose_commits_hang_is_replaced_unless_that_was_why_it_is_
     assert!(!begun_for_a_stall_after("StalledPrimary").await);
 }
 
-/// Which servers are looked at when only `p` is named, which is dead: nobody who answers names the others, of which `r1` is
-/// the primary by now.
+/// Returns the servers that a new task probes when the spec lists only `p`, which is dead. No responding server reports
+/// the others, and `r1` is the current primary.
 async fn looked_at(follow: bool) -> Vec<ServerAddr> {
     let servers = snapshot::Cluster::primary_and_replicas(3);
     let task = Task::start_with(servers, "r1", History::default(), |desired| {

@@ -1,4 +1,4 @@
-//! Servers that are pods: made anew, they have another address.
+//! Tests of servers that run in pods, which get a new address when they are recreated.
 
 use std::sync::atomic::Ordering;
 
@@ -23,7 +23,7 @@ fn pod(name: &str) -> (ServerAddr, ServerFacts) {
     (addr(name), ServerFacts { pod: true, ..ServerFacts::default() })
 }
 
-/// The pod `was` is made anew at `now`, as it shows itself: one of a Deployment has another name then.
+/// Recreates the pod `was` at the address `now`. Its host name changes too, as for a pod of a Deployment.
 fn make_anew(task: &mut Task, was: &str, now: &str) {
     let mut same = task.servers.server(was).clone();
     same.failure = None;
@@ -35,14 +35,15 @@ fn make_anew(task: &mut Task, was: &str, now: &str) {
     });
 }
 
-/// Who is written down, by UUID too: `source` is the first server, and the `ackers` come after it.
+/// Returns a persisted semi-sync set with UUIDs. `source` gets the first UUID, and the replicas in `ackers` get the
+/// following ones.
 fn written(source: &str, ackers: &[&str]) -> Membership {
     let all = [source].into_iter().chain(ackers.iter().copied());
     let uuids = all.zip(1..).map(|(name, number)| (addr(name), uuid(number))).collect();
     Membership { source: addr(source), acks: 1, ackers: ackers.iter().map(|name| addr(name)).collect(), uuids }
 }
 
-/// The failover waits for replicas, none of which can be stopped.
+/// The failover is blocked, because none of the replicas' receivers can be stopped.
 #[tokio::test(start_paused = true)]
 async fn a_failover_that_waits_ends_when_the_primary_is_back_at_another_address() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
@@ -61,7 +62,7 @@ async fn a_failover_that_waits_ends_when_the_primary_is_back_at_another_address(
     assert_eq!(task.primary(), Some(addr("10.0.0.9")));
 }
 
-/// It is written down; whoever leads next has never seen it.
+/// The deleted pod is a persisted semi-sync replica that the new leader has never probed.
 #[tokio::test(start_paused = true)]
 async fn an_acker_whose_pod_is_gone_counts_until_the_primary_can_tell() {
     let gone = addr("10.0.0.9");
@@ -80,7 +81,7 @@ async fn an_acker_whose_pod_is_gone_counts_until_the_primary_can_tell() {
     assert!(!is_looked_at(&task));
 }
 
-/// The owner's own semi-sync: nobody is written down as an acker. The operator was replaced, too.
+/// The user manages semi-sync, so no set of semi-sync replicas is persisted. The operator was restarted too.
 #[tokio::test(start_paused = true)]
 async fn a_pod_that_died_with_the_primary_counts_for_a_new_leader() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
@@ -96,7 +97,7 @@ async fn a_pod_that_died_with_the_primary_counts_for_a_new_leader() {
     assert_eq!(task.begun(), 0, "{:?}", task.acts());
 }
 
-/// It was lost together with the primary, and is back before a failover can begin.
+/// The semi-sync replica fails together with the primary, and returns at a new address before a failover can start.
 #[tokio::test(start_paused = true)]
 async fn an_acker_that_is_made_anew_counts_once() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
@@ -115,7 +116,7 @@ async fn an_acker_that_is_made_anew_counts_once() {
     assert_eq!((&found.ackers, found.unknown_ackers), (&[addr("r1"), addr("10.0.0.9")].into(), 0), "{found:?}");
 }
 
-/// All pods were made anew, the operator's too, and refuse writes. Semi-sync is off.
+/// All pods were recreated, including the operator's. The servers are read-only, and semi-sync is off.
 #[tokio::test(start_paused = true)]
 async fn a_primary_that_is_made_anew_is_opened_once_its_new_address_is_written_down() {
     let wish = |desired: &mut Desired| {
@@ -136,7 +137,7 @@ async fn a_primary_that_is_made_anew_is_opened_once_its_new_address_is_written_d
     assert_eq!(task.begun(), 1, "{:?}", task.acts());
 }
 
-/// Pods with semi-sync. It is written down who may acknowledge.
+/// Starts a task for three pods with a persisted set of semi-sync replicas.
 fn start(servers: snapshot::Cluster, wish: impl FnOnce(&mut Desired)) -> Task {
     let task = Task::start_with(servers, "p", History::default(), |desired| {
         desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
@@ -148,7 +149,7 @@ fn start(servers: snapshot::Cluster, wish: impl FnOnce(&mut Desired)) -> Task {
     task
 }
 
-/// The pod `was`, which is away, is made anew at the address that `other` had until now.
+/// Recreates the unreachable pod `was` at the address that `other` had until now.
 fn take_place(task: &mut Task, was: &str, other: &str) {
     let same = Server { failure: None, ..task.servers.server(was).clone() };
     *task.servers.server(other) = same;
@@ -157,7 +158,7 @@ fn take_place(task: &mut Task, was: &str, other: &str) {
     });
 }
 
-/// It does not come back.
+/// The dead primary never returns.
 #[tokio::test(start_paused = true)]
 async fn a_dead_primary_is_replaced_also_when_an_acker_has_its_address() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
@@ -175,7 +176,7 @@ async fn a_dead_primary_is_replaced_also_when_an_acker_has_its_address() {
     assert!(asked(Action::StopReceiver) && !asked(Action::Fence), "{acts:?}");
 }
 
-/// While nobody tells what the primary has.
+/// The replicas swap addresses while the primary is down, so their GTID sets cannot be compared with the primary's.
 #[tokio::test(start_paused = true)]
 async fn ackers_that_have_each_others_address_by_now_have_lost_nothing() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
@@ -192,7 +193,8 @@ async fn ackers_that_have_each_others_address_by_now_have_lost_nothing() {
     assert!(picture.snapshot.servers.values().all(|state| state.forgot.is_none()), "{:?}", picture.snapshot);
 }
 
-/// It may alone have what it acknowledged. `seen`: this process has seen it.
+/// The missing replica may be the only one with transactions for which it sent ACKs. `seen` is whether this process has
+/// probed it.
 #[tokio::test(start_paused = true)]
 async fn an_acker_stays_written_down_when_another_one_has_its_address() {
     for seen in [true, false] {
@@ -211,12 +213,12 @@ async fn an_acker_stays_written_down_when_another_one_has_its_address() {
     }
 }
 
-/// All pods were made anew, the operator's too, and refuse writes.
+/// All pods were recreated, including the operator's, and the servers are read-only.
 #[tokio::test(start_paused = true)]
 async fn a_primary_is_opened_where_it_is_when_an_acker_has_its_address() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.server("p").observation.settings.read_only = true;
-    // It takes longer than the others.
+    // The primary takes longer to start than the replicas.
     servers.fail("p", FailureKind::Silent);
     let mut task = start(servers, |desired| {
         desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
@@ -230,7 +232,7 @@ async fn a_primary_is_opened_where_it_is_when_an_acker_has_its_address() {
     assert_eq!((task.begun(), task.primary()), (1, Some(addr("p"))), "{:?}", task.acts());
 }
 
-/// What is written down about semi-sync is older than the failover.
+/// The persisted semi-sync set predates the failover, so it still holds the UUID of the old primary.
 #[tokio::test(start_paused = true)]
 async fn a_primary_that_was_replaced_is_not_followed_to_its_new_address() {
     let mut servers = snapshot::Cluster::default();
@@ -248,7 +250,8 @@ async fn a_primary_that_was_replaced_is_not_followed_to_its_new_address() {
     assert_eq!(task.primary(), Some(addr("r1")));
 }
 
-/// The new primary's pod was made anew, and so was the operator's: nobody has seen it where the status and the failover have it.
+/// The pods of the new primary and of the operator were recreated. This process never probed the primary at the address
+/// in the status and the record.
 #[tokio::test(start_paused = true)]
 async fn a_primary_that_was_made_anew_before_anybody_looked_is_known_by_its_uuid() {
     let gone = addr("10.0.0.9");
@@ -267,7 +270,8 @@ async fn a_primary_that_was_made_anew_before_anybody_looked_is_known_by_its_uuid
     assert!(!task.watching.borrow().servers.contains_key(&gone));
 }
 
-/// Nobody follows the new primary yet, which was made anew, perhaps at the address that another one had until then.
+/// The new primary has no replicas yet, and its pod was recreated. In the second case it has the former address of
+/// another server.
 #[tokio::test(start_paused = true)]
 async fn replicas_are_led_to_a_new_primary_at_its_new_address() {
     let gone = addr("10.0.0.9");

@@ -1,4 +1,4 @@
-//! Repairs of replicas never stand in the way of a failover.
+//! Tests that replica repairs never delay a failover.
 
 use std::sync::atomic::Ordering;
 
@@ -11,7 +11,8 @@ use baton_engine::facts::History;
 
 use super::task::Task;
 
-/// The primary dies while the receiver of `r3` is stopped, and its repair hangs. With the rounds of looks until a failover began.
+/// Kills the primary while the receiver of `r3` is stopped and, if `repairs` is set, its repair hangs. Also returns the
+/// number of probe rounds until the failover started.
 async fn failing_over(repairs: bool) -> (Task, usize) {
     let mut servers = Cluster::primary_and_replicas(3);
     servers.server("r3").observation.channels[0].receiver = Receiver::Stopped;

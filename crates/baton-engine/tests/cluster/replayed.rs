@@ -1,4 +1,4 @@
-//! A watch that shows old versions of records again.
+//! Tests with a watch that replays old versions of records.
 
 use baton_core::{
     id::Epoch,
@@ -13,7 +13,7 @@ use tokio::time::{Duration, sleep};
 
 use super::task::Task;
 
-/// Else `r1` would count as the primary until it is looked at again, and its ackers would be written down.
+/// Otherwise `r1` would count as the primary until its next probe, and its semi-sync replicas would be persisted.
 #[tokio::test(start_paused = true)]
 async fn a_record_that_seems_unfinished_again_does_not_replace_a_newer_one() {
     let [older, newest] = [(8, "p", "r1"), (9, "r1", "p")].map(|(epoch, old, new)| {

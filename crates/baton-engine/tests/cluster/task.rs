@@ -1,4 +1,4 @@
-//! The task of one cluster over a fake world, in which nothing that is asked of a server is answered.
+//! Test harness that runs a cluster's task against fake ports. Every action on a server is recorded and then times out.
 
 use std::sync::{
     Arc, Mutex,
@@ -28,27 +28,27 @@ use tokio::{
     time::{Duration, Instant, sleep},
 };
 
-/// How long leadership is sure from any moment on, in milliseconds.
+/// Time for which leadership is guaranteed from any moment on, in milliseconds.
 pub const SURE_MS: u64 = 800;
 
 pub struct World {
     pub start: Instant,
-    /// For how long the process did not run.
+    /// Total time for which the process was paused, in milliseconds.
     pub skipped_ms: AtomicU64,
-    /// By how much the Lease is renewed late.
+    /// Delay of the Lease renewal, in milliseconds.
     pub late_ms: AtomicU64,
-    /// How long the next action hangs.
+    /// Time for which the next action hangs, in milliseconds.
     pub hangs_ms: AtomicU64,
     pub acts: Mutex<Vec<(ServerAddr, Action, u64)>>,
     pub begun: AtomicU64,
     pub saved: AtomicU64,
-    /// Records can be saved; else another executor has them.
+    /// Whether writes of records succeed. If not, they fail as if another executor had the record.
     pub saves: AtomicBool,
-    /// The records, as a fresh read shows them.
+    /// The records that a fresh read returns.
     pub records: Mutex<History>,
-    /// What another executor has left, and is claimed next.
+    /// Record of another executor that the next takeover returns.
     pub left: Mutex<Option<Recovery>>,
-    /// Who may acknowledge can be written down.
+    /// Whether persisting the set of semi-sync replicas succeeds.
     pub keeps: AtomicBool,
     pub members: Mutex<Option<Membership>>,
     pub turns: Turns,
@@ -121,7 +121,7 @@ impl Journal for World {
     }
 }
 
-/// A running task with what feeds it.
+/// A running cluster task with its input and output channels.
 pub struct Task {
     pub world: Arc<World>,
     pub servers: snapshot::Cluster,
@@ -138,7 +138,7 @@ impl Task {
         Self::start_with(servers, primary, history, |_| {})
     }
 
-    /// With other wishes than that all servers are named.
+    /// Starts a task whose spec lists all servers, after applying `wish` to that spec.
     pub fn start_with(
         servers: snapshot::Cluster,
         primary: &str,
@@ -178,7 +178,7 @@ impl Task {
         Self { world, servers, looks, history, desired, view, watching, asks }
     }
 
-    /// Looks at every server again and again.
+    /// Sends a probe result for every server, `rounds` times.
     pub async fn look(&mut self, rounds: u32) {
         for _ in 0..rounds {
             let snapshot = self.servers.look();
@@ -196,14 +196,14 @@ impl Task {
         }
     }
 
-    /// What the task knows now.
+    /// Requests a copy of the task's current state.
     pub async fn picture(&self) -> Arc<Picture> {
         let (ask, answer) = oneshot::channel();
         self.asks.send(ask).await.unwrap();
         answer.await.unwrap()
     }
 
-    /// How many recoveries have begun.
+    /// Returns the number of attempts to create a recovery record.
     pub fn begun(&self) -> u64 {
         self.world.begun.load(Ordering::Relaxed)
     }

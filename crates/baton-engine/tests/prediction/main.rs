@@ -1,5 +1,5 @@
-//! Whom `foresee` promises is whom the state machine promotes when the primary then dies, and nobody where it promises
-//! nobody.
+//! Property test of the what-if analysis (`foresee`). When the primary dies, the state machine must promote the
+//! predicted server, or no server if none was predicted.
 #![allow(
     missing_docs,
     unreachable_pub,
@@ -33,11 +33,11 @@ use proptest::prelude::*;
 
 use fleet::{Server, World, addr, policy};
 
-/// Transactions that the primary has written.
+/// Number of transactions that the primary has written.
 const WRITTEN: u64 = 20;
 
-/// A replica, which has applied all that it received: how much that is if its receiver is stopped, acker, rule, under
-/// maintenance.
+/// A replica that has applied everything it received. The fields are: the number of transactions received if its
+/// receiver is stopped, whether it is a semi-sync replica, its promotion rule, and whether it is under maintenance.
 type Shape = (Option<u64>, bool, PromotionRule, bool);
 
 fn shapes() -> impl Strategy<Value = Vec<Shape>> {
@@ -48,7 +48,7 @@ fn shapes() -> impl Strategy<Value = Vec<Shape>> {
     prop::collection::vec(shape, 1..5)
 }
 
-/// The world after the death, and what was seen right before it.
+/// Returns the fake servers after the primary's death, the snapshot taken just before it, and the policy.
 fn world(shapes: &[Shape], wait_count: u32) -> (World, Snapshot, Policy) {
     let mut policy = policy(shapes.len() + 1);
     let replica = |(index, shape): (usize, &Shape)| {
@@ -65,7 +65,7 @@ fn world(shapes: &[Shape], wait_count: u32) -> (World, Snapshot, Policy) {
         }
     }
     let mut world = World::new(shapes.iter().enumerate().map(replica).collect(), wait_count, WRITTEN);
-    // Who is preferred and behind gets what it lacks from another one.
+    // Let a preferred candidate that lags fetch its missing transactions from another replica.
     (world.open_book, world.sends) = (true, true);
     let clients = u32::try_from(world.attached(0).len()).unwrap();
     let mut before = Snapshot { at: world.now, primary: Some(addr(0)), ..Snapshot::default() };
@@ -77,7 +77,7 @@ fn world(shapes: &[Shape], wait_count: u32) -> (World, Snapshot, Policy) {
     (world, before, policy)
 }
 
-/// What would happen, and whether the cluster is said to be ready for it.
+/// Returns the prediction for the primary's death, and whether the status reports the cluster as ready for a failover.
 fn foretold(snapshot: Snapshot, policy: &Policy) -> (Prognosis, bool) {
     let history = History::default();
     let view = foresee::decided(policy, &history, (Epoch(6), None), snapshot.clone()).1.view;
@@ -94,7 +94,7 @@ proptest! {
         let (mut world, before, policy) = world(&shapes, wait_count);
         let (foretold, ready) = foretold(before, &policy);
         if !matches!(foretold.reason.as_str(), "Ready" | "Waits") {
-            // No recovery begins then: crates/baton-engine/tests/cluster/main.rs.
+            // No recovery starts in these cases. `crates/baton-engine/tests/cluster/foretold.rs` tests that.
             return Ok(());
         }
         let mut machine = world.machine(&policy);

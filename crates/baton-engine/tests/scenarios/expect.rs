@@ -1,4 +1,4 @@
-//! Compares what Baton says with what a scenario expects, and shows both where they differ.
+//! Compares Baton's analyses with a scenario's expectations, and prints both if they differ.
 
 use baton_core::{
     analysis::{Act, Analysis, Evidence, analyse},
@@ -13,13 +13,13 @@ use crate::{
     world,
 };
 
-/// The codes a scenario expects.
+/// Returns the analysis codes that a scenario expects.
 pub(crate) fn codes(scenario: &Scenario) -> Vec<String> {
     let lines = scenario.lines("expect").iter().filter(|line| !line.nested && line.text != "nothing");
     lines.map(|line| line.text.split_whitespace().next().unwrap().to_owned()).collect()
 }
 
-/// Plays the scenario and checks all it expects.
+/// Runs the scenario and checks all of its expectations.
 pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
     assert!(!scenario.lines("expect").is_empty(), "{}: expects not even \"nothing\"", scenario.title);
     let (snapshot, policy) = world::play(scenario);
@@ -27,7 +27,8 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
     failover(scenario, snapshot, &policy)
 }
 
-/// Whether a failover begins, or why none does and what is said against each server.
+/// Checks the `failover` section: whether a failover starts, the reason if it does not, and the verdict on each
+/// candidate.
 fn failover(scenario: &Scenario, snapshot: Snapshot, policy: &Policy) -> Result<(), String> {
     let [wanted, reasons @ ..] = scenario.lines("failover") else { return Ok(()) };
     let (_, decision) = decided(policy, &History::default(), (Epoch(1), None), snapshot);
@@ -44,7 +45,8 @@ fn failover(scenario: &Scenario, snapshot: Snapshot, policy: &Policy) -> Result<
     Err(format!("{}\n  the failover: {found}\n    {}", scenario.title, judged.join("\n    ")))
 }
 
-/// Codes, servers and acts must be the same in the same order; evidence must contain what is told.
+/// Checks the `expect` section. Codes, servers and actions must match in order, and the evidence must contain the
+/// expected text.
 fn analyses(scenario: &Scenario, found: &[Analysis]) -> Result<(), String> {
     let lines = scenario.lines("expect");
     let wanted: Vec<&Line> = lines.iter().filter(|line| !line.nested && line.text != "nothing").collect();

@@ -1,5 +1,5 @@
-//! Literate scenarios: every Markdown file of `crates/baton-engine/tests/scenarios` tells situations in prose and in the
-//! notation of its README, and what Baton must say about them. A code that no scenario covers fails.
+//! Runs the scenarios in the Markdown files of `crates/baton-engine/tests/scenarios`. Each describes a situation and
+//! the expected analyses, in the notation of that folder's README. A test fails if an analysis code has no scenario.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod expect;

@@ -1,34 +1,34 @@
-//! Reads scenarios out of Markdown: a heading, prose, and a fenced block of sections. A section is a
-//! word with a colon in the first column, with its words behind it or indented lines below it.
+//! Parser for scenarios in Markdown. A scenario consists of a heading, prose, and a fenced block of sections. A section
+//! starts with an unindented word and a colon. Its content follows on the same line or on indented lines.
 
 use std::collections::BTreeMap;
 
-/// Sections a scenario may have. A new kind of expectation is a new name here and a check in `expect`.
+/// The allowed section names. A new kind of expectation needs a name here and a check in `expect`.
 const SECTIONS: [&str; 6] = ["policy", "servers", "primary", "events", "expect", "failover"];
 
-/// One line of a section, without its indent.
+/// One line of a section, without its indentation.
 #[derive(Debug, Clone)]
 pub(crate) struct Line {
-    /// Indented further than the section's own lines: belongs to the line above.
+    /// Whether the line is indented further than the section's own lines, and so belongs to the line above.
     pub(crate) nested: bool,
     pub(crate) text: String,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Scenario {
-    /// File and heading.
+    /// File name and heading.
     pub(crate) title: String,
     sections: BTreeMap<String, Vec<Line>>,
 }
 
 impl Scenario {
-    /// The lines of a section; none when it is not there.
+    /// Returns the lines of a section, or none if the section is absent.
     pub(crate) fn lines(&self, section: &str) -> &[Line] {
         self.sections.get(section).map(Vec::as_slice).unwrap_or_default()
     }
 }
 
-/// All scenarios of a file.
+/// Parses all scenarios of a file.
 pub(crate) fn read(file: &str, text: &str) -> Vec<Scenario> {
     let mut found = Vec::new();
     let mut heading = String::new();

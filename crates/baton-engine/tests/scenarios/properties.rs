@@ -1,4 +1,4 @@
-//! What holds for every cluster: clusters in random states, looked at at random moments.
+//! Property tests of the failure analysis, on clusters in random states that are probed at random times.
 
 use baton_core::{
     analysis::{Act, analyse},
@@ -10,7 +10,7 @@ use proptest::prelude::*;
 
 const NAMES: [&str; 4] = ["p", "r1", "r2", "r3"];
 
-/// Something that happens between two looks.
+/// A change of the cluster, or a probe.
 #[derive(Debug, Clone)]
 enum Event {
     Fail(usize, FailureKind),
@@ -104,7 +104,7 @@ fn any_story() -> impl Strategy<Value = Vec<Event>> {
     prop::collection::vec(any_event(), 1..40)
 }
 
-/// A story that ends in the plain death of the primary, so that failovers are not rare.
+/// Generates events that end with a clear death of the primary, so that enough cases lead to a failover.
 fn any_death() -> impl Strategy<Value = Vec<Event>> {
     let end = [Event::Fail(0, FailureKind::Refused), Event::LookAll(100)];
     let lost = (1..NAMES.len()).map(|server| Event::Receiver(server, Receiver::Connecting, Some(2003)));
@@ -129,7 +129,8 @@ proptest! {
             let gone = matches!(state.reach(), Reach::Failing(failure) if !failure.kind.alive());
             prop_assert!(gone, "{:?}", state.reach());
             prop_assert!(state.mute_looks >= 2);
-            // Both its looks and a replica's are newer than any gap and any sign of life.
+            // The probes of the primary and of at least one replica are newer than any pause of the operator, and than
+            // the primary's last sign of life.
             prop_assert!(state.looked_at() >= Some(snapshot.watching_since));
             let since = state.mute_since.unwrap();
             let witness = |name: &&str| {
@@ -143,7 +144,7 @@ proptest! {
     #[test]
     fn a_replica_that_hears_prevents_a_failover(story in prop_oneof![any_story(), any_death()], who in 1..NAMES.len()) {
         let mut cluster = play(&story);
-        // Two looks in a row, the second with one heartbeat more.
+        // Probe the replica twice. The second probe shows one more heartbeat.
         let server = cluster.server(NAMES[who]);
         (server.looked_at, server.failure, server.hears) = (true, None, true);
         server.observation.channels[0].receiver = Receiver::Running;
@@ -180,7 +181,7 @@ proptest! {
     }
 }
 
-/// The properties above would hold for an analysis that never acts; this one would not.
+/// An analysis that never calls for a failover would satisfy the properties above. This test rules that out.
 #[test]
 fn plain_death_is_a_failover() {
     let mut cluster = Cluster::primary_and_replicas(3);

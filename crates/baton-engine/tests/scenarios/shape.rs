@@ -1,4 +1,5 @@
-//! The cluster's shape: who is the primary, who is on a ring, who is nobody's.
+//! Tests of topology detection: which server is the primary, which servers form a replication ring, and which are
+//! detached.
 
 use baton_core::{
     id::ServerAddr,
@@ -110,7 +111,7 @@ fn two_writable_roots_are_a_question_for_people() {
 
 #[test]
 fn the_recorded_primary_stays_while_an_old_one_returns_writable() {
-    // The new primary still has the stopped channel to the old one.
+    // The new primary still has its stopped channel to the old primary.
     let mut back = cluster(&["old", "new", "r"], &[("new", "old"), ("r", "new")]);
     back.snapshot.primary = Some(addr("new"));
     let new = back.server("new");
@@ -125,7 +126,7 @@ fn a_hand_over_by_others_is_followed_when_complete() {
     let mut moved = cluster(&["old", "new", "r"], &[("old", "new"), ("r", "new")]);
     moved.snapshot.primary = Some(addr("old"));
     assert_eq!(primary(&mut moved), Some("new".to_owned()));
-    // Not while the recorded one accepts writes itself, nor before it is connected.
+    // The recorded primary stays while it is not yet connected to the new one, or while it still accepts writes.
     moved.server("old").observation.channels[0].receiver = Receiver::Connecting;
     moved.follow("r", "old");
     assert_eq!(primary(&mut moved), Some("old".to_owned()));

@@ -1,4 +1,4 @@
-//! Plays a scenario: builds its servers, lets its events happen, and hands back what was seen.
+//! Runs a scenario: builds its servers, applies its events, and returns the resulting snapshot.
 
 use baton_core::{
     gtid::GtidSet,
@@ -15,7 +15,7 @@ use baton_core::{
 
 use crate::notation::Scenario;
 
-/// Plays the whole scenario.
+/// Runs the whole scenario, and returns the final snapshot and the policy.
 pub(crate) fn play(scenario: &Scenario) -> (Snapshot, Policy) {
     let mut cluster = Cluster::default();
     for line in scenario.lines("servers") {
@@ -119,7 +119,8 @@ fn yes(value: &str) -> bool {
     }
 }
 
-/// Sets one property of a server; `name@source` is the channel to that source, else all channels.
+/// Sets one property of a server. For a channel property, `name@source` selects the channel to that source, and a plain
+/// name selects all channels.
 fn set(cluster: &mut Cluster, name: &str, word: &str) {
     let (key, value) = word.split_once('=').unwrap();
     if key == "executed" || key == "received" {
