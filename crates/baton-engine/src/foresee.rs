@@ -1,4 +1,4 @@
-//! What-if analysis: predicts and describes what Baton would do if a given server died now. The prediction calls the
+//! Predicts and describes what Baton would do if a given server died now (what-if analysis). The prediction calls the
 //! real decision code, so this module has no failover rules of its own.
 
 use std::collections::BTreeSet;

@@ -1,5 +1,6 @@
-//! What an operator says to a server to perform an action: statement by statement, as crates/baton-mysql/src/execute
-//! does, so that a frozen process, a cut or a crash can come between any two of them.
+//! Simulated execution of actions on servers. Statements are sent one at a time, as in
+//! `crates/baton-mysql/src/execute`, so that a process freeze, a network partition or a crash can occur between any two
+//! of them.
 
 use std::sync::Arc;
 
@@ -27,14 +28,14 @@ use super::{
     statements::{Answer, Statement},
 };
 
-/// A connection to a server. When it goes, the server notices if it can be reached.
+/// An operator's connection to a server. Dropping it closes the session, unless the server is unreachable.
 #[derive(Debug)]
 pub struct Connection {
     sim: Arc<Sim>,
     operator: usize,
     server: usize,
     pub(super) id: u64,
-    /// Until when its claim lasts, as far as this process knows.
+    /// Expiry of the connection's promotion lock, on this process's clock.
     claim: Option<Mono>,
 }
 
@@ -49,17 +50,17 @@ impl Drop for Connection {
     }
 }
 
-/// The connections to one server.
+/// An operator's connections to one server.
 #[derive(Debug, Default)]
 pub struct Slot {
     ready: Option<Connection>,
     pub(super) writer: Option<Connection>,
 }
 
-/// Why an action came to nothing.
+/// Reason why an action failed.
 pub(super) enum Failed {
     Session(FailureKind),
-    /// On the connection for writing: the other one is still good.
+    /// The connection for writes failed. The main connection is still usable.
     Writer(FailureKind),
     Refused(u16, &'static str),
     Precondition(String),
@@ -114,7 +115,7 @@ impl Ports {
         let mut slot = self.within(until, slot.lock_owned()).await.ok_or(Failed::Session(FailureKind::Silent))?;
         let reused = slot.ready.is_some();
         match self.attempt(addr, action, &mut slot, begun, until).await {
-            // An idle connection may have ended unnoticed.
+            // Retry once, because an idle connection may have been closed unnoticed.
             Err(Failed::Session(FailureKind::Refused)) if reused && !needs_claim(action) => {
                 self.attempt(addr, action, &mut slot, begun, until).await
             }
@@ -163,7 +164,7 @@ impl Ports {
     ) -> Result<Connection, Failed> {
         let (operator, server) = (self.process.operator, index_of(addr));
         let there = !is_outside(addr) && self.sim.with(|state| state.fleet.servers[server].is_at(addr));
-        // Nobody answers at the address of a pod that is gone.
+        // The address of a deleted pod never responds.
         let answer = if there { self.say(server, 0, Statement::Connect(epoch), until) } else { oneshot::channel().1 };
         match self.answer(answer, until).await? {
             Answer::Session(id) => Ok(Connection { sim: Arc::clone(&self.sim), operator, server, id, claim: None }),
@@ -171,7 +172,7 @@ impl Ports {
         }
     }
 
-    /// Sends a statement that means nothing any more after `until`.
+    /// Sends a statement that the server rejects if it would start after `until`.
     pub(super) fn say(
         &self,
         server: usize,
@@ -188,7 +189,7 @@ impl Ports {
             Some(Ok(Answer::Gone)) => Err(Failed::Session(FailureKind::Refused)),
             Some(Ok(Answer::Refused(code, message))) => Err(Failed::Refused(code, message)),
             Some(Ok(answer)) => Ok(answer),
-            // No answer will come, which nobody knows before the time is over.
+            // No response will come, but the operator only learns that from the timeout.
             Some(Err(_)) => {
                 self.within(until, std::future::pending::<()>()).await;
                 Err(Failed::Session(FailureKind::Silent))
@@ -198,7 +199,7 @@ impl Ports {
     }
 }
 
-/// An action under way.
+/// State of a running action.
 pub(super) struct Work<'a> {
     pub(super) ports: &'a Ports,
     pub(super) addr: &'a ServerAddr,
@@ -244,7 +245,8 @@ impl Work<'_> {
                 self.all([replica, Statement::StopReceiver, Statement::StartReceiver]).await?;
             }
             Action::EmptyCommit => self.empty_commit().await?,
-            // The fleet's plugins are loaded, its timeouts do not end, and it has connections for all.
+            // Simulated servers always have the semi-sync plugins, an infinite semi-sync timeout and enough
+            // connections.
             Action::LosslessSemiSync { .. } | Action::LoadSemiSync | Action::AllowConnections { .. } => {}
             Action::SemiSyncReplica { on } => self.say(Statement::SemiSyncReplica(*on)).await?,
             Action::Claim { epoch, valid_ms } => self.claim(*epoch, *valid_ms).await?,
@@ -262,7 +264,7 @@ impl Work<'_> {
             }
             Action::Repoint { source, semi_sync } => self.repoint(source, *semi_sync, None).await?,
             Action::Join { source, has } => self.repoint(source, Some(true), Some(has)).await?,
-            // The fleet's settings are as they should be.
+            // Simulated servers always have the correct replication settings.
             Action::EnforceReplicationSettings { .. } => {}
             Action::StartReplication
             | Action::StopReplication
@@ -282,7 +284,8 @@ impl Work<'_> {
         self.until.since_ms(self.ports.now_here())
     }
 
-    /// A process that was frozen says nothing any more once its time is over.
+    /// Sends a statement and waits for the response. Nothing is sent after the action's deadline, even by a process
+    /// that was frozen.
     pub(super) async fn ask(&mut self, statement: Statement) -> Result<Answer, Failed> {
         if self.left_ms() == 0 {
             return Err(Failed::Session(FailureKind::Silent));
@@ -396,7 +399,7 @@ impl Work<'_> {
     }
 }
 
-/// Refuses when something is received and not applied.
+/// Fails if the channel has received transactions that are not applied yet.
 pub(super) fn drained(channel: &Channel, seen: &Observation) -> Result<(), Failed> {
     match channel.received.subtract(&seen.executed).count() {
         waiting if waiting == 0 || !holds(Rule::DrainBeforeRepoint) => Ok(()),

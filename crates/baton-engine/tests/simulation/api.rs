@@ -1,6 +1,8 @@
-//! The simulated API server: the records of one cluster, its status with the epoch, where clients are
-//! routed, and the Lease. What src/k8s/records does in a loop of reads and conditional writes is one
-//! step here, because its last write decides alone.
+//! The simulated API server. It holds one cluster's records, its status with the epoch, its client routing, and the
+//! Lease.
+//!
+//! A loop of reads and conditional writes in `src/k8s/records` is a single step here, because only its last write
+//! determines the outcome.
 
 use std::{
     cmp::Ordering,
@@ -21,27 +23,27 @@ use baton_core::{
 };
 use baton_engine::{facts::History, ports::JournalError};
 
-/// On what grounds a record is written.
+/// Precondition under which a record is written.
 #[derive(Debug, Clone)]
 pub enum Ground {
-    /// It is new, or was left before anything was done.
+    /// The record is new, or was abandoned before any server was changed.
     Begin,
-    /// It is ours.
+    /// The writer is already the record's executor.
     Own,
-    /// It was this executor's, which leads no more.
+    /// The writer takes the record over from this executor, a former leader.
     Over(String),
-    /// It was nobody's, or a Job's that is dead, in this version.
+    /// The writer takes over this exact version of a record that has no executor, or whose Job is dead.
     Taken(String),
-    /// It is left to its Job: ours.
+    /// The writer is the executor, and hands the record to its Job.
     Leave,
 }
 
-/// A record: created, and then perhaps with a status.
+/// A stored record. It is created first and gets its status in a separate write.
 #[derive(Debug, Clone)]
 pub struct Stored {
     pub created: u64,
     pub status: Option<Recovery>,
-    /// Of the status.
+    /// Version of the status, increased by every write.
     pub version: u64,
 }
 
@@ -53,7 +55,7 @@ pub struct Api {
     /// `status.primary`.
     pub primary: Option<ServerAddr>,
     pub route: Option<ServerAddr>,
-    /// `status.servers` that have a part in the cluster.
+    /// Entries of `status.servers` that have a role in the cluster.
     pub known: BTreeSet<ServerAddr>,
     /// `status.semiSync`.
     pub members: Option<Membership>,
@@ -61,25 +63,25 @@ pub struct Api {
     pub workload: Option<Recorded>,
     lease: Option<Lease>,
     version: u64,
-    /// Writes apart from the Lease.
+    /// Number of writes, not counting those of the Lease.
     pub writes: u64,
-    /// Every epoch that was won, in order.
+    /// All epochs that were won, in order.
     pub won: Vec<Epoch>,
-    /// Failovers and switchovers that people asked for, oldest first.
+    /// Failovers and switchovers that users requested, oldest first.
     requests: Vec<Request>,
-    /// Jobs that were created.
+    /// Record names for which a Job was created.
     pub jobs: BTreeSet<String>,
-    /// When a person deleted the record of a recovery under way, and how far that was.
+    /// Time at which a user deleted the record of a running recovery, and its last state.
     pub deleted: Option<(u64, Recovery)>,
 }
 
-/// Whether an executor is a Job.
+/// Checks whether an executor identity belongs to a Job.
 pub fn is_job(executor: &str) -> bool {
     executor.starts_with("job-")
 }
 
 impl Stored {
-    /// Why the leader is not to go on with it.
+    /// Returns the record's reservation for a Job, which keeps the leader from resuming it.
     pub fn hold(&self) -> Option<Hold> {
         let status = self.status.as_ref()?;
         status.job.as_ref().filter(|job| job.problem.is_empty())?;
@@ -115,7 +117,7 @@ impl Api {
         }
     }
 
-    /// Writes down who may acknowledge, where `from` is written.
+    /// Updates the persisted set of semi-sync replicas from `from` to `to` by compare-and-swap. Idempotent.
     pub fn write_members(&mut self, from: Option<&Membership>, to: Membership) -> Result<(), JournalError> {
         if self.members.as_ref() != Some(&to) {
             if self.members.as_ref() != from {
@@ -127,10 +129,10 @@ impl Api {
         Ok(())
     }
 
-    /// A person asks for a failover, or a switchover.
+    /// Creates a user's request for a failover or a switchover.
     pub fn ask(&mut self, candidate: Option<ServerAddr>, switchover: Option<Wish>) {
         self.writes += 1;
-        // Nobody was asked by this name before.
+        // The write counter makes the name unique.
         let number = self.writes;
         self.requests.push(Request {
             requested_by: String::new(),
@@ -146,7 +148,7 @@ impl Api {
         });
     }
 
-    /// Whether a request is to be answered.
+    /// Checks whether any request is waiting for an answer.
     pub fn asked(&self) -> bool {
         self.requests.iter().any(|request| !self.begun(request))
     }
@@ -159,13 +161,13 @@ impl Api {
         }
     }
 
-    /// Writes why a request is refused.
+    /// Marks a request as refused, which removes it from the open requests.
     pub fn refuse(&mut self, name: &str) {
         self.writes += 1;
         self.requests.retain(|request| request.record != name);
     }
 
-    /// Writes what the checks of a switchover came to; only one that is begun then stays.
+    /// Stores the check results of a switchover. The request stays open only if it will start or is waiting.
     pub fn checked(&mut self, asked: &Request, checked: &Checked) {
         self.writes += 1;
         let begins = checked.servers().is_some() && asked.switchover.is_some_and(|wish| !wish.dry_run);
@@ -173,13 +175,13 @@ impl Api {
         self.requests.retain(|request| request.uid != asked.uid || goes_on);
     }
 
-    /// Creates a record, or finds it there.
+    /// Creates a record, unless it already exists.
     pub fn create(&mut self, name: &str, now: u64) {
         self.writes += 1;
         self.records.entry(name.to_owned()).or_insert(Stored { created: now, status: None, version: 0 });
     }
 
-    /// Whether `name` may begin, or has begun, the epoch.
+    /// Returns true if the record `name` may win `epoch`, false if it already has, and an error if the epoch is taken.
     pub fn may_win(&self, name: &str, epoch: Epoch) -> Result<bool, JournalError> {
         match self.epoch.cmp(&epoch) {
             _ if !holds(Rule::EpochSwap) => Ok(true),
@@ -190,7 +192,7 @@ impl Api {
         }
     }
 
-    /// Whether the epoch is still the one in which an intermediate primary was lost.
+    /// Checks that the epoch is still the one in which an intermediate primary failed.
     pub fn still(&self, epoch: Epoch) -> Result<(), JournalError> {
         let lost = || JournalError::Lost(format!("epoch {} has begun", self.epoch));
         (self.epoch == epoch).then_some(()).ok_or_else(lost)
@@ -245,7 +247,7 @@ impl Api {
         Ok(())
     }
 
-    /// A Job renews its claim.
+    /// Renews a Job's executor lease.
     pub fn renew(&mut self, name: &str, executor: &str) -> Result<(), JournalError> {
         let stored = self.records.get_mut(name);
         let ours = |stored: &&mut Stored| stored.status.as_ref().is_some_and(|status| status.executor == executor);
@@ -255,7 +257,7 @@ impl Api {
         Ok(())
     }
 
-    /// Whether a record was left by who executed it, or was claimed since.
+    /// Checks whether a record was handed to its Job, whether or not the Job has taken it yet.
     pub fn is_left(&self, name: &str) -> bool {
         self.read(name).is_some_and(|status| status.executor.is_empty() || is_job(&status.executor))
     }
@@ -269,21 +271,22 @@ impl Api {
         self.route = target.cloned();
     }
 
-    /// The newest record that is not finished.
+    /// Returns the newest unfinished record.
     pub fn unfinished(&self) -> Option<&Recovery> {
         self.newest_first().into_iter().filter_map(|(_, stored)| stored.status.as_ref()).find(|it| !it.phase.finished())
     }
 
-    /// Servers that a process which begins knows from the status: those with a part in the cluster, and the one that the
-    /// newest failover replaced.
+    /// Returns the servers that a starting process learns from the API server: those with a role in the cluster, and
+    /// the one that the last failover replaced.
     pub fn remembered(&self) -> BTreeSet<ServerAddr> {
-        // One that was written again may have other addresses by now.
+        // Ignore the deleted copy of a record that was recreated, because the new record may have other addresses.
         let deleted = self.deleted.as_ref().map(|(_, record)| record).filter(|it| self.read(&it.record).is_none());
         let last = self.newest().into_iter().chain(deleted).max_by_key(|record| record.epoch);
         self.known.iter().cloned().chain(last.map(|last| last.old_primary.clone())).collect()
     }
 
-    /// A person deletes the record of the recovery under way. Where it was asked for by that, nobody asks any more.
+    /// Deletes the record of the running recovery, as a user would. If the record was itself a request, the request
+    /// disappears too.
     pub fn delete(&mut self, now: u64) {
         let Some(record) = self.unfinished().cloned() else { return };
         self.writes += 1;
@@ -303,7 +306,7 @@ impl Api {
         all
     }
 
-    /// What a watch shows of the records.
+    /// Returns the records as a watch delivers them.
     pub fn history(&self, now: u64) -> History {
         let requests = self.requests.iter().filter(|request| !self.begun(request)).cloned().collect();
         let mut history = History { requests, ..History::default() };
@@ -330,7 +333,7 @@ impl Api {
         history
     }
 
-    /// The records of intermediate primaries.
+    /// Adds the relocation records to `history`.
     fn relocations(&self, now: u64, history: &mut History) {
         let of_intermediate = |status: &&Recovery| status.part == Part::IntermediatePrimary;
         for stored in self.records.values() {
@@ -349,7 +352,7 @@ impl Api {
         }
     }
 
-    /// Another number after every write.
+    /// Returns a counter that changes with every write, including writes of the Lease.
     pub fn changes(&self) -> u64 {
         self.writes + self.version
     }
@@ -358,7 +361,7 @@ impl Api {
         Input::Observed(self.lease.clone())
     }
 
-    /// Creates the Lease, or updates it if it still is `over`.
+    /// Creates the Lease, or updates it if its version is still `over`.
     pub fn take_lease(&mut self, over: Option<&Version>, claim: &Claim) -> Input {
         let found = self.lease.as_ref().map(|lease| &lease.version);
         if found != over {
@@ -377,7 +380,7 @@ impl Api {
     }
 }
 
-/// Given up in order by whoever led before: free at once.
+/// Returns a Lease that the previous leader released, so that it can be acquired immediately.
 fn released() -> Lease {
     let version = Version { uid: "1".to_owned(), resource: "0".to_owned() };
     Lease { version, holder: None, duration_s: Some(1), transitions: None }

@@ -1,6 +1,7 @@
-//! What changes around a failover: pods that are made anew at another address, a record that a person deletes, a server
-//! under maintenance, operators that all start anew; or, in other seeds, a primary whose disk stalls. In every second run
-//! nothing else goes wrong, and all has to end well.
+//! Changes around a failover: pods are recreated at another address, a user deletes a record, a server is under
+//! maintenance, or all operators restart. In another range of seeds, the primary's disk stalls.
+//!
+//! About half of these runs have no other random faults, and must end with a healthy cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,18 +21,18 @@ use super::{
     sim::State,
 };
 
-/// A server has so many addresses at most; what starts again after that is the container alone.
+/// Maximum number of addresses that one server gets. After that, only its container restarts.
 const LIVES: usize = 3;
-/// Who executes a recovery learns within this time that its record was deleted, in milliseconds.
+/// Time within which an executor learns that its record was deleted, in milliseconds.
 const LEARNS_MS: u64 = 15_000;
 
-/// The same until it has written the record again, if it cannot be left.
+/// Time within which an executor recreates a deleted record whose recovery cannot be abandoned, in milliseconds.
 const ALONE_MS: u64 = 3000;
 
-/// How long a disk stalls, in milliseconds. A primary is replaced after 6 to 8 s.
+/// Possible durations of a disk stall, in milliseconds. A stalled primary is replaced after 6 to 8 s.
 const STALLS_MS: [u64; 6] = [500, 3000, 6500, 7500, 9000, 12_000];
 
-/// How the primary is lost where nothing else goes wrong.
+/// Possible failures of the primary in a run without other random faults.
 const LOSSES: [Kind; 5] = [
     Kind::Kill(Target::Primary),
     Kind::Kill(Target::Primary),
@@ -42,17 +43,17 @@ const LOSSES: [Kind; 5] = [
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Changes {
-    /// The seed is one of those with changes.
+    /// Whether the seed is in a range that has these changes.
     drawn: bool,
-    /// Nothing else goes wrong.
+    /// Whether the run has no other random faults.
     pub calm: bool,
-    /// Servers are pods.
+    /// Whether the servers run in pods.
     pods: bool,
-    /// The server under maintenance.
+    /// Index of the server under maintenance.
     resting: Option<usize>,
-    /// That ends with the faults.
+    /// Whether the maintenance ends when the faults are healed.
     rest_ends: bool,
-    /// A person stopped it for that.
+    /// Whether a user has stopped replication on the server under maintenance.
     stopped: bool,
 }
 
@@ -77,10 +78,11 @@ impl Changes {
         if random.chance(50) {
             let replicas = fleet.servers[1..].iter().filter(|server| !server.hidden).map(|server| server.index);
             changes.resting = Some(random.pick(&replicas.collect::<Vec<_>>()));
-            // Others may be too few to acknowledge.
+            // A run that must end healthy ends the maintenance, because the other replicas may be too few for
+            // semi-sync.
             changes.rest_ends = changes.calm || random.chance(50);
             if random.chance(60) {
-                // Everybody has seen that before anything else happens.
+                // Stop the replica early, so that all operators see it before the first fault.
                 let when = When::At(600 + random.below(600));
                 plan.push(Fault { when, kind: Kind::StopReplica, for_ms: 0 });
             }
@@ -88,7 +90,8 @@ impl Changes {
         changes
     }
 
-    /// The primary's disk stalls; where more goes wrong, perhaps once more, or that of the server that takes over.
+    /// Plans a stall of the primary's disk. A run with other faults may get a second stall, on the primary or on the
+    /// chosen server.
     pub fn stall(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) -> Self {
         let changes = Self { drawn: true, calm: random.chance(50), ..Self::default() };
         let mut stalls = vec![(When::At(WARM_MS + random.below(2000)), Target::Primary)];
@@ -104,13 +107,13 @@ impl Changes {
         changes
     }
 
-    /// How many addresses a server may come to have.
+    /// Returns the number of addresses that one server may get.
     pub fn lives(&self) -> usize {
         if self.pods { LIVES } else { 1 }
     }
 }
 
-/// Before, during or after a recovery.
+/// Picks a random trigger before, during or after a recovery.
 fn moment(random: &mut Random) -> When {
     match random.below(10) {
         0..4 => When::Statement(random.between(1, 50)),
@@ -119,7 +122,7 @@ fn moment(random: &mut Random) -> When {
     }
 }
 
-/// Only switchovers are left of what was drawn before, and nothing that needs a person in the end.
+/// Removes all planned faults except switchovers, and all settings that could leave the cluster waiting for a user.
 fn calm(fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
     by_the_book(fleet);
     fleet.servers.iter_mut().for_each(|server| server.hidden = false);
@@ -131,10 +134,10 @@ fn calm(fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
     }
 }
 
-/// What the owner says of the servers, as far as that changes.
+/// The parts of the spec that change during a run.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Wishes {
-    /// The pods that have an address; `None`: servers are named.
+    /// The pods that have an address, or `None` if the spec lists servers by address.
     pods: Option<BTreeMap<ServerAddr, ServerFacts>>,
     maintenance: BTreeSet<ServerAddr>,
 }
@@ -153,7 +156,7 @@ impl Server {
         addr_of(self.index, self.life)
     }
 
-    /// Whether what is sent to this address arrives at its host.
+    /// Checks whether traffic to this address reaches this server.
     pub fn is_at(&self, addr: &ServerAddr) -> bool {
         self.addressed && self.life == life_of(addr)
     }
@@ -165,7 +168,7 @@ impl State {
         let pod = |server: &Server| (server.addr(), ServerFacts { pod: true, ..ServerFacts::default() });
         Wishes {
             pods: self.changes.pods.then(|| named.map(pod).collect()),
-            // It names an address, as the owner does.
+            // Maintenance is specified by address, as in a real spec.
             maintenance: self.resting().map(|server| addr_of(server, 0)).into_iter().collect(),
         }
     }
@@ -174,24 +177,24 @@ impl State {
         self.changes.resting.filter(|_| !(self.healed && self.changes.rest_ends))
     }
 
-    /// Whether a server was under maintenance at any time.
+    /// Checks whether a server was under maintenance at any time in this run.
     pub fn has_rested(&self, server: usize) -> bool {
         self.changes.resting == Some(server)
     }
 
-    /// Whether a server is under maintenance: a pod that is made anew is not any more.
+    /// Checks whether a server is under maintenance. A pod that was recreated at another address no longer is.
     pub fn rests(&self, server: usize) -> bool {
         self.resting() == Some(server) && self.fleet.servers[server].life == 0
     }
 
-    /// Whom clients reach where they are sent.
+    /// Returns the server that clients reach at the routed address.
     pub fn routed(&self) -> Option<usize> {
         let addr = self.api.route.as_ref()?;
         Some(index_of(addr)).filter(|server| self.fleet.servers[*server].is_at(addr))
     }
 
-    /// A process dies. Of a pod that is deleted the next one has another address: at once, or when it starts, and until
-    /// then none or the old one.
+    /// Kills a server's process, and sometimes deletes its pod. The replacement pod gets a new address, either
+    /// immediately or when it starts. Until then the server has its old address or none.
     pub fn kill(&mut self, server: usize) {
         let lived = self.fleet.servers[server].power != Power::Dead;
         self.fleet.kill(server);
@@ -210,37 +213,40 @@ impl State {
     pub fn delete_record(&mut self) {
         self.api.delete(self.fleet.now);
         if let Some((_, record)) = &self.api.deleted {
-            // One of that name may be begun again, by anybody.
+            // Any executor may now start a recovery with the same name again.
             self.faults.recoveries.remove(&record.record);
         }
     }
 
-    /// The recovery under way, or the one whose record was deleted a moment ago: who executes it may not know yet.
+    /// Returns the running recovery, or one whose record was just deleted, because its executor may not know that yet.
     pub fn under_way(&self) -> Option<&Recovery> {
         let deleted = self.api.deleted.as_ref().filter(|(at, _)| self.fleet.now < at + LEARNS_MS);
         self.api.unfinished().or(deleted.map(|(_, record)| record))
     }
 
-    /// Whether only who executes a recovery knows of it: its record was deleted a moment ago. Operators do not die then: nobody would
-    /// know who is the primary, nor whom it replaced (docs/safety.md, "Known limits").
+    /// Checks whether only its executor knows of a recovery, because the record was just deleted.
+    ///
+    /// The simulation does not kill all operators at such a time. No process would know which server is the primary or
+    /// which one it replaced (`docs/safety.md`, "Known limits").
     pub fn known_to_one(&self) -> bool {
         let deleted = self.api.deleted.as_ref();
         self.is_record_gone() && deleted.is_some_and(|(at, _)| self.fleet.now < at + ALONE_MS)
     }
 
-    /// Whether a record was deleted and nobody has written it again.
+    /// Checks whether a record was deleted and has not been recreated.
     pub fn is_record_gone(&self) -> bool {
         self.api.deleted.as_ref().is_some_and(|(_, record)| self.api.read(&record.record).is_none())
     }
 
-    /// Whom a recovery let clients into whose record was deleted, unless a newer one than `newest` is known.
+    /// Returns the server that a recovery with a deleted record made writable, if that recovery's epoch is higher than
+    /// `newest`.
     pub fn opened_unrecorded(&self, newest: Epoch) -> Option<usize> {
         let (_, record) = self.api.deleted.as_ref().filter(|(_, record)| record.epoch > newest)?;
         let opened = self.fleet.servers.iter().filter(|server| server.opened > 0 && server.reign == record.epoch);
         opened.max_by_key(|server| server.opened).map(|server| server.index)
     }
 
-    /// A person stops the replica that is under maintenance.
+    /// Stops replication on the replica under maintenance, as a user would.
     pub fn stop_replica(&mut self) {
         if let Some(server) = self.resting().filter(|server| self.fleet.servers[*server].runs()) {
             self.fleet.stop_replication(server);
@@ -248,7 +254,8 @@ impl State {
         }
     }
 
-    /// What a person stopped under maintenance stays so, unless the next primary can commit nothing without it.
+    /// Checks that Baton does not start a replica that a user stopped for maintenance, unless the new primary may need
+    /// its semi-sync ACKs to commit.
     pub fn judge_start(&mut self, server: usize) {
         let needed = self.under_way().is_some_and(|record| record.wait_count > 0);
         if self.changes.stopped && self.rests(server) {
@@ -259,8 +266,8 @@ impl State {
         }
     }
 
-    /// A replica that was led to a pod, and did not reach it before that was made anew, shows nobody who it was: a person leads it there
-    /// (docs/safety.md, "Known limits").
+    /// Repoints replicas whose source pod was recreated before they first connected, as a user would. Such a replica
+    /// reports no source UUID, so Baton cannot identify its source (`docs/safety.md`, "Known limits").
     pub fn lead_lost_replicas(&mut self) {
         let lives: Vec<_> = self.fleet.servers.iter().map(|server| server.life).collect();
         for channel in self.fleet.servers.iter_mut().filter_map(|server| server.channel.as_mut()) {
@@ -268,7 +275,8 @@ impl State {
         }
     }
 
-    /// Maintenance ends, and whoever stopped the replica looks after it, as after one that came back without replicating.
+    /// Ends the maintenance. The user then restarts the stopped replica, like one that booted without starting
+    /// replication.
     pub fn end_maintenance(&mut self) {
         if let Some(server) = self.changes.resting.filter(|_| self.changes.rest_ends && self.changes.stopped) {
             self.changes.stopped = false;
@@ -276,7 +284,8 @@ impl State {
         }
     }
 
-    /// The replicas that a person looks after: those of the primary, and with changes those below them, too.
+    /// Returns the replicas that the simulated user restarts: the primary's direct replicas and, in seeds with changes,
+    /// all replicas below them.
     pub fn looked_after(&self, primary: usize) -> Vec<usize> {
         let mut found = self.fleet.replicas_of(primary);
         let mut next = 0;
@@ -289,15 +298,17 @@ impl State {
         found
     }
 
-    /// Whether nothing excuses that nobody can write in the end. With changes that is what others have alone: a closed
-    /// primary is not opened then (docs/safety.md, "Known limits"), and an open one may have too few left to acknowledge.
+    /// Checks whether the run must end with a writable primary.
+    ///
+    /// In seeds with changes, errant transactions are a valid excuse. Baton then does not make a read-only primary
+    /// writable (`docs/safety.md`, "Known limits"), and a writable primary may have too few semi-sync replicas left.
     pub fn has_to_end_well(&self) -> bool {
         let primary = &self.fleet.servers[self.primary()];
         let (has, all) = (primary.log(), &self.fleet.servers);
         let clean = all.iter().filter(|server| has.contains(&server.log())).count();
         let stays_closed = !primary.open() && clean < all.len();
         let alone = clean <= primary.wait_count as usize;
-        // Nobody leads replicas to the new primary of a failover that nobody remembers.
+        // If a failover's record is gone for good, Baton does not repoint replicas to its new primary.
         self.ends_well && !(self.changes.drawn && (stays_closed || alone || self.is_record_gone()))
     }
 }

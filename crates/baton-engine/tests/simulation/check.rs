@@ -1,4 +1,4 @@
-//! The invariants of docs/safety.md: what holds after every event, and what holds in the end.
+//! Checks of the invariants in `docs/safety.md`. Some run after every event, and others at the end of a run.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use super::{
     sim::State,
 };
 
-/// After every event.
+/// Checks the invariants that must hold after every event.
 pub fn always(state: &mut State) {
     if state.fleet.broken.is_some() {
         return;
@@ -34,7 +34,7 @@ pub fn always(state: &mut State) {
     }
 }
 
-/// I11: each of these records says why it ended as it did.
+/// Checks that each record selected by `of` explains its outcome (I11).
 fn records_say_why(state: &mut State, of: fn(&Recovery) -> bool) {
     let silent = |record: &&Recovery| {
         let given_up = matches!(record.phase, Phase::Failed | Phase::Refused) && record.message.is_empty();
@@ -49,8 +49,9 @@ fn records_say_why(state: &mut State, of: fn(&Recovery) -> bool) {
     }
 }
 
-/// Whether commits wait for somebody whom Baton knows. Who forces a failover of a primary that the operator never saw
-/// vouches that nobody else acknowledges for it (docs/safety.md, "Known limits").
+/// Returns whether the semi-sync guarantees still apply. They end if a user forces a failover of a primary that the
+/// operator never saw and that has an unknown semi-sync replica. By forcing it, the user confirms that no such replica
+/// exists (`docs/safety.md`, "Known limits").
 fn waits(state: &State) -> bool {
     let vouched = |record: &Recovery| {
         record.cause.is_forced() && record.wait_count > 0 && !record.lossless && record.phase.promoted()
@@ -60,8 +61,8 @@ fn waits(state: &State) -> bool {
     state.fleet.semi_sync && !(hidden && records.any(vouched))
 }
 
-/// I3: two servers cannot acknowledge at the same time. Without semi-sync nobody can keep a primary that
-/// is out of reach from it.
+/// Checks that no two servers can confirm commits at the same time (I3). This requires semi-sync, because nothing else
+/// can stop an unreachable primary from confirming commits.
 fn one_acknowledges(state: &mut State) {
     let fleet = &state.fleet;
     let open = fleet.servers.iter().filter(|server| server.runs() && server.open());
@@ -74,8 +75,10 @@ fn one_acknowledges(state: &mut State) {
     }
 }
 
-/// I1, I4: whom clients are sent to has all that was acknowledged, and all that was read. That changes when they are
-/// sent elsewhere, when it is opened, and with every acknowledgement, whoever gives it.
+/// Checks that the routed primary has every confirmed commit (I1) and every transaction that a client has read (I4).
+///
+/// The check is repeated when the route changes, when that server is made writable, and when any server confirms a
+/// commit.
 fn routed_has_everything(state: &mut State) {
     let Some(routed) = state.routed().filter(|routed| *routed == state.primary()) else { return };
     let checked = Some((routed, state.fleet.servers[routed].opened, state.fleet.count_told));
@@ -93,7 +96,7 @@ fn routed_has_everything(state: &mut State) {
     }
 }
 
-/// I9: clients are sent to the first primary or to one that Baton let them into.
+/// Checks that clients are routed only to the initial primary or to a server that Baton made writable (I9).
 fn routed_was_opened(state: &mut State) {
     let routed = state.api.route.as_ref().map(index_of).filter(|routed| *routed > 0);
     if let Some(routed) = routed.filter(|routed| state.fleet.servers[*routed].opened == 0) {
@@ -101,7 +104,7 @@ fn routed_was_opened(state: &mut State) {
     }
 }
 
-/// I8.
+/// Checks that epochs are strictly increasing (I8).
 fn epochs_grow(state: &mut State) {
     let grows = state.api.won.is_sorted_by(|before, after| before < after);
     if !grows {
@@ -110,13 +113,13 @@ fn epochs_grow(state: &mut State) {
     }
 }
 
-/// What the leader shows.
+/// Returns the status that the leader reports, or `None` unless there is exactly one leader.
 pub fn shown(state: &State) -> Option<&ClusterView> {
     let mut leaders = state.seats.iter().filter(|seat| seat.leads);
     leaders.next().filter(|_| leaders.next().is_none()).and_then(|seat| seat.view.as_ref())
 }
 
-/// I6: clients are routed to a primary that acknowledges what they write.
+/// Returns the routed primary if it has confirmed a write after `since` and no recovery is running (I6).
 pub fn writable(state: &State, since: u64) -> Option<usize> {
     let routed = state.routed()?;
     let server = &state.fleet.servers[routed];
@@ -125,7 +128,7 @@ pub fn writable(state: &State, since: u64) -> Option<usize> {
     (server.runs() && server.open() && told && rests).then_some(routed)
 }
 
-/// I6: why it is not writable, as people are told.
+/// Returns the reason that the status gives for the cluster not being writable (I6).
 pub fn why_not(state: &State) -> Option<String> {
     let view = shown(state)?;
     let locked = view.analyses.iter().find(|analysis| analysis.code.starts_with("LockedSemiSync"));
@@ -140,12 +143,12 @@ pub fn why_not(state: &State) -> Option<String> {
     }
 }
 
-/// A reason without the numbers in it, so that reasons can be counted.
+/// Masks the digits in a reason, so that equal reasons can be counted.
 fn words(text: &str) -> String {
     text.chars().map(|c| if c.is_ascii_digit() { '#' } else { c }).collect()
 }
 
-/// I5: what keeps the servers from being the same, and is not told to anybody.
+/// Describes a server that has not converged with the primary although the status does not report it (I5).
 pub fn apart(state: &State, primary: usize) -> Option<String> {
     let fleet = &state.fleet;
     let view = shown(state)?;
@@ -154,19 +157,19 @@ pub fn apart(state: &State, primary: usize) -> Option<String> {
         let mut addresses = (0..=fleet.servers[index].life).map(|life| addr_of(index, life).to_string());
         addresses.any(|addr| newest.contains(&addr))
     };
-    // A failover whose record is deleted for good may leave servers that replicate from nobody, and so may two during one maintenance
-    // (docs/safety.md, "Known limits").
+    // Servers may be left without a source by a failover whose record is gone for good, or by two failovers during one
+    // maintenance (`docs/safety.md`, "Known limits").
     let left = |index: usize| {
         let stopped = fleet.servers[index].channel.as_ref().is_none_or(|it| it.receiver == Receiver::Stopped);
         stopped && (state.is_record_gone() || state.has_rested(index)) && is_told(view, &fleet.servers[index].addr())
     };
-    // What a crash brought back may be more than was acknowledged: also where all else ends well.
+    // Crash recovery may commit unconfirmed transactions, so a quarantine is valid even in a run that must end healthy.
     let quarantined = |index: usize| view.quarantined.iter().any(|it| index_of(&it.server) == index);
     let excused = |index: usize| match state.ends_well {
         true => quarantined(index) || left(index),
         false => is_told(view, &fleet.servers[index].addr()) || in_record(index),
     };
-    // Whoever replicates from one that is told of gets no more than that has.
+    // A replica of a server with a reported problem is excused too, because it cannot get more than its source has.
     let above = |index: &usize| fleet.servers[*index].channel.as_ref().map(|channel| channel.source);
     let told = |index: usize| match state.ends_well {
         true => excused(index),
@@ -175,12 +178,12 @@ pub fn apart(state: &State, primary: usize) -> Option<String> {
     differs(state, primary, &(0..fleet.servers.len()).filter(|it| told(*it)).collect())
 }
 
-/// Whether all servers are the same.
+/// Checks whether all servers have converged with the primary.
 pub fn all_same(state: &State, primary: usize) -> bool {
     differs(state, primary, &BTreeSet::new()).is_none()
 }
 
-/// What keeps the servers from being the same, apart from some.
+/// Describes the first server that has not converged with the primary, ignoring those in `apart_from`.
 fn differs(state: &State, primary: usize, apart_from: &BTreeSet<usize>) -> Option<String> {
     let fleet = &state.fleet;
     let whole = &fleet.servers[primary].executed;
@@ -201,8 +204,8 @@ fn differs(state: &State, primary: usize, apart_from: &BTreeSet<usize>) -> Optio
     })
 }
 
-/// Whether a server was replaced before the last failover, and who leads does not know it: nobody named it, and the
-/// operator was started since (docs/safety.md, "Known limits").
+/// Checks whether a server was replaced before the last failover and is unknown to the leader. This happens if the spec
+/// does not list it and the operator has restarted since (`docs/safety.md`, "Known limits").
 fn is_forgotten(state: &State, index: usize) -> bool {
     let promoted = |record: &&Recovery| record.phase.promoted() && !record.cause.reopens();
     let records = state.api.records.values().filter_map(|stored| stored.status.as_ref()).filter(promoted);
@@ -212,7 +215,7 @@ fn is_forgotten(state: &State, index: usize) -> bool {
     before && shown(state).is_some_and(|view| view.servers.iter().all(|server| index_of(&server.addr) != index))
 }
 
-/// Whether a server replicates from the primary, directly or by way of others.
+/// Checks whether a server replicates from the primary, directly or through other servers.
 fn leads_to(state: &State, server: usize, primary: usize) -> bool {
     let source = |index: &usize| {
         let channel = state.fleet.servers[*index].channel.as_ref().filter(|channel| channel.applier)?;
@@ -221,14 +224,14 @@ fn leads_to(state: &State, server: usize, primary: usize) -> bool {
     std::iter::successors(Some(server), source).take(state.fleet.servers.len()).any(|index| index == primary)
 }
 
-/// Whether something is said about a server.
+/// Checks whether the status reports any problem for a server.
 fn is_told(view: &ClusterView, addr: &ServerAddr) -> bool {
     let problems = view.servers.iter().any(|server| server.addr == *addr && !server.problems.is_empty());
     let not_replicating = view.replicating.value != Some(true) && view.replicating.message.contains(&addr.to_string());
     problems || not_replicating || view.analyses.iter().any(|analysis| analysis.server == *addr)
 }
 
-/// In the end, with this primary.
+/// Checks the invariants that must hold at the end of a run, given the final primary.
 pub fn finally(state: &mut State, primary: usize) {
     if state.fleet.semi_sync {
         state.look_for_unanswered();

@@ -1,4 +1,5 @@
-//! What an operator commits on a server, and what belongs to it (crates/baton-mysql/src/execute).
+//! Simulated actions in which the operator commits a transaction, and their related steps. They mirror
+//! `crates/baton-mysql/src/execute`.
 
 use baton_core::{
     id::{Epoch, ServerAddr},
@@ -11,7 +12,7 @@ use super::{
     statements::{Answer, Statement},
 };
 
-/// Longest wait for a commit of the operator's own, in milliseconds.
+/// Timeout of the operator's empty commit, in milliseconds.
 const EMPTY_COMMIT_MS: u64 = 1000;
 
 impl Work<'_> {
@@ -48,7 +49,7 @@ impl Work<'_> {
         if due && old_primary != Some(self.addr) { self.say(Statement::ForgetSource).await } else { Ok(()) }
     }
 
-    /// On the connection for writing, which is lost when there is no answer.
+    /// Inserts the epoch row on the connection for writes. That connection is dropped if there is no response.
     async fn insert_epoch(&mut self, epoch: Epoch, until: Mono) -> Result<(), Failed> {
         let writer = match self.slot.writer.take() {
             Some(writer) => writer,
@@ -60,7 +61,7 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// On a connection of its own: it may hang as the commits of clients do.
+    /// Commits an empty transaction on a separate connection, because it may hang like the clients' commits.
     pub(super) async fn empty_commit(&mut self) -> Result<(), Failed> {
         if !self.look().await?.settings.writable() {
             return Err(Failed::Precondition("it refuses writes".to_owned()));
@@ -72,7 +73,7 @@ impl Work<'_> {
     }
 }
 
-/// What failed on another connection than the one that is kept.
+/// Attributes a failure to a secondary connection, so that the main connection is kept.
 fn on_writer(failed: Failed) -> Failed {
     match failed {
         Failed::Session(kind) => Failed::Writer(kind),

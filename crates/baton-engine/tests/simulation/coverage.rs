@@ -1,4 +1,4 @@
-//! Which situations a run really reached. Tests assert these, so that a generator cannot silently stop producing them.
+//! Records which situations a run reached. Tests assert these, so that a generator cannot silently stop producing them.
 
 use super::fleet::Fleet;
 
@@ -14,7 +14,7 @@ pub struct Coverage {
 pub const PROMISE_KEPT: &str = "FailoverReady was True and the failover worked";
 
 impl Fleet {
-    /// Every situation, and whether this run reached it.
+    /// Returns every situation, and whether this run reached it.
     pub fn situations(&self) -> Vec<(&'static str, bool)> {
         let Coverage { promise_kept, feed_moved, readers_shown, relay_logs_lost } = self.coverage;
         let first = &self.servers[0];

@@ -1,5 +1,7 @@
-//! A disk that stalls: reads go on, and so does what is in the binary log already. Nothing else that is written ends:
-//! commits, and where a server replicates from. `tests/mysql/stall.rs` sees what looks and a fence show of real servers.
+//! Simulation of a stalled disk. Reads continue, as does replication of transactions that are already in the binary
+//! log. All writes block, including commits and changes of the replication configuration.
+//!
+//! `tests/mysql/stall.rs` checks how probes and fencing behave on a real server with a stalled disk.
 
 use baton_core::observation::{Commits, Receiver};
 
@@ -10,35 +12,36 @@ use super::{
     statements::Statement,
 };
 
-/// A commit is counted once it has taken so long, in milliseconds (crates/baton-mysql/src/dialect/look.rs).
+/// Time after which a probe counts a commit as waiting, in milliseconds. See `crates/baton-mysql/src/dialect/look.rs`.
 const LONG_MS: u64 = 1000;
-/// A process that gave up starts again after this, in milliseconds.
+/// Time after which a process that aborted on a stalled disk restarts, in milliseconds.
 const DOWN_MS: u64 = 1000;
 
 impl Server {
-    /// Commits that are not done: they wait for acknowledgements, or for the disk.
+    /// Returns the unfinished commits, which wait for semi-sync ACKs or for the disk.
     pub fn under_way(&self) -> impl Iterator<Item = &Commit> {
         self.waiting.iter().chain(self.hung.iter().map(|(_, commit)| commit))
     }
 
-    /// What a look at the primary tells of commits that hang.
+    /// Returns what a probe of the primary reports about stalled commits.
     pub fn commits(&self, now: u64) -> Commits {
         let long = self.hung.iter().filter(|(began, _)| began + LONG_MS <= now).count();
-        // The head of a binary log is written, too.
+        // Add one for the write of the binary log's header.
         let binlog_writes = (long > 0).then(|| self.log().count() + 1);
         Commits { waiting: u32::try_from(long).unwrap(), binlog_writes }
     }
 }
 
 impl Statement {
-    /// Whether a server writes down what it is told, beside its binary log.
+    /// Checks whether the statement writes replication metadata to disk, so that it blocks on a stalled disk.
     pub fn is_kept(&self) -> bool {
         matches!(self, Self::StartReceiver | Self::StartApplier | Self::ForgetSource | Self::ChangeSource(..))
     }
 }
 
 impl Fleet {
-    /// The disk of a server that clients write to stalls. What a replica shows then was not measured: theirs do not.
+    /// Stalls the disk of a writable server. Disks of replicas never stall here, because that behavior was not measured
+    /// on real servers.
     pub fn stall_disk(&mut self, index: usize) {
         let server = &mut self.servers[index];
         let receives = server.channel.as_ref().is_some_and(|channel| channel.receiver != Receiver::Stopped);
@@ -52,7 +55,7 @@ impl Fleet {
         }
     }
 
-    /// What hung enters the binary log, in its order, where the process runs and can write.
+    /// Writes the stalled commits to the binary log in order, if the process is running and its disk works.
     pub fn write_hung(&mut self, index: usize) {
         let server = &mut self.servers[index];
         if server.disk_stalls || !server.runs() || server.hung.is_empty() {
@@ -64,7 +67,8 @@ impl Fleet {
         self.spread(index);
     }
 
-    /// A crash leaves of what hung as much as had reached the binary log: all, the first ones, or none.
+    /// Handles stalled commits in a crash. A random prefix of them, from none to all, had reached the binary log and
+    /// survives.
     pub fn lose_hung(&mut self, index: usize) {
         let server = &mut self.servers[index];
         server.disk_stalls = false;
@@ -78,7 +82,7 @@ impl Fleet {
 }
 
 impl State {
-    /// A stall is over: the disk works again, or the process has given up, and starts anew.
+    /// Ends a disk stall. Either the disk recovers, or the process aborts and restarts.
     pub fn end_stall(&mut self, server: usize, dies: bool) {
         if dies && self.fleet.servers[server].disk_stalls {
             self.kill(server);

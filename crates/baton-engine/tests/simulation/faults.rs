@@ -1,12 +1,15 @@
-//! What goes wrong in a run, how it begins and how it ends. Targets are worked out when a fault begins:
-//! "the primary" is whoever is by then.
+//! The faults of a run, and their scheduling. A fault's target is resolved when the fault starts, so "the primary" is
+//! the primary at that time.
 //!
-//! What nothing can hold back stays out of the schedule:
-//! - an acker that starts replicating by itself when it boots, while a failover is under way (it has to
-//!   boot with `skip_replica_start`; docs/safety.md, "Known limits");
-//! - an acker with `relay_log_recovery`, whose crash throws away what it acknowledged (M7);
-//! - ackers that nobody knows, and ackers that are replaced while nobody looks;
-//! - a person who starts replication in the middle of a failover.
+//! The simulation omits faults that Baton cannot defend against:
+//!
+//! - A semi-sync replica that starts replication at boot during a failover. It must boot with `skip_replica_start`
+//!   (`docs/safety.md`, "Known limits").
+//! - A semi-sync replica with `relay_log_recovery`, which discards transactions that it has sent ACKs for when it
+//!   crashes (M7).
+//! - Semi-sync replicas that neither Baton nor the primary can identify, and those that are replaced while no operator
+//!   probes them.
+//! - A user who starts replication during a failover.
 
 use std::collections::BTreeMap;
 
@@ -25,95 +28,97 @@ use super::{
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// Who is the primary by the newest record.
+    /// The primary according to the newest record.
     Primary,
-    /// Who is to become it in the recovery under way.
+    /// The server that the running recovery has chosen for promotion.
     Chosen,
-    /// Who was it before.
+    /// The old primary of the newest record.
     Old,
-    /// One that is not the primary.
+    /// A server other than the primary.
     Replica(usize),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
     Both,
-    /// What is sent to it does not arrive.
+    /// Traffic to the target is dropped.
     In,
-    /// What it sends does not arrive.
+    /// Traffic from the target is dropped.
     Out,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// SIGKILL; it starts again after the fault's time.
+    /// SIGKILL. The server restarts when the fault ends.
     Kill(Target),
-    /// SIGSTOP.
+    /// SIGSTOP. The server resumes when the fault ends.
     Freeze(Target),
-    /// Its disk stalls. Then that works again, or the process gives up and starts anew.
+    /// The target's disk stalls. At the end, the disk recovers or, with `dies`, the process aborts and restarts.
     Stall {
         target: Target,
         dies: bool,
     },
-    /// Between it and all operators, or the leader alone.
+    /// Network partition between the target and all operators, or only the leader.
     CutFromOperators {
         target: Target,
         way: Way,
         leader_alone: bool,
     },
-    /// Between it and the other servers.
+    /// Network partition between the target and the other servers.
     CutFromServers(Target, Way),
-    /// From everybody.
+    /// Network partition between the target and all operators and other servers.
     Isolate(Target),
-    /// The primary with some replicas and operators apart from the rest; bits say who is with it.
+    /// Network partition that separates the primary, some replicas and some operators from the rest. The bit mask
+    /// selects those on the primary's side.
     Split(u64),
     Lag(Target, u64),
-    /// Its applier stops with an error, which a person mends.
+    /// The target's applier stops with an error, which a user later fixes.
     Poison(Target),
-    /// Its clock is set, in milliseconds.
+    /// The target's clock jumps by this many milliseconds.
     SetClock(Target, i64),
     KillLeader,
     FreezeLeader,
-    /// The API server: for everybody, for the leader alone, slow, flaky, watches late.
+    /// The API server is unreachable for all operators. The next variants make it unreachable for the leader only,
+    /// slow, flaky, or late with watch events.
     ApiOut,
     ApiOutForLeader,
     ApiSlow(u64),
     Flaky(u64),
     WatchesLate(u64),
-    /// What watches showed before comes again, and then what is there.
+    /// Watches replay an old state before they deliver the current one.
     WatchesReplay,
-    /// The API server answers this many percent of the calls with 429 or 500 and does not carry them out.
+    /// The API server rejects this percentage of calls with 429 or 500, without executing them.
     ApiRefuses(u64),
-    /// It carries this many percent of the writes out, and answers with 500 all the same.
+    /// The API server executes this percentage of writes but responds with 500.
     ApiFails(u64),
-    /// This many percent of what watches would show is lost; each kind of object has a watch of its own.
+    /// This percentage of watch events is lost. Each kind of resource has its own watch.
     WatchesLose(u64),
-    /// A replica comes back without its data.
+    /// A replica restarts without its data.
     Wipe(Target),
-    /// A person writes on a replica.
+    /// A user writes an errant transaction on a replica.
     Stray(Target),
-    /// A person asks for a failover, to any server or to this one.
+    /// A user forces a failover, optionally to a specific server.
     Force(Option<usize>),
-    /// A person asks for a switchover, to any server or to this one.
+    /// A user requests a switchover, optionally to a specific server.
     SwitchOver(Option<usize>),
-    /// The leader is asked to go.
+    /// The leader is asked to shut down gracefully.
     StopLeader,
-    /// The leader is cut off from all servers.
+    /// The leader is partitioned from all servers.
     CutOff,
-    /// All operators start anew, and know nothing.
+    /// All operators restart and lose their in-memory state.
     KillOperators,
-    /// A person deletes the record of the recovery under way.
+    /// A user deletes the record of the running recovery.
     DeleteRecord,
-    /// A person stops the replica that is under maintenance.
+    /// A user stops replication on the replica under maintenance.
     StopReplica,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub enum When {
     At(u64),
-    /// At this statement, counted while a recovery is under way.
+    /// At the nth statement, counting only statements sent while a recovery is running.
     Statement(u64),
-    /// Right after a recovery let clients into a server, before it hears of it: the first time, or a later one.
+    /// Right after a server is made writable for the nth time in the run, before the executor receives the response.
     Opening(u64),
 }
 
@@ -124,20 +129,20 @@ pub struct Fault {
     pub for_ms: u64,
 }
 
-/// How long after its cause a failover may still begin, in milliseconds.
+/// Time after the end of a fault during which it still justifies a failover, in milliseconds.
 const CAUSE_MS: u64 = 15_000;
 
 #[derive(Debug, Default)]
 pub struct Faults {
     pub plan: Vec<Fault>,
-    /// What each fault that began concerns: servers, operators.
+    /// Active faults, each with its index in `plan` and the affected servers and operators.
     pub begun: Vec<(usize, Vec<usize>, Vec<usize>)>,
     statements: u64,
-    /// Openings that faults were looked for at.
+    /// Value of `Fleet::openings` when fault triggers were last checked.
     openings: u64,
-    /// Who began each recovery last.
+    /// Executor that last began each recovery, by record name.
     pub recoveries: BTreeMap<String, String>,
-    /// Until when a failover would have a cause.
+    /// Time until which a failover counts as justified.
     pub cause_until: u64,
 }
 
@@ -148,7 +153,7 @@ impl Faults {
 }
 
 impl State {
-    /// A statement was carried out.
+    /// Schedules the faults that the statement just executed triggers.
     pub fn stepped(&mut self) {
         if self.healed || self.api.unfinished().is_none() {
             return;
@@ -238,7 +243,7 @@ impl State {
             let until = self.fleet.now + for_ms + CAUSE_MS;
             self.faults.cause_until = self.faults.cause_until.max(until);
         }
-        // A stall is told while it lasts.
+        // A stall must be reported in the status while it lasts, so the deadline for reporting starts now.
         let untold_ms = if matches!(kind, Kind::Stall { .. }) { 0 } else { for_ms };
         self.trouble_at = self.trouble_at.max(self.fleet.now + untold_ms);
         self.strike(kind, &servers, &operators);
@@ -247,7 +252,7 @@ impl State {
         self.fleet.after(for_ms, Event::Undo(number));
     }
 
-    /// Who is with the primary when the network splits.
+    /// Returns the servers and operators on the primary's side of a network partition.
     fn sides(&self, bits: u64) -> (Vec<usize>, Vec<usize>) {
         let primary = self.primary();
         let with = |index: &usize| bits >> index & 1 == 1;
@@ -267,7 +272,7 @@ impl State {
         self.fleet.boot(server, replicates);
     }
 
-    /// No more faults. Who is away comes back, in any order.
+    /// Ends all faults. Dead servers restart in random order.
     pub fn heal(&mut self) {
         self.say(|| "HEALED".to_owned());
         self.healed = true;
@@ -292,7 +297,8 @@ impl State {
         self.fleet.settle();
     }
 
-    /// Somebody looks after replicas that came back without replicating, while no recovery is under way.
+    /// Simulates a user who starts replication on replicas that booted without it. The user does nothing during a
+    /// recovery.
     pub fn tend(&mut self) {
         if self.api.unfinished().is_some() {
             return;
@@ -309,7 +315,8 @@ impl State {
             }
         }
         for server in self.looked_after(primary) {
-            // What Baton stopped is Baton's. It starts the receivers that it stopped, and no applier that it found stopped.
+            // The user leaves replicas that Baton stopped to Baton. Baton restarts the receivers that it stopped, but
+            // not an applier that it found stopped.
             let found = &self.fleet.servers[server];
             let half =
                 |channel: &Channel| channel.receiver != Receiver::Stopped && !channel.applier && !channel.applier_error;

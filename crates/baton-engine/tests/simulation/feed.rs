@@ -26,9 +26,9 @@ pub fn source() -> ServerAddr {
 /// The source of the feed. No fault affects it.
 #[derive(Debug, Default)]
 pub struct Upstream {
-    /// Number of its transactions.
+    /// Number of transactions that the source has committed.
     pub written: u64,
-    /// Baton can read the channel's password, and so can recreate the channel.
+    /// Whether Baton can read the channel's password, and so can recreate the channel.
     pub portable: bool,
 }
 
@@ -41,9 +41,9 @@ impl Upstream {
 /// The feed's channel on one server.
 #[derive(Debug, Clone, Default)]
 pub struct Feed {
-    /// Both threads run.
+    /// Whether both the receiver and the applier are running.
     pub running: bool,
-    /// A crash stopped it, and no statement has started or stopped it since.
+    /// Whether a crash stopped the feed, and no statement has started or stopped it since.
     pub crashed: bool,
     pub received: GtidSet,
 }
@@ -58,7 +58,7 @@ pub enum Change {
 }
 
 impl Fleet {
-    /// Whether the feed's applier waits for an ACK.
+    /// Checks whether the feed's applier is waiting for a semi-sync ACK.
     fn feed_waits(&self, index: usize) -> bool {
         self.servers[index].waiting.iter().any(|commit| !commit.set.of_source(UUID).is_empty())
     }
@@ -93,7 +93,8 @@ impl Fleet {
         Answer::Done
     }
 
-    /// Adds the feed to a probe result as an ordinary channel. Only the scope separates it from the cluster's.
+    /// Adds the feed to a probe result as an ordinary channel. Only the scope distinguishes it from the cluster's own
+    /// channels.
     pub fn show_feed(&self, index: usize, seen: &mut Observation) {
         let server = &self.servers[index];
         let (Some(feed), Some(upstream)) = (&server.feed, &self.upstream) else { return };
@@ -113,7 +114,8 @@ impl Fleet {
 }
 
 impl State {
-    /// The upstream commits a transaction, unless the run is ending, and every running feed applies what it lacks.
+    /// Commits a transaction on the feed's source, unless the run is ending. Every running feed then applies its
+    /// missing transactions.
     pub fn advance_feed(&mut self) {
         let Some(upstream) = &mut self.fleet.upstream else { return };
         upstream.written += u64::from(!self.writers_rest);
@@ -123,7 +125,7 @@ impl State {
         self.fleet.after(next_ms, Event::Feed);
     }
 
-    /// The user starts the feed of a primary that restarted with `skip_replica_start` and was not replaced.
+    /// Simulates a user who starts the feed of a primary that restarted with `skip_replica_start` and was not replaced.
     pub fn restart_crashed_feed(&mut self, primary: usize) {
         let server = &self.fleet.servers[primary];
         if server.runs() && server.open() && server.feed.as_ref().is_some_and(|feed| feed.crashed) {
@@ -131,7 +133,8 @@ impl State {
         }
     }
 
-    /// The reason why the feed is not where it belongs in the end: running on the primary, and on no other server.
+    /// Describes what is wrong with the feed at the end of a run. It must be caught up and running on the primary, and
+    /// on no other server.
     pub fn misplaced_feed(&self, primary: usize) -> Option<String> {
         let upstream = self.fleet.upstream.as_ref()?;
         let fed = self.fleet.servers.iter().filter(|server| server.feed.as_ref().is_some_and(|feed| feed.running));

@@ -1,4 +1,4 @@
-//! The statements that an operator sends for an outside feed (crates/baton-mysql/src/execute/workload.rs).
+//! The statements that an operator sends for an outside feed. They mirror `crates/baton-mysql/src/execute/workload.rs`.
 
 use baton_core::{id::ServerAddr, observation::Observation, snapshot::workload::feed};
 
@@ -49,7 +49,8 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// The effect of a statement for the cluster's channels on a feed that the scope does not exclude.
+    /// Returns the side effect that a statement meant for the cluster's channels has on a feed that the scope does not
+    /// exclude.
     pub(super) fn effect_on_feed(&self, statement: &Statement) -> Option<Change> {
         let change = match statement {
             Statement::StopReceiver | Statement::StopReplication => Change::Stop,

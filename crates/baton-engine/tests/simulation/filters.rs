@@ -18,7 +18,7 @@ impl Server {
         }
     }
 
-    /// The transactions of `set` whose rows are missing on this server.
+    /// Returns the transactions of `set` whose rows are missing on this server.
     pub fn missing_rows(&self, set: &GtidSet) -> GtidSet {
         set.subtract(&self.log().subtract(&self.without_rows))
     }
@@ -33,7 +33,7 @@ impl Fleet {
         server.without_rows = server.without_rows.subtract(new).union(dropped);
     }
 
-    /// I1: a server that becomes writable has the rows of all confirmed writes whose GTIDs it has.
+    /// Checks that a server that becomes writable has the rows of all confirmed writes whose GTIDs it has (I1).
     pub fn check_rows(&mut self, index: usize) {
         let server = &self.servers[index];
         let dropped = intersection(&intersection(&server.without_rows, &server.log()), &self.acknowledged);

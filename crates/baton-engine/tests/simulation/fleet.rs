@@ -1,7 +1,7 @@
-//! The servers with the network between them and the time at which things happen: commits, what clients
-//! are told, freezes, crashes, starts.
+//! The simulated servers and the network between them: commits, confirmations to clients, freezes, crashes and
+//! restarts.
 //!
-//! Nothing here waits. What comes later is an [`Event`] in a queue, and one task works that queue off.
+//! Nothing in this module waits. Anything that happens later is an [`Event`] in a queue, which a single task processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,48 +15,48 @@ use super::{
     unanswered::Unanswered,
 };
 
-/// A connection that was never refused is given up after this silence, in milliseconds.
+/// Time without traffic after which a receiver drops its connection (`replica_net_timeout`), in milliseconds.
 pub const NET_TIMEOUT_MS: u64 = 2000;
-/// Pause between two attempts of a receiver to connect, in milliseconds.
+/// Pause between two connection attempts of a receiver, in milliseconds.
 pub const CONNECT_RETRY_MS: u64 = 1000;
 
-/// Something that happens later.
+/// An event that is scheduled for a later time.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// What its source has arrives at a replica.
+    /// The source's new transactions arrive at this replica.
     Deliver(usize),
-    /// A replica's acknowledgement arrives at its source.
+    /// A replica's semi-sync ACK arrives at its source.
     Ack {
         from: usize,
         to: usize,
         set: GtidSet,
     },
-    /// A replica has applied this.
+    /// A replica finishes applying these transactions.
     Apply(usize, GtidSet),
-    /// A receiver of this generation tries to connect.
+    /// A replica's receiver tries to connect, if its generation is still this one.
     Connect(usize, u64),
-    /// A receiver of this generation may have heard nothing for too long.
+    /// A replica's receiver checks for a network timeout, if its generation is still this one.
     Silence(usize, u64),
-    /// A client's write arrives.
+    /// A client's write arrives at this server.
     Write(usize),
-    /// The next client decides where to write.
+    /// The next client chooses a server to write to.
     Client,
     /// The source of the outside feed commits a transaction.
     Feed,
-    /// A fault of the scenario, by number: it begins, it ends.
+    /// The fault with this index in the plan starts. `Undo` ends it.
     Fault(usize),
     Undo(usize),
     Boot(usize),
-    /// There are no more faults, and who is away comes back.
+    /// All faults end, and dead servers restart.
     Heal,
 }
 
-/// One acknowledgement that a client was given.
+/// A commit that was confirmed to a client.
 #[derive(Debug, Clone, Copy)]
 pub struct Told {
     pub at: u64,
     pub server: usize,
-    /// See [`Server::opened`].
+    /// The server's value of [`Server::opened`] at that time.
     pub opened: u64,
 }
 
@@ -64,32 +64,32 @@ pub struct Told {
 pub struct Fleet {
     pub now: u64,
     pub servers: Vec<Server>,
-    /// Nothing sent by the first arrives at the second.
+    /// Broken network links. Traffic from the first server to the second is dropped.
     pub cut: BTreeSet<(usize, usize)>,
     pub heartbeat_ms: u64,
-    /// Servers tell who is connected to them.
+    /// Whether servers report their connected replicas, which enables discovery.
     pub lists_replicas: bool,
-    /// Commits wait for replicas, without loss: then nothing that was acknowledged may be lost.
+    /// Whether lossless semi-sync is in effect, so that no confirmed commit may be lost.
     pub semi_sync: bool,
     pub queue: BTreeMap<(u64, u64), Event>,
     pub random: Random,
     sequence: u64,
     pub sessions: u64,
-    /// Transactions that are an epoch's.
+    /// The transactions that wrote an epoch row, each with its epoch.
     pub epochs: Vec<(GtidSet, Epoch)>,
-    /// What people wrote on replicas.
+    /// Errant transactions that users wrote on replicas.
     pub strays: GtidSet,
-    /// Where the last of them was written, and when.
+    /// Server and time of the last errant write.
     pub stray_at: Option<(usize, u64)>,
     pub acknowledged: GtidSet,
     pub unanswered: Unanswered,
-    /// What clients saw on a server they were routed to.
+    /// Transactions that clients have read on a routed server.
     pub read: GtidSet,
     pub told: Option<Told>,
     pub count_told: u64,
-    /// How often Baton let clients in.
+    /// Number of times that a server became writable as the primary.
     pub openings: u64,
-    /// What broke a rule, as soon as it did.
+    /// Description of the first invariant violation.
     pub broken: Option<String>,
     /// The source of the outside feed, if there is one.
     pub upstream: Option<Upstream>,
@@ -136,7 +136,7 @@ impl Fleet {
         !self.cut.contains(&(from, to))
     }
 
-    /// Notes that a rule is broken; the first word counts.
+    /// Records an invariant violation. Only the first one is kept.
     pub fn fail(&mut self, reason: impl FnOnce() -> String) {
         if self.broken.is_none() {
             self.broken = Some(reason());
@@ -148,13 +148,13 @@ impl Fleet {
         self.servers.iter().filter(follows).map(|server| server.index).collect()
     }
 
-    /// Whether the source of a channel runs at the address that the replica was told.
+    /// Checks whether a channel's source is running at the address configured on the replica.
     pub fn finds(&self, channel: &Channel) -> bool {
         let source = &self.servers[channel.source];
         source.runs() && source.life == channel.life
     }
 
-    /// Whether a replica's receiver gets what its source sends.
+    /// Checks whether a replica's receiver is connected and gets its source's traffic.
     pub fn live(&self, replica: usize) -> bool {
         let server = &self.servers[replica];
         let running = |channel: &&Channel| channel.receiver == Receiver::Running;
@@ -166,7 +166,7 @@ impl Fleet {
                 .is_some_and(|channel| self.finds(channel) && self.arrives(channel.source, replica))
     }
 
-    /// Replicas whose acknowledgements count for a server, as it sees it.
+    /// Returns the replicas that a source counts as connected semi-sync replicas.
     pub fn ackers(&self, source: usize) -> BTreeSet<usize> {
         let acks = |index: &usize| {
             let channel = self.servers[*index].channel.as_ref().filter(|it| it.life == self.servers[source].life);
@@ -175,7 +175,7 @@ impl Fleet {
         self.replicas_of(source).into_iter().filter(acks).collect()
     }
 
-    /// Whether a commit on this server would be acknowledged to its client now.
+    /// Checks whether a commit on this server would be confirmed to its client now.
     pub fn acknowledges(&self, index: usize) -> bool {
         let server = &self.servers[index];
         let reaches = |replica: &usize| self.live(*replica) && self.arrives(*replica, index);
@@ -184,14 +184,14 @@ impl Fleet {
             && self.ackers(index).iter().filter(|it| reaches(it)).count() >= server.waits_for()
     }
 
-    /// The newest epoch that a server's rows show.
+    /// Returns the highest epoch whose row this server has committed.
     pub fn newest_epoch(&self, index: usize) -> Epoch {
         let executed = &self.servers[index].executed;
         let found = self.epochs.iter().filter(|(set, _)| executed.contains(set));
         found.map(|(_, epoch)| *epoch).max().unwrap_or_default()
     }
 
-    /// A transaction enters the binary log. It commits once enough replicas have it.
+    /// Writes a new transaction to the binary log. It commits once enough replicas have sent a semi-sync ACK.
     pub fn commit(&mut self, index: usize, client: bool) -> GtidSet {
         let server = &mut self.servers[index];
         server.written += 1;
@@ -207,19 +207,20 @@ impl Fleet {
         set
     }
 
-    /// An epoch's row.
+    /// Commits the row for `epoch`, and checks that the server has no equal or higher epoch (I8).
     pub fn commit_epoch(&mut self, index: usize, epoch: Epoch) {
         let newest = self.newest_epoch(index);
         if newest >= epoch {
             self.fail(|| format!("I8: epoch {epoch} is written on {index} after {newest}"));
         }
-        // Noted before it can commit, so that it is found at once.
+        // Register the transaction before it can commit, so that its epoch is found immediately.
         let set = one(index, self.servers[index].written + 1);
         self.epochs.push((set, epoch));
         self.commit(index, false);
     }
 
-    /// Commits what has enough acknowledgements, in order, and tells the clients that are still there.
+    /// Commits the waiting transactions that have enough semi-sync ACKs, in order, and confirms them to the clients
+    /// that are still connected.
     pub fn release(&mut self, index: usize) {
         let needed = self.servers[index].waits_for();
         while self.servers[index].waiting.first().is_some_and(|commit| commit.acked_by.len() >= needed) {
@@ -234,8 +235,8 @@ impl Fleet {
         }
     }
 
-    /// I3 by what clients are told: once a server that was opened later acknowledged something, an earlier
-    /// one tells at most what was on its way to it, and that the later one has.
+    /// Records a confirmed commit, and checks I3 from the clients' point of view. Once a newer primary has confirmed a
+    /// commit, an older one may confirm only in-flight commits that the newer one has too.
     fn note_told(&mut self, index: usize, set: &GtidSet) {
         let told = Told { at: self.now, server: index, opened: self.servers[index].opened };
         if self.semi_sync && self.told.is_some_and(|before| before.opened == told.opened && before.server != index) {
@@ -250,7 +251,7 @@ impl Fleet {
         }
     }
 
-    /// Clients of a server are cut off; what they wait for they never learn.
+    /// Disconnects a server's clients. They never learn the outcome of their pending commits.
     pub fn cut_off_clients(&mut self, index: usize) {
         self.leave_unanswered(index);
         let Server { waiting, hung, .. } = &mut self.servers[index];
@@ -281,7 +282,8 @@ impl Fleet {
         self.settle();
     }
 
-    /// One that has a later epoch than whoever was opened last, and boots writable, needs nobody to open it.
+    /// Counts a server as promoted if it boots writable and has a higher epoch than the last promoted server. Baton
+    /// does not have to make it writable.
     fn let_in_by_booting(&mut self, index: usize) {
         let newest = self.newest_epoch(index);
         let last = self.servers.iter().max_by_key(|server| server.opened).map_or(newest, |last| last.reign);
@@ -309,10 +311,10 @@ impl Fleet {
         }
     }
 
-    /// A client writes to a server that lets it.
+    /// Starts a client write if the server accepts it. Returns whether it did.
     pub fn write(&mut self, index: usize) -> bool {
         let server = &self.servers[index];
-        // Clients give up waiting at some point, and there are not that many.
+        // Limit the pending commits, because clients are few and eventually stop waiting.
         let open = server.runs() && server.open() && server.under_way().count() < 8;
         if open {
             self.commit(index, true);

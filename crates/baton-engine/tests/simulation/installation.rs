@@ -46,7 +46,8 @@ fn use_mariadb(fleet: &mut Fleet) {
     }
 }
 
-/// One replica acknowledges commits without applying them while the others receive nothing. Then it restarts, and the primary dies.
+/// Plans a loss of relay logs. One replica sends semi-sync ACKs without applying the transactions, while the others
+/// receive nothing. Then that replica restarts, and the primary dies.
 fn relay_log_loss(random: &mut Random, replicas: usize) -> Vec<Fault> {
     let (start, only) = (WARM_MS + random.below(1000), random.index(replicas));
     let crash = start + random.between(300, 1500);
@@ -61,7 +62,8 @@ fn relay_log_loss(random: &mut Random, replicas: usize) -> Vec<Fault> {
     plan
 }
 
-/// Either Baton can recreate the feed's channel, or the user has prepared a stopped one on every replica.
+/// Adds an outside feed. Either Baton can recreate its channel, or the user has prepared a stopped channel on every
+/// replica.
 fn add_feed(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
     policy.discovery.ignore.push(format!("^{}$", feed::source()).parse().unwrap());
     let portable = random.chance(70);

@@ -1,5 +1,5 @@
-//! The Job of a recovery: a process with the real carrier and the real claim, which starts late or never, dies,
-//! freezes and wakes late.
+//! The simulated Job of a recovery. It runs the real executor and the real executor lease. The process may start late
+//! or never, die, or freeze and resume late.
 
 use std::sync::{Arc, Mutex};
 
@@ -22,12 +22,12 @@ use super::{
     sim::{Sim, pause},
 };
 
-/// Looks on their way to the carrier.
+/// Capacity of the queue of probe results for the executor.
 const LOOKS: usize = 1024;
-/// Time between two looks at a record that is not left yet, in milliseconds.
+/// Polling interval for a record that has not been handed to the Job yet, in milliseconds.
 const ASK_MS: u64 = 100;
 
-/// What becomes of a Job.
+/// The fault that a Job suffers, if any. Times are in milliseconds.
 #[derive(Debug, Clone, Copy)]
 enum Fate {
     Lives,
@@ -36,7 +36,7 @@ enum Fate {
     Freezes(u64, u64),
 }
 
-/// The life of the Job of `record`.
+/// Runs the Job for `record` from its creation to its end.
 pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy) {
     let (process, fate, delay_ms) = sim.with(|state| {
         let random = &mut state.random;
@@ -82,7 +82,7 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy) {
     sim.with(|state| state.say(|| format!("{} ends", process.identity)));
 }
 
-/// Lets the process run until it ends or its fate, which comes some time after its claim, ends it.
+/// Waits until the Job ends. Its fault, if any, is injected some time after it takes the executor lease.
 async fn live(process: &Process, gate: &Gate, fate: Fate, mut ends: watch::Receiver<bool>) {
     let claimed = async {
         while process.leader_until.lock().unwrap().is_none() {
@@ -108,7 +108,7 @@ async fn live(process: &Process, gate: &Gate, fate: Fate, mut ends: watch::Recei
     }
 }
 
-/// What the Job does.
+/// Main task of the Job: takes the executor lease, and runs the recovery while renewing the lease.
 async fn work(ports: Arc<Ports>, mut carrier: Carrier<Ports>, record: String, ended: watch::Sender<bool>) {
     let claimed = carrier.observe(Box::pin(take(&ports, &record))).await;
     if let Some((recovery, right)) = claimed {
@@ -123,7 +123,7 @@ async fn work(ports: Arc<Ports>, mut carrier: Carrier<Ports>, record: String, en
     ended.send_replace(true);
 }
 
-/// Waits until the record is left, and claims it; `None`: there is nothing to do.
+/// Waits until the record is handed over, and takes its executor lease. Returns `None` if there is nothing to do.
 async fn take(ports: &Ports, record: &str) -> Option<(Recovery, Right)> {
     loop {
         let name = record.to_owned();
@@ -146,7 +146,7 @@ async fn take(ports: &Ports, record: &str) -> Option<(Recovery, Right)> {
     }
 }
 
-/// Renews the claim until it has ended.
+/// Renews the executor lease until it is lost or expires.
 async fn keep(ports: &Ports, record: &str, mut right: Right) {
     let identity = &ports.process.identity;
     loop {

@@ -1,5 +1,5 @@
-//! Rules that are judged when something is done: beginning a failover, writing an epoch, letting clients in,
-//! making a replica of a server, showing that all is well.
+//! Invariant checks that run when an operator acts: when it starts a failover, writes an epoch, makes a server
+//! writable, repoints a server, or reports a healthy status.
 
 use baton_core::{
     analysis::Code,
@@ -19,30 +19,35 @@ use super::{
     statements::{Answer, Statement},
 };
 
-/// A replica that has heard the primary for so long is a witness, in milliseconds.
+/// Time for which a replica must have received the primary's traffic to prove that the primary is alive, in
+/// milliseconds.
 const WITNESS_MS: u64 = 4000;
-/// A process that was gone a moment ago may have been seen so, in milliseconds.
+/// Time after a server's death during which an operator may still consider it dead, in milliseconds.
 const GONE_MS: u64 = 10_000;
-/// After so many failovers within the block period the next waits, whatever happened.
+/// Number of failovers within the cooldown after which the next one must wait, whatever its cause.
 const FAILOVERS_MAX: usize = 3;
-/// Ages are told late, in milliseconds.
+/// Tolerance for the age of records, which operators learn with a delay, in milliseconds.
 const AGE_SLACK_MS: u64 = 3000;
-/// What keeps clients from writing is shown within this time (I6), in milliseconds.
+/// Time within which the status must report why clients cannot write (I6), in milliseconds.
 const SHOWN_MS: u64 = 5000;
 
-/// A leader needs so long until all is as it should be, in milliseconds: a receiver may try again after a second.
+/// Time that a new leader needs to reach a steady state, in milliseconds. A receiver may take a second to retry its
+/// connection.
 const SETTLES_MS: u64 = 2000;
-/// Time from a look to what is done because of it, in milliseconds.
+/// Longest time from a probe to the action that is based on it, in milliseconds.
 const UNSEEN_MS: u64 = 150;
 
 impl State {
-    /// Whether a server is among most that fell silent at once for an operator.
+    /// Checks whether a server belongs to a majority of servers that became unreachable for an operator at the same
+    /// time.
     pub fn is_isolated(&self, operator: usize, server: &ServerAddr) -> bool {
         self.seats[operator].isolated.contains(&index_of(server))
     }
 
-    /// A recovery was begun, or not. One that was left unfinished may be begun again by somebody else. `isolated`: the operator was
-    /// so when it decided, which may be seconds ago.
+    /// Checks that a recovery that has just begun is justified (I7) and has evidence (I11). Another executor may begin
+    /// an unfinished recovery again.
+    ///
+    /// `isolated` is whether the operator was cut off from most servers when it decided, which may be seconds ago.
     pub fn began(&mut self, operator: usize, isolated: bool, recovery: &Recovery, result: &Result<(), JournalError>) {
         let (record, executor) = (recovery.record.clone(), recovery.executor.clone());
         self.say(|| format!("{executor} begins {record} for {}: {result:?}", recovery.old_primary));
@@ -50,7 +55,7 @@ impl State {
             return;
         }
         if recovery.phase != Phase::Pending {
-            // It was deleted in the middle, and is written again.
+            // The record was deleted during the recovery and is being recreated.
             self.faults.recoveries.insert(record, executor);
             return;
         }
@@ -87,7 +92,8 @@ impl State {
         }
     }
 
-    /// A replica that this operator can ask and that has heard the primary for a while.
+    /// Returns a replica that this operator can reach and that has received the primary's traffic for at least
+    /// `WITNESS_MS`.
     fn witness(&self, operator: usize, primary: usize) -> Option<usize> {
         let seat = &self.seats[operator];
         let hears = |replica: &usize| {
@@ -99,8 +105,10 @@ impl State {
         self.fleet.replicas_of(primary).into_iter().filter(|it| !self.fleet.servers[*it].hidden).find(hears)
     }
 
-    /// Whether a primary was made not long ago, and nothing proves that this one is gone, or too many were. A stall after a
-    /// death is another failure, and so is a death after a stall: once.
+    /// Checks whether the cooldown forbids this failover. It does after a recent failover, unless the primary's process
+    /// is provably dead. After `FAILOVERS_MAX` recent failovers it always does.
+    ///
+    /// A stall after a death, or a death after a stall, counts as a different failure and is allowed once.
     fn blocked(&self, begun: &Recovery) -> bool {
         let recent = |created: u64| self.fleet.now - created + AGE_SLACK_MS < self.block_ms;
         let stored = self.api.records.values().filter(|stored| recent(stored.created));
@@ -118,7 +126,7 @@ impl State {
         }
     }
 
-    /// A statement was begun and answered so far like this.
+    /// Checks the invariants for a statement that a server has started to execute. `answer` is its first response.
     pub fn judge(&mut self, operator: usize, server: usize, statement: &Statement, answer: &Answer) {
         match (statement, answer) {
             (Statement::SemiSyncReplica(true), Answer::Done) => self.acknowledges_unwritten(server),
@@ -138,7 +146,8 @@ impl State {
         self.jobs.as_ref().is_some_and(|policy| policy.semi_sync.is_some())
     }
 
-    /// Where Baton keeps semi-sync, a server that begins to acknowledge is written down, or in the record under way.
+    /// Checks that a replica is persisted as a semi-sync replica before semi-sync is enabled on it. This applies if
+    /// Baton manages semi-sync and no recovery is running.
     fn acknowledges_unwritten(&mut self, server: usize) {
         let mut ackers = self.api.members.iter().flat_map(|members| &members.ackers);
         let written = ackers.any(|acker| index_of(acker) == server);
@@ -147,7 +156,7 @@ impl State {
         }
     }
 
-    /// I3 without semi-sync: who forces a failover leaves no primary open that can be reached.
+    /// Checks that a forced failover without semi-sync does not leave a reachable old primary writable (I3).
     fn opened_beside(&mut self, server: usize) {
         let forced = self.api.unfinished().filter(|record| record.cause.is_forced());
         let Some(old) = forced.map(|record| index_of(&record.old_primary)).filter(|old| *old != server) else { return };
@@ -158,7 +167,7 @@ impl State {
         }
     }
 
-    /// I3: nobody lets clients in when another one leads by now.
+    /// Checks that a process does not make a server writable after another one has become the leader or executor (I3).
     fn opened_late(&mut self, operator: usize, server: usize) {
         let executor = self.under_way().map(|record| record.executor.clone()).unwrap_or_default();
         let of_job = self.jobs.is_some() && operator + 1 == self.seats.len();
@@ -173,13 +182,14 @@ impl State {
         let leads = |seat: &super::sim::Seat| seat.process.as_ref().is_some_and(|it| it.leads(self.fleet.now));
         let other = (0..self.seats.len()).find(|it| *it != operator && leads(&self.seats[*it]));
         let found = &self.fleet.servers[server];
-        // A clock that is set back gives a claim more time.
+        // Setting a server's clock back extends the promotion lock, which is a known limit.
         if let Some(other) = other.filter(|_| found.open() && !found.clock_was_set) {
             self.fleet.fail(|| format!("I3: clients are let into {server} by {operator} while {other} leads"));
         }
     }
 
-    /// I6: what keeps clients from writing is shown in time, where somebody leads who can see and tell it.
+    /// Checks that the status reports in time why clients cannot write (I6). This applies only if a leader has had time
+    /// to notice.
     pub fn says_so(&mut self) {
         let told_at = self.fleet.told.map_or(0, |told| told.at);
         let quiet_since = told_at.max(self.trouble_at);
@@ -190,14 +200,14 @@ impl State {
         }
         let Some(view) = shown(self) else { return };
         let well = view.writable.value == Some(true) && view.analyses.is_empty();
-        // It may be so since a moment ago.
+        // The status may have only just become healthy, so measure how long it stays so.
         self.well_since = well.then(|| well_since.unwrap_or(self.fleet.now));
         if self.well_since.is_some_and(|since| self.fleet.now > since + SHOWN_MS) {
             self.fleet.fail(|| "I6: nobody can write for 5 s, and all is well as far as people are told".to_owned());
         }
     }
 
-    /// I12: before the first fault somebody leads, and nothing is written.
+    /// Checks that nothing is written to the API server between the leader's startup and the first fault (I12).
     pub fn idle_is_silent(&mut self) {
         if self.trouble_at > 0 {
             return;
@@ -210,7 +220,7 @@ impl State {
         self.idle_writes = before.or_else(|| settled.then_some(writes));
     }
 
-    /// I11: what is shown explains itself.
+    /// Checks that every condition, analysis and quarantine in the status has an explanation (I11).
     pub fn explains_itself(&mut self, view: &ClusterView) {
         self.check_members(view);
         let answers = [&view.writable, &view.replicating, &view.durable, &view.ready, &view.paused];
@@ -222,7 +232,7 @@ impl State {
         }
     }
 
-    /// Leadership: two are never sure of it at the same time.
+    /// Checks that no two processes consider themselves the leader at the same time.
     pub fn one_leads(&mut self) {
         let now = self.fleet.now;
         let sure = self.seats.iter().filter_map(|seat| seat.process.as_ref()).filter(|process| process.leads(now));
@@ -234,7 +244,7 @@ impl State {
 }
 
 impl Fleet {
-    /// Clients were let in by a claim of this reign.
+    /// Checks the invariants when a server is made writable under a promotion lock for the epoch `reign`.
     pub fn judge_opening(&mut self, index: usize, reign: Epoch) {
         self.check_rows(index);
         let newest = self.newest_epoch(index);
@@ -253,7 +263,8 @@ impl Fleet {
         }
     }
 
-    /// I5: what only one server has stays there, and it does not become a replica. Who is one may follow its source to another address.
+    /// Checks that a server with errant transactions is not made a replica (I5). An existing replica may follow its
+    /// source to a new address.
     pub fn judge_source(&mut self, index: usize, source: usize) {
         let life = self.servers[source].life;
         if self.servers[index].channel.as_ref().is_some_and(|it| it.source == source && it.life != life) {
@@ -265,7 +276,7 @@ impl Fleet {
         };
         let own: GtidSet = all(index).subtract(&all(source));
         let own = own.subtract(&own.of_source(&uuid(source)));
-        // Who writes there between the look and the statement is seen with the next look only.
+        // An errant write between the probe and this statement can only be detected by the next probe.
         let unseen = self.stray_at.is_some_and(|(server, at)| server == index && self.now < at + UNSEEN_MS);
         if !own.is_empty() && !unseen {
             self.fail(|| format!("I5: {index} becomes a replica of {source} and has {own} alone"));

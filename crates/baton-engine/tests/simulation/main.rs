@@ -1,10 +1,13 @@
-//! The whole operator over a simulated fleet and API server: the real election, the real task of a
-//! cluster, everything else made of a seed. One seed is one run, to the event; the invariants of
-//! docs/safety.md are checked after every event and in the end, but for I10: there are no hooks here.
+//! Deterministic simulation of whole operators against simulated servers and a simulated API server. The leader
+//! election and the cluster task are the real code. Everything else is generated from a seed, and the same seed always
+//! gives the same events.
 //!
-//! A seed that fails prints its whole log. `BATON_SEED=n` runs that seed alone and prints it in any case:
-//! `BATON_SEED=42 cargo test -p baton-engine --test simulation one -- --nocapture`.
-//! Every seed that ever found a fault is kept in `simulation/seeds.txt`.
+//! The invariants of `docs/safety.md` are checked after every event and at the end. I10 is not checked, because the
+//! simulation has no hooks.
+//!
+//! A failing seed prints its whole log. `BATON_SEED=n` runs only that seed and always prints its log: `BATON_SEED=42
+//! cargo test -p baton-engine --test simulation one -- --nocapture`. Every seed that has found a bug is kept in
+//! `simulation/seeds.txt`.
 #![allow(
     missing_docs,
     unreachable_pub,
@@ -34,10 +37,11 @@ use world::{
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Seeds that every test run tries, besides the kept ones.
+/// Determines how many seeds every test run tries in addition to `seeds.txt`: about half this number from each seed
+/// range.
 const SEEDS: u64 = 60;
 
-/// A failing seed with everything that happened in it.
+/// Runs a failing seed again, and returns its log and its failure.
 fn told(seed: u64) -> String {
     let again = run(seed, true);
     let failure =
@@ -96,7 +100,7 @@ fn some_seeds_pass() {
     assert!(stalled > 0, "no primary was replaced because its disk stalled");
 }
 
-/// A cluster whose primary has a write that waits for an acknowledgement when it is killed, and starts again.
+/// Returns a cluster whose primary was killed while a write waited for a semi-sync ACK, and has restarted.
 fn with_an_unanswered_write() -> State {
     let mut state = Scenario::draw(3, false).state;
     let fleet = &mut state.fleet;
@@ -111,7 +115,8 @@ fn with_an_unanswered_write() -> State {
     state
 }
 
-/// I2: a write that was found and is gone later, and one that was not there and is later.
+/// The checker must detect both violations of I2: a write that is present and later missing, and one that is missing
+/// and later present.
 #[test]
 fn a_write_that_turns_out_both_ways_is_noticed() {
     for found_first in [true, false] {
@@ -128,8 +133,9 @@ fn a_write_that_turns_out_both_ways_is_noticed() {
     }
 }
 
-/// As on a real server (`tests/mysql/stall.rs`): the commit is counted while nothing is written, the fence takes hold all the
-/// same, and when the disk goes on the commit is there, and nobody was told.
+/// The simulated server behaves like the real one in `tests/mysql/stall.rs`. The probe counts the commit while the
+/// binary log does not advance, and fencing still takes effect. When the disk recovers, the transaction commits without
+/// being confirmed to the client.
 #[test]
 fn a_commit_that_waits_for_the_disk_is_shown_and_fenced() {
     let mut state = Scenario::draw(3, false).state;
@@ -153,7 +159,7 @@ fn a_commit_that_waits_for_the_disk_is_shown_and_fenced() {
     assert!(fleet.servers[0].read_only);
 }
 
-/// A cluster whose replicas have applied one confirmed write. Replica 1 has a filter that dropped its rows.
+/// Returns a cluster whose replicas have applied one confirmed write. Replica 1 has a filter that dropped its rows.
 fn with_a_filtered_replica() -> State {
     let mut state = Scenario::draw(3, false).state;
     let fleet = &mut state.fleet;
@@ -183,7 +189,7 @@ fn a_seed_is_a_run() {
     assert_eq!(first.log, second.log);
 }
 
-/// The seed of `BATON_SEED` with its log.
+/// Runs the seed in `BATON_SEED` and prints its log.
 #[test]
 fn one() {
     let Some(seed) = number("BATON_SEED") else { return };
@@ -192,7 +198,7 @@ fn one() {
     println!("seed {seed}: {outcome:?}", outcome = run::Outcome { log: Vec::new(), ..outcome });
 }
 
-/// `BATON_SEEDS` seeds from `BATON_FIRST_SEED` on, on `BATON_JOBS` cores, by `make simulate`.
+/// Runs `BATON_SEEDS` seeds, starting at `BATON_FIRST_SEED`, on `BATON_JOBS` threads. `make simulate` calls this test.
 #[test]
 #[ignore = "dev/simulate.sh runs it, optimised"]
 fn many() {

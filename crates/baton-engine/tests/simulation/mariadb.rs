@@ -17,7 +17,7 @@ use super::{
     statements::Statement,
 };
 
-/// A set as a list of `domain-server-sequence`.
+/// Formats a GTID set as MariaDB positions, a list of `domain-server-sequence`.
 fn position_text(set: &GtidSet) -> String {
     let position = |(source, _, last): (&str, u64, u64)| {
         let index: usize = source[..8].parse().unwrap();
@@ -30,7 +30,7 @@ fn positions(set: &GtidSet) -> GtidSet {
     position_text(set).parse().unwrap()
 }
 
-/// The simulated transactions up to these positions.
+/// Returns the simulated transactions up to these MariaDB positions.
 pub fn transactions(positions: &GtidSet) -> GtidSet {
     let run = |(domain, first, last): (&str, u64, u64)| format!("{}:{first}-{last}", uuid(domain.parse().unwrap()));
     positions.runs().map(run).collect::<Vec<_>>().join(",").parse().unwrap()
@@ -66,7 +66,8 @@ impl Fleet {
 }
 
 impl Work<'_> {
-    /// The precautions of crates/baton-mysql/src/execute/threads.rs, which keep an action from discarding relay logs.
+    /// Applies the precautions of `crates/baton-mysql/src/execute/threads.rs`, which keep an action from discarding
+    /// relay logs.
     pub(super) async fn keep_relay_logs(&mut self, action: &Action) -> Result<(), Failed> {
         let restarts = matches!(action, Action::RestartReceiver | Action::Acknowledge { .. });
         let starts = restarts || matches!(action, Action::StartReceiver | Action::StartApplier);

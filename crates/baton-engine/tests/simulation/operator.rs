@@ -1,6 +1,7 @@
-//! One operator: processes that follow each other, each with the real cluster task and the real election,
-//! on a clock of its own. A frozen process is one none of whose tasks is polled; what it has sent is on
-//! its way all the same.
+//! A simulated operator replica. It is a sequence of processes, each running the real cluster task and the real leader
+//! election on its own clock.
+//!
+//! While a process is frozen, none of its tasks is polled. Requests that it has already sent are still delivered.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -35,20 +36,20 @@ use super::{
     sim::{Sim, State, pause},
 };
 
-/// Longest wait for a process that was asked to go, in milliseconds.
+/// Longest wait for a graceful shutdown, in milliseconds.
 const GOES_MS: u64 = 3000;
-/// Looks on their way to the engine.
+/// Capacity of the queue of probe results for the cluster task.
 const LOOKS: usize = 1024;
-/// Rounds of what the leader writes besides recoveries, in milliseconds.
+/// Interval at which the leader updates the status and the routing, in milliseconds.
 const ROUND_MS: u64 = 500;
-/// What the API server has is read this often, in milliseconds.
+/// Interval at which the simulated watches poll the API server, in milliseconds.
 const FEED_MS: u64 = 50;
-/// Records grow older: they are handed on this often even if nothing was written, in rounds.
+/// Number of polls after which records are delivered again even without a write, so that their ages advance.
 const AGE_ROUNDS: u64 = 10;
-/// Routing is compared with what is there this often, in rounds.
+/// Number of status rounds after which the routing is verified against the API server.
 const ROUTING_ROUNDS: u64 = 60;
 
-/// Whether a process runs, and how it is told to end.
+/// Controls for freezing, killing and gracefully stopping a process.
 #[derive(Debug, Default)]
 pub struct Gate {
     state: Mutex<(bool, Vec<Waker>)>,
@@ -70,7 +71,7 @@ impl Gate {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Whether the process is frozen; then `waker` is woken when it runs again.
+    /// Returns whether the process is frozen. If so, `waker` is woken when it resumes.
     fn holds(&self, waker: &Waker) -> bool {
         let mut state = self.state.lock().unwrap();
         if state.0 {
@@ -80,7 +81,7 @@ impl Gate {
     }
 }
 
-/// A task of a process.
+/// A task that is not polled while its process is frozen.
 struct Task<F> {
     gate: Arc<Gate>,
     inner: Pin<Box<F>>,
@@ -94,16 +95,16 @@ impl<F: Future> Future for Task<F> {
     }
 }
 
-/// One start of an operator.
+/// One process of an operator or a Job, from its start to its exit.
 #[derive(Debug)]
 pub struct Process {
     pub operator: usize,
     pub identity: String,
-    /// How fast its clock runs, in thousandths.
+    /// Speed of the process's clock, where 1000 is real time.
     pub rate: u64,
     pub offset_ms: u64,
     pub leader_until: Mutex<Option<Mono>>,
-    /// It is asked to go.
+    /// Signal for a graceful shutdown.
     pub goes: Notify,
 }
 
@@ -112,7 +113,7 @@ impl Process {
         Mono(now * self.rate / 1000 + self.offset_ms)
     }
 
-    /// How long this many of its own milliseconds take.
+    /// Converts a duration on this process's clock to simulated time, in milliseconds.
     pub fn wait_ms(&self, ms: u64) -> u64 {
         (ms * 1000).div_ceil(self.rate)
     }
@@ -122,7 +123,7 @@ impl Process {
     }
 }
 
-/// An operator for the whole run: a process that ends is followed by another.
+/// Runs one operator replica for the whole run, and restarts its process whenever it ends.
 pub async fn operate(sim: Arc<Sim>, operator: usize, policy: Policy) {
     let rate = sim.with(|state| state.random.between(950, 1050));
     loop {
@@ -144,7 +145,7 @@ pub async fn operate(sim: Arc<Sim>, operator: usize, policy: Policy) {
         tokio::select! {
             biased;
             () = gate.killed.notified() => {}
-            // What acts ends first, then the Lease is given up.
+            // Stop all tasks that can act before releasing the Lease.
             () = gate.stopped.notified() => {
                 tasks.iter().for_each(JoinHandle::abort);
                 process.goes.notify_one();
@@ -165,7 +166,8 @@ pub async fn operate(sim: Arc<Sim>, operator: usize, policy: Policy) {
 
 type Started = (JoinHandle<()>, Vec<JoinHandle<()>>);
 
-/// Starts the tasks of a process; the first ends when leadership is lost, and with it the process.
+/// Starts the tasks of a process. Returns the election task and the other tasks. The election task ends when leadership
+/// is lost, which ends the process.
 fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Policy) -> Started {
     let (desired, history, probed) = sim.with(|state| {
         let mut policy = policy.clone();
@@ -207,7 +209,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
     (spawn(sim, gate, lead(Arc::clone(sim), process)), tasks)
 }
 
-/// A task that panics breaks the run, not only itself.
+/// Spawns a task of a process. A panic in the task fails the whole run.
 pub fn spawn<F: Future<Output = ()> + Send + 'static>(sim: &Arc<Sim>, gate: &Arc<Gate>, inner: F) -> JoinHandle<()> {
     let task = Task { gate: Arc::clone(gate), inner: Box::pin(inner) };
     let sim = Arc::clone(sim);
@@ -218,7 +220,7 @@ pub fn spawn<F: Future<Output = ()> + Send + 'static>(sim: &Arc<Sim>, gate: &Arc
     })
 }
 
-/// Takes part in the election until leadership is lost.
+/// Runs the leader election until leadership is lost.
 async fn lead(sim: Arc<Sim>, process: Arc<Process>) {
     let mut election = Election::new(&process.identity, Timing::FAST);
     let mut input = Input::Tick;
@@ -250,7 +252,8 @@ async fn lead(sim: Arc<Sim>, process: Arc<Process>) {
     }
 }
 
-/// The watches: what is there now arrives later, in order. What is lost is not missed: what comes next shows it.
+/// Simulates the watches, which deliver the API server's state in order after a delay. A lost event is not resent, but
+/// the next event contains its changes.
 async fn feed(sim: Arc<Sim>, operator: usize, desired: watch::Sender<Desired>, history: watch::Sender<History>) {
     let (mut seen, mut round, mut shown) = (0, 0_u64, Vec::new());
     let mut wanted = Wishes::default();
@@ -304,7 +307,7 @@ async fn feed(sim: Arc<Sim>, operator: usize, desired: watch::Sender<Desired>, h
     }
 }
 
-/// What the leader writes besides recoveries: the routing while nothing recovers, and the status.
+/// Simulates the leader's writes outside recoveries: the status, and the routing while no recovery is running.
 async fn report(ports: Arc<Ports>, mut view: watch::Receiver<Option<ClusterView>>) {
     let (sim, process) = (&ports.sim, &ports.process);
     let mut round = 0_u64;

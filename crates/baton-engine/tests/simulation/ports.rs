@@ -1,4 +1,4 @@
-//! The ports of one process: its clock, its leadership, and the journal as src/k8s/records keeps it.
+//! The simulated ports of one process: its clock, its leadership, and record storage that mirrors `src/k8s/records`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,7 +32,7 @@ use super::{
     sim::{Sim, pause},
 };
 
-/// Longest wait for one call of the journal, in milliseconds.
+/// Timeout of one call to the API server, in milliseconds.
 const BUDGET_MS: u64 = 2000;
 
 type Views = watch::Receiver<Option<ClusterView>>;
@@ -42,11 +42,11 @@ pub struct Ports {
     pub sim: Arc<Sim>,
     pub process: Arc<Process>,
     pub slots: Mutex<BTreeMap<ServerAddr, Arc<tokio::sync::Mutex<Slot>>>>,
-    /// Where clients are routed, as far as this process knows.
+    /// The routing target that this process last wrote, or `None` if it is unknown.
     routed: tokio::sync::Mutex<Option<Option<ServerAddr>>>,
-    /// The primary that the status shows, and who has a part in the cluster, as far as this process knows.
+    /// The primary, discovered servers and workload that this process last wrote to the status.
     shown: Mutex<Option<Shown>>,
-    /// The boundary of the cluster, as the engine last set it.
+    /// The servers and channels that belong to the cluster, as the engine last set them.
     pub scope: Mutex<Arc<Scope>>,
 }
 
@@ -71,13 +71,14 @@ impl Ports {
         let answer = timeout(budget, self.sim.call(self.process.operator, change)).await;
         let answer = answer.ok().flatten().ok_or_else(|| JournalError::Unavailable(format!("no answer to {what}")));
         if answer.is_err() {
-            // An error is an answer as well; it takes a moment.
+            // An error response also takes time.
             pause(1).await;
         }
         answer
     }
 
-    /// A write that decides by what is there: without an answer it is read whether it was done.
+    /// Performs a conditional write. If there is no response, reads the state back to learn whether the write took
+    /// effect.
     async fn swap(
         &self,
         what: &str,
@@ -117,7 +118,7 @@ impl Ports {
         self.swap("the epoch", win, move |api| api.may_win(&read, epoch) == Ok(false)).await
     }
 
-    /// Shows the primary in the status, and the servers where not all are named.
+    /// Writes the primary, the discovered servers and the primary's workload to the status.
     pub async fn show(&self, view: &ClusterView) {
         let Some(primary) = view.primary.clone() else { return };
         let held = |addr: &ServerAddr| view.quarantined.iter().any(|held| held.server == *addr);
@@ -139,7 +140,7 @@ impl Ports {
         }
     }
 
-    /// Keeps clients routed to the writable primary, unless what was shown holds no more when it is its turn.
+    /// Routes clients to the writable primary, unless the status has changed by the time the routing lock is acquired.
     pub async fn keep_routed(&self, primary: Option<&ServerAddr>, compare: bool, view: &Views) {
         let mut routed = self.routed.lock().await;
         if primary.is_none() || (!compare && routed.as_ref() == Some(&primary.cloned())) {
@@ -208,7 +209,7 @@ impl Jobs for Ports {
         self.sim.with(|state| {
             state.say(|| format!("{} leaves {}: {left:?}", recovery.executor, recovery.record));
             if left.is_ok() {
-                // Whoever it was may begin it again.
+                // After the handover, any executor may begin this recovery again, including this one.
                 state.faults.recoveries.insert(recovery.record.clone(), String::new());
             }
         });

@@ -1,5 +1,5 @@
-//! The standing watch of one server by one operator: looks at the pace that the engine asks for, a
-//! closed connection seen at once (crates/baton-mysql/src/watch).
+//! Simulated probe loop of one operator for one server. Like `crates/baton-mysql/src/watch`, it follows the engine's
+//! probe schedule and notices a closed connection immediately.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,25 +19,25 @@ use super::{
     sim::{Sim, State, pause},
 };
 
-/// Pause between attempts to connect, in milliseconds.
+/// Pause between connection attempts, in milliseconds.
 const RETRY_MS: u64 = 100;
 
-/// A look that is not answered yet is looked after this often, in milliseconds.
+/// Polling interval for a probe that has no response yet, in milliseconds.
 const UNANSWERED_MS: u64 = 10;
 
-/// A pod that is not made yet is looked for this often, in milliseconds.
+/// Polling interval for a pod that does not exist yet, in milliseconds.
 const UNMADE_MS: u64 = 200;
 
-/// What changes rarely is asked for this often, in milliseconds.
+/// Interval between full probes, which also read rarely changing values, in milliseconds.
 const SLOW_MS: u64 = 1000;
 
-/// How a server is to be looked at.
+/// Probe schedule of one server.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pace {
     interval_ms: u64,
     answer_ms: u64,
     hurry_ms: Option<u64>,
-    /// It is the primary: commits under way are asked for.
+    /// Whether the server is the primary. Its probes also report waiting commits.
     held: bool,
 }
 
@@ -52,7 +52,7 @@ impl Pace {
     }
 }
 
-/// What was read with the newest slow look, and when.
+/// Time and values of the last full probe.
 #[derive(Debug, Default)]
 struct Kept {
     at: Option<Mono>,
@@ -60,7 +60,8 @@ struct Kept {
 }
 
 impl Kept {
-    /// Has a look tell what a real one does; `slow`: each is a slow one at the primary. The first on a new connection always is.
+    /// Makes a probe report the values of the last full probe, as a real one does. With `slow`, every probe of the
+    /// primary is a full one. The first probe on a new connection always is.
     fn fill(&mut self, look: &mut Look, held: bool, slow: bool) {
         let Ok(seen) = look else {
             *self = Self::default();
@@ -73,15 +74,15 @@ impl Kept {
     }
 }
 
-/// Hands on what the engine asks for. Each probe has a channel of its own: one with several receivers
-/// wakes them in an order that tokio draws by itself.
+/// Forwards the engine's probe schedule to the probe loops. Each loop has its own channel, because tokio wakes the
+/// receivers of a shared channel in a random order that the seed does not control.
 pub async fn set_pace(mut watching: watch::Receiver<Watching>, paces: Vec<(ServerAddr, watch::Sender<Pace>)>) {
     while watching.changed().await.is_ok() {
         let wanted = watching.borrow_and_update().clone();
         for (addr, pace) in &paces {
             let wanted = Pace::of(addr, &wanted);
             pace.send_if_modified(|old| {
-                // It is no reason to look at once.
+                // A change of `held` alone does not trigger an immediate probe.
                 let changed = Pace { held: wanted.held, ..old.clone() } != wanted;
                 *old = wanted;
                 changed
@@ -91,7 +92,8 @@ pub async fn set_pace(mut watching: watch::Receiver<Watching>, paces: Vec<(Serve
 }
 
 impl State {
-    /// Servers that are looked at: what is shown of one that is no part of the cluster yet, nobody takes.
+    /// Returns all addresses that are probed in this run. The engine ignores results for an address that is not part of
+    /// the cluster yet.
     pub fn probed(&self, policy: &Policy) -> Vec<ServerAddr> {
         let found = self.fleet.servers.iter().filter(|server| self.fleet.lists_replicas && !server.hidden);
         let addresses = |server: &Server| {
@@ -110,7 +112,7 @@ pub async fn watch(
     mut paces: watch::Receiver<Pace>,
     looks: mpsc::Sender<(ServerAddr, Look)>,
 ) {
-    // Nobody looks at a pod that is not made yet.
+    // Do not probe the address of a pod that does not exist yet.
     while !is_outside(&addr) && sim.with(|state| state.fleet.servers[index_of(&addr)].life < life_of(&addr)) {
         pause(UNMADE_MS).await;
     }
@@ -134,7 +136,7 @@ pub async fn watch(
     }
 }
 
-/// Until the next look is due, there is hurry, or the connection closes.
+/// Waits until the next probe is due, the schedule switches to the fast rate, or the connection closes.
 async fn rest(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, paces: &mut watch::Receiver<Pace>, pause_ms: u64) {
     let wait = pause(process.wait_ms(pause_ms));
     tokio::pin!(wait);
@@ -190,7 +192,7 @@ async fn look(sim: &Arc<Sim>, process: &Process, addr: &ServerAddr, answer_ms: u
     }
 }
 
-/// What a server answers; `None`: nothing arrives.
+/// Returns a server's response to a probe, or `None` if no response arrives.
 fn ask(state: &State, operator: usize, addr: &ServerAddr) -> Option<Look> {
     if is_outside(addr) {
         return Some(failure_at(addr)).filter(|kind| *kind != FailureKind::Silent).map(|kind| Err(failure(kind)));

@@ -1,4 +1,5 @@
-//! What Baton claims must be true: `FailoverReady` before a failure (I13), and "nothing was lost" in a record after it.
+//! Checks that Baton's reports are true: `FailoverReady` before a failure (I13), and "nothing was lost" in the record
+//! after it.
 
 use baton_core::recovery::{Loss, Part, Recovery};
 
@@ -12,16 +13,16 @@ use super::{
 
 /// Duration of an outage that only a failover can end, in milliseconds. It exceeds every budget below.
 pub const OUTAGE_MS: u64 = 40_000;
-/// Time until the cluster is writable after the primary was killed, in milliseconds.
+/// Time within which the cluster must be writable after the primary was killed, in milliseconds.
 const KILLED_MS: u64 = 6000;
-/// The same after the primary fell silent.
+/// Time within which the cluster must be writable after the primary became unresponsive, in milliseconds.
 const SILENT_MS: u64 = 15_000;
 /// Additional time for a failover by a Job, which may never start or may die, in milliseconds.
 const JOB_MS: u64 = 15_000;
 /// Time after the end of an earlier fault until the status reflects it, in milliseconds.
 const REFRESH_MS: u64 = 2000;
 
-/// A failure of the primary alone while `FailoverReady` was True.
+/// A failure of only the primary while `FailoverReady` was True.
 #[derive(Debug, Clone, Copy)]
 pub struct Promise {
     primary: usize,
@@ -30,7 +31,7 @@ pub struct Promise {
 }
 
 impl State {
-    /// Starts checking I13 when a fault is about to hit the primary alone. Any further fault ends the check.
+    /// Starts checking I13 when a fault is about to hit only the primary. Any further fault ends the check.
     pub fn note_promise(&mut self, kind: Kind, servers: &[usize]) {
         self.promise = None;
         let budget_ms = match kind {
@@ -48,12 +49,12 @@ impl State {
             let budget_ms = budget_ms + if by_job { JOB_MS } else { 0 };
             self.promise = Some(Promise { primary, failed_at: now, budget_ms });
         } else if self.long_outage {
-            // Nothing was promised, so a longer outage would test nothing more.
+            // I13 does not apply to this failure, so a longer outage would test nothing more.
             self.fleet.after(KILLED_MS, Event::Heal);
         }
     }
 
-    /// I13: clients are routed to another server, which confirms a write within the budget.
+    /// Checks that clients are routed to another server, which confirms a write within the time budget (I13).
     pub fn check_promise(&mut self) {
         let Some(Promise { primary, failed_at, budget_ms }) = self.promise else { return };
         let confirmed = self.fleet.told.filter(|told| told.server != primary && told.at > failed_at);
@@ -75,7 +76,8 @@ impl State {
         }
     }
 
-    /// The record that promoted the current primary reports no loss only if that server has every confirmed row.
+    /// Checks that the record that promoted the current primary reports no loss only if that server has every confirmed
+    /// row.
     pub fn check_reported_loss(&mut self) {
         let lossless = |record: &&Recovery| {
             record.part == Part::Primary && record.phase.promoted() && record.lost == Some(Loss::None)

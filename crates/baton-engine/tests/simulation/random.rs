@@ -1,7 +1,7 @@
-//! The one source of chance of a run: a seeded generator, so that a seed is a run.
+//! Seeded random number generator. It is the only source of randomness, so the seed determines the whole run.
 //!
-//! splitmix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators", 2014): every seed is
-//! good, also small ones, and there is no state to warm up.
+//! The algorithm is splitmix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators", 2014). It works
+//! well with any seed, including small ones, and needs no warm-up.
 
 #[derive(Debug, Clone)]
 pub struct Random(u64);
@@ -19,12 +19,12 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// 0 when there is nothing to choose from.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next() % end.max(1)
     }
 
-    /// Both ends included.
+    /// Returns a number from `low` to `high`, inclusive.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }

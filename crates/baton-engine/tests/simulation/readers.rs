@@ -15,7 +15,8 @@ pub fn is_outside(addr: &ServerAddr) -> bool {
     addr.host().starts_with(OUTSIDE)
 }
 
-/// The result of connecting to such a host: some refuse the connection, and a firewall drops it for the others.
+/// Returns the result of connecting to a host outside the cluster. Some hosts refuse the connection, and a firewall
+/// drops it for the others.
 pub fn failure_at(addr: &ServerAddr) -> FailureKind {
     if addr.host().ends_with(['1', '3']) { FailureKind::Silent } else { FailureKind::Refused }
 }
@@ -25,7 +26,7 @@ impl Fleet {
         (0..self.readers).map(|number| ServerAddr::new(&format!("{OUTSIDE}{}", 100 + number), 3306).unwrap())
     }
 
-    /// The readers that are connected to a server. They follow the writable one.
+    /// Returns the binlog readers that are connected to a server. They follow the writable server.
     pub fn readers_of(&self, index: usize) -> impl Iterator<Item = Downstream> {
         let listed =
             |addr: ServerAddr| Downstream { host: addr.host().to_owned(), port: None, server_id: None, uuid: None };
@@ -34,7 +35,7 @@ impl Fleet {
 }
 
 impl State {
-    /// The status shows neither a binlog reader nor the source of a feed as a server.
+    /// Checks that the status lists neither a binlog reader nor the source of a feed as a server.
     pub fn check_members(&mut self, view: &ClusterView) {
         self.fleet.coverage.readers_shown |= !view.binlog_readers.is_empty();
         if let Some(server) = view.servers.iter().find(|server| is_outside(&server.addr)) {

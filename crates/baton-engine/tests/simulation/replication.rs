@@ -1,4 +1,4 @@
-//! How transactions travel: receivers that connect, receive, fall silent; acknowledgements; appliers.
+//! Simulated replication: receivers that connect, receive and time out, semi-sync ACKs, and appliers.
 
 use baton_core::{gtid::GtidSet, observation::Receiver};
 
@@ -7,9 +7,9 @@ use super::{
     server::{Channel, Power},
 };
 
-/// Error of a receiver that cannot connect.
+/// MySQL error code of a receiver that cannot connect.
 const NO_CONNECTION: u32 = 2003;
-/// Error of a receiver whose source refuses its clients.
+/// MySQL error code of a receiver whose source is in `offline_mode`.
 const OFFLINE: u32 = 3032;
 
 impl Fleet {
@@ -17,12 +17,12 @@ impl Fleet {
         self.servers[index].channel.as_mut()
     }
 
-    /// What a server has is on its way to its replicas.
+    /// Schedules the delivery of a server's new transactions to its replicas.
     pub fn spread(&mut self, source: usize) {
         self.replicas_of(source).into_iter().for_each(|replica| self.hear(replica));
     }
 
-    /// What its source has is on its way to a replica.
+    /// Schedules the delivery of its source's new transactions to one replica.
     pub fn hear(&mut self, replica: usize) {
         let delay_ms = self.random.between(1, 3);
         let live = self.live(replica);
@@ -50,7 +50,8 @@ impl Fleet {
         }
         let have = channel.received.union(&executed);
         self.filter_received(replica, source, &new);
-        // What it had before it connected it never acknowledges: the next commit does for all before it.
+        // A replica never sends an ACK for transactions that it had before it connected. The ACK for the next commit
+        // covers all earlier ones.
         if acks && !new.is_empty() {
             let delay_ms = self.random.between(1, 3);
             self.after(delay_ms, Event::Ack { from: replica, to: source, set: have });
@@ -58,21 +59,21 @@ impl Fleet {
         self.apply_soon(replica);
     }
 
-    /// An acknowledgement arrives, however the receiver that sent it is by now.
+    /// Delivers a semi-sync ACK, even if the receiver that sent it has stopped since.
     pub fn acknowledge(&mut self, from: usize, to: usize, set: GtidSet) {
         if !self.arrives(from, to) {
             return;
         }
         match self.servers[to].power {
             Power::Dead => {}
-            // It is read when the process runs again.
+            // The frozen process reads the ACK when it resumes.
             Power::Frozen => self.after(5, Event::Ack { from, to, set }),
             Power::Running => {
                 for commit in self.servers[to].waiting.iter_mut().filter(|commit| set.contains(&commit.set)) {
                     commit.acked_by.insert(from);
                 }
                 self.release(to);
-                // What was committed is there for replicas that are replicas of replicas, too.
+                // Pass on the newly committed transactions, so that they also reach replicas of replicas.
                 self.spread(to);
             }
         }
@@ -100,7 +101,7 @@ impl Fleet {
         let server = &mut self.servers[replica];
         let Some(channel) = &mut server.channel else { return };
         channel.applying = false;
-        // What is not in the relay log any more was thrown away with it.
+        // Skip transactions whose relay log was discarded in the meantime.
         let set = set.subtract(&set.subtract(&channel.received));
         if server.power != Power::Running || !channel.applier || stalled {
             return;
@@ -114,7 +115,8 @@ impl Fleet {
         self.spread(replica);
     }
 
-    /// The source side of semi-sync on a replica stalls its applier when nobody acknowledges there (M10).
+    /// Checks whether a replica's applier is blocked. That happens if source-side semi-sync is enabled on the replica
+    /// and it has too few semi-sync replicas of its own (M10).
     pub fn stalls(&self, replica: usize) -> bool {
         self.ackers(replica).len() < self.servers[replica].waits_for()
     }
@@ -127,7 +129,7 @@ impl Fleet {
         }
     }
 
-    /// A receiver begins to connect, unless it runs.
+    /// Makes a stopped receiver start connecting.
     pub fn start_receiver(&mut self, replica: usize) {
         self.servers[replica].idle = false;
         self.discard_relay_logs(replica);
@@ -180,7 +182,7 @@ impl Fleet {
         }
     }
 
-    /// A receiver lost its connection and says so.
+    /// Makes a running receiver lose its connection and start reconnecting.
     pub fn disconnect(&mut self, replica: usize) {
         if let Some(channel) = self.channel(replica).filter(|channel| channel.receiver == Receiver::Running) {
             channel.receiver = Receiver::Connecting;
@@ -202,7 +204,7 @@ impl Fleet {
         }
     }
 
-    /// Works out anew who hears whom, after anything that may have changed it.
+    /// Recomputes which replicas receive traffic from their sources. Call this after anything that may change that.
     pub fn settle(&mut self) {
         for replica in 0..self.servers.len() {
             let (live, now, heartbeat_ms) = (self.live(replica), self.now, self.heartbeat_ms);

@@ -1,4 +1,4 @@
-//! One run: a seed, from the first look to the end, and what came of it.
+//! Runs one seed from start to end, and collects its outcome.
 
 use std::sync::Arc;
 
@@ -12,38 +12,38 @@ use super::{
     sim::{START_MS, Sim, pause},
 };
 
-/// Longest time after the last fault until clients can write, in milliseconds: recoveries that came to
-/// nothing are tried again after 30 s.
+/// Longest time after the last fault until clients can write, in milliseconds. It allows for the 30 s backoff after a
+/// failed recovery.
 const LIVE_MS: u64 = 100_000;
-/// An explanation that holds for this long will not change any more, in milliseconds: an address where nobody ever answered is
-/// forgotten after a minute.
+/// Time after which an unchanged reason for not being writable counts as final, in milliseconds. It exceeds the minute
+/// after which Baton forgets an address that never responded.
 const EXPLAINED_MS: u64 = 70_000;
-/// Longest time until all servers are the same, in milliseconds.
+/// Longest time until all servers have converged, in milliseconds.
 const CONVERGE_MS: u64 = 60_000;
-/// Longest time until the outside feed runs on the primary alone, in milliseconds. A failed move is retried after 5 s.
+/// Longest time until the outside feed runs on only the primary, in milliseconds. A failed move is retried after 5 s.
 const FEED_MS: u64 = 15_000;
-/// Time in which an idle cluster must not write, in milliseconds.
+/// Period in which an idle cluster must not write to the API server, in milliseconds.
 const IDLE_MS: u64 = 1200;
-/// What is due at a server is tried again within this time, in milliseconds.
+/// Time within which a failed housekeeping action is retried, in milliseconds.
 const DUTY_MS: u64 = 4000;
-/// Pause between two looks at what has become of the run, in milliseconds.
+/// Polling interval for the state of the run, in milliseconds.
 const POLL_MS: u64 = 100;
-/// Polls between two rounds of a person.
+/// Number of polls between two interventions of the simulated user.
 const TEND_POLLS: u64 = 30;
 
 #[derive(Debug, Default)]
 pub struct Outcome {
     pub failure: Option<String>,
     pub failovers: usize,
-    /// Those of them that were because commits hung.
+    /// Number of failovers that were caused by stalled commits.
     pub stalled: usize,
     pub reopened: usize,
     pub handed_over: usize,
     pub given_up: usize,
     pub acknowledged: u64,
-    /// Writes without an answer that were found later, and that were not.
+    /// Numbers of writes with an unknown outcome that were later found, and not found.
     pub unanswered: (u64, u64),
-    /// Why nobody could write in the end, if nobody could.
+    /// Reported reason why the cluster was not writable at the end, if it was not.
     pub why_not: Option<String>,
     /// The situations of `coverage`, and whether the run reached each.
     pub situations: Vec<(&'static str, bool)>,
@@ -51,7 +51,7 @@ pub struct Outcome {
     pub log: Vec<String>,
 }
 
-/// Runs `seed`; with a log when it is to be read.
+/// Runs `seed`. The outcome includes the event log if `log` is set.
 pub fn run(seed: u64, log: bool) -> Outcome {
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
@@ -92,7 +92,7 @@ fn outcome(sim: &Sim, why_not: Option<String>) -> Outcome {
     outcome
 }
 
-/// Watches the run to its end; the reason why nobody can write, if that is how it ends.
+/// Follows the run to its end. If the cluster ends up not writable, returns the reported reason.
 async fn observe(sim: &Sim) -> Option<String> {
     let healed = until(sim, u64::MAX, |state| state.healed.then_some(state.fleet.now)).await?;
     let mut explained: Option<(String, u64)> = None;
@@ -101,7 +101,7 @@ async fn observe(sim: &Sim) -> Option<String> {
         if ((now - healed) / POLL_MS).is_multiple_of(TEND_POLLS) {
             state.tend();
         }
-        // What a person asked for may come late, and make another one.
+        // Wait for open user requests, because a late one may still change the primary.
         let asked = state.api.asked();
         if let Some(primary) = check::writable(state, healed).filter(|_| !asked) {
             return Some(Ok(primary));
@@ -141,7 +141,7 @@ async fn observe(sim: &Sim) -> Option<String> {
     explained.map(|(why, _)| why).filter(|_| ended.is_none())
 }
 
-/// Clients rest, servers become the same, nothing is written any more.
+/// Stops the clients, and checks that the servers converge and that the idle cluster causes no further writes.
 async fn end(sim: &Sim, primary: usize) {
     sim.with(|state| state.writers_rest = true);
     await_feed(sim).await;
@@ -175,7 +175,7 @@ async fn end(sim: &Sim, primary: usize) {
     });
 }
 
-/// Waits until the outside feed, if there is one, runs on the primary alone.
+/// Waits until the outside feed, if there is one, runs on only the primary.
 async fn await_feed(sim: &Sim) {
     if sim.with(|state| state.fleet.upstream.is_none()) {
         return;
@@ -199,8 +199,11 @@ async fn await_recorded_feed(sim: &Sim) {
     until(sim, sim.now() + FEED_MS, recorded).await;
 }
 
-/// Whoever came back last is made a replica, which may be tried again, and is written down as an acker. Where Baton keeps
-/// semi-sync, another one is switched off for it, and only then written off.
+/// Waits until housekeeping has settled. The last server to return must be made a replica, possibly with retries, and
+/// persisted as a semi-sync replica.
+///
+/// If Baton manages semi-sync, it may then disable semi-sync on another replica, and only afterwards remove that one
+/// from the persisted set.
 async fn settle(sim: &Sim, primary: usize) {
     let kept = sim.with(|state| state.keeps_semi_sync());
     let (mut before, mut since) = (None, sim.now());
@@ -215,7 +218,7 @@ async fn settle(sim: &Sim, primary: usize) {
     settled.await;
 }
 
-/// Waits for something; `None` when a rule is broken or it is too late.
+/// Polls until `condition` returns a value. Returns `None` if an invariant is violated or the deadline passes.
 async fn until<R>(
     sim: &Sim,
     deadline: u64,

@@ -1,4 +1,4 @@
-//! What a seed draws: a cluster, its configuration, and what goes wrong when.
+//! Generates a scenario from a seed: a cluster, its configuration, and a schedule of faults.
 
 use baton_core::policy::{Detection, Failover, Mode, Policy, PromotionRule, SemiSync, Tier};
 
@@ -16,40 +16,43 @@ use super::{
     statements::following,
 };
 
-/// From this seed on a seed draws more; those before it are what they were when they found something.
+/// First seed with additional kinds of faults. Each feature starts at its own seed, so that lower seeds keep
+/// reproducing the bugs that they found.
 pub const MORE_FROM: u64 = 100_000;
-/// From this one on a server with a new disk may have forgotten its source, too.
+/// First seed in which a server with a new disk may also lose its replication configuration.
 const BARE_FROM: u64 = 140_000;
-/// From this one on seeds are aimed.
+/// First seed of the targeted scenarios.
 pub const AIMED_FROM: u64 = 10_000_000;
-/// From this one on there are Jobs.
+/// First seed with Jobs.
 pub const JOBS_FROM: u64 = 20_000_000;
-/// From this one on Baton keeps semi-sync itself, too, and opens a primary that came back closed.
+/// First seed in which Baton manages semi-sync, and makes a primary that restarted read-only writable again.
 pub const KEPT_FROM: u64 = 30_000_000;
-/// From this one on the API server answers with errors, and watches lose what they would show.
+/// First seed in which the API server returns errors and watches lose events.
 pub const ERRORS_FROM: u64 = 40_000_000;
 
-/// From this one on the owner names one server or two, and Baton finds the others.
+/// First seed in which the spec lists only one or two servers, and Baton discovers the others.
 pub const FOUND_FROM: u64 = 50_000_000;
-/// From this one on people ask for switchovers, half of the time with nothing else going wrong but one thing.
+/// First seed in which users request switchovers. Half of these runs have at most one other fault.
 pub const SWITCHED_FROM: u64 = 60_000_000;
-/// From this one on servers are in zones, and acknowledgements have to come from another one than the primary's.
+/// First seed in which servers are in zones, and semi-sync ACKs must come from a zone other than the primary's.
 pub const ZONED_FROM: u64 = 100_000_000;
-/// From this one on rules prefer some servers and exclude others, and one may be behind when the primary is lost.
+/// First seed in which promotion rules prefer or exclude servers, and a replica may lag when the primary fails.
 pub const RULED_FROM: u64 = 110_000_000;
 
-/// From this one on servers are pods with changing addresses, records are deleted, and one server is under maintenance.
+/// First seed in which servers are pods with changing addresses, records are deleted, and a server may be under
+/// maintenance.
 pub const CHANGED_FROM: u64 = 120_000_000;
-/// From this one on the primary's disk stalls instead.
+/// First seed in which the primary's disk stalls. This replaces the changes of `CHANGED_FROM`.
 pub const STALLED_FROM: u64 = 130_000_000;
-/// First seed with outside feeds, binlog readers, filters and MariaDB, in place of the last two kinds.
+/// First seed with outside feeds, binlog readers, filters and MariaDB. These replace the changes of `CHANGED_FROM` and
+/// `STALLED_FROM`.
 pub const INSTALLATIONS_FROM: u64 = 140_000_000;
 
-/// Time before the first fault, in milliseconds: servers are seen, somebody leads.
+/// Time before the first fault, in milliseconds. It lets the operators probe the servers and elect a leader.
 pub const WARM_MS: u64 = 2500;
-/// Time in which faults begin, in milliseconds.
+/// Length of the period in which faults start, in milliseconds.
 const FAULTY_MS: u64 = 8000;
-/// Time after it until everybody is back, in milliseconds.
+/// Time from the end of that period until all faults are healed, in milliseconds.
 const HEAL_MS: u64 = 3000;
 
 #[derive(Debug)]
@@ -143,13 +146,13 @@ fn policy(servers: usize, detection: Detection, random: &mut Random) -> Policy {
 }
 
 fn fleet(random: &mut Random, count: usize, wait_count: u32, heartbeat_ms: u64) -> Fleet {
-    // Of the replicas, enough acknowledge.
+    // Enable semi-sync on all replicas, or on only one more than a commit waits for.
     let ackers = if random.chance(80) { count } else { wait_count as usize + 1 };
     let source_side = random.chance(30);
     let names_replicas = random.chance(80);
     let server = |index: usize| {
         let acks = wait_count > 0 && (index == 0 || index <= ackers);
-        // A first primary that accepts writes as soon as it starts must at least wait for its ackers.
+        // An initial primary that boots writable must at least boot with semi-sync enabled.
         let boots_fenced = wait_count == 0 || index > 0 || random.chance(70);
         let config = Config {
             boots_fenced,
@@ -193,7 +196,7 @@ fn plan(random: &mut Random) -> Vec<Fault> {
     plan
 }
 
-/// What was thought of later.
+/// Adds the faults and settings of the seeds from `MORE_FROM` on.
 fn more(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
     let replica = |random: &mut Random| Target::Replica(random.index(5));
     if random.chance(25) {
@@ -214,7 +217,7 @@ fn more(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut 
         plan.push(Fault { when: at(random), kind: Kind::WatchesReplay, for_ms: time(random) });
     }
     if random.chance(15) {
-        // The primary is out of our reach, and of one replica's; another one hears it.
+        // The operators and one replica cannot reach the primary. Another replica still receives its heartbeats.
         let (when, for_ms) = (at(random), time(random));
         let cut = Kind::CutFromOperators { target: Target::Primary, way: way(random), leader_alone: false };
         plan.push(Fault { when, kind: cut, for_ms });
@@ -233,7 +236,7 @@ fn more(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &mut 
     }
 }
 
-/// What Baton keeps, and all servers restart at once.
+/// Lets Baton manage semi-sync and usually also read-only primaries. Some runs also restart all servers at once.
 fn keep(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mut Vec<Fault>) {
     policy.semi_sync = (wait_count > 0).then_some(SemiSync { acks: wait_count, zones: 1 });
     policy.failover.read_only = if random.chance(80) { Mode::Automatic } else { Mode::DetectOnly };
@@ -248,7 +251,7 @@ fn keep(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mut Ve
     }
 }
 
-/// Errors of the API server, most of them in the middle of a recovery, and watches that lose something.
+/// Adds API server errors and lost watch events, mostly during a recovery.
 fn err(random: &mut Random, plan: &mut Vec<Fault>) {
     let percent = |random: &mut Random| random.pick(&[20, 50, 100]);
     let when = |random: &mut Random| {
@@ -268,7 +271,7 @@ fn err(random: &mut Random, plan: &mut Vec<Fault>) {
     }
 }
 
-/// Few are named; the others are found.
+/// Keeps only one or two servers in the spec, so that the others must be discovered.
 fn find(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
     fleet.lists_replicas = true;
     let all: Vec<_> = policy.servers.keys().cloned().collect();
@@ -278,7 +281,8 @@ fn find(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
     policy.servers.retain(|addr, _| named.iter().any(|index| all[*index] == *addr));
 }
 
-/// People hand over, and something goes wrong meanwhile, or nothing.
+/// Adds switchover requests. In half of the runs, they replace the planned faults with at most one fault during a
+/// recovery.
 fn switch_over(random: &mut Random, plan: &mut Vec<Fault>) {
     if random.chance(50) {
         plan.clear();
@@ -292,7 +296,8 @@ fn switch_over(random: &mut Random, plan: &mut Vec<Fault>) {
     }
 }
 
-/// Servers are spread over two zones or three, so that those of the others can acknowledge for each.
+/// Spreads the servers over two or three zones, so that every server has replicas in another zone to send semi-sync
+/// ACKs.
 fn place(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
     let zones = random.pick(&[2, 3]);
     for server in &mut fleet.servers {
@@ -303,7 +308,7 @@ fn place(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
     }
 }
 
-/// Each server has a rule. One that is cut off from the others for a while lacks what they have got meanwhile.
+/// Gives each server a random promotion rule. Usually also partitions one replica for a while, so that it falls behind.
 fn rule(random: &mut Random, fleet: &Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
     use PromotionRule::{Must, MustNot, Neutral, Prefer, PreferNot};
     let rules = [Must, Prefer, Neutral, Neutral, PreferNot, MustNot];
@@ -315,7 +320,7 @@ fn rule(random: &mut Random, fleet: &Fleet, policy: &mut Policy, plan: &mut Vec<
     }
 }
 
-/// One acker is known to nobody but the primary, which names it.
+/// Hides the last server, a semi-sync replica, from Baton. Only the primary's list of semi-sync replicas reveals it.
 pub fn hide(fleet: &mut Fleet, policy: &mut Policy) {
     let last = fleet.servers.len() - 1;
     fleet.servers[last].hidden = true;
@@ -330,7 +335,7 @@ pub fn at(random: &mut Random) -> When {
     When::At(WARM_MS + random.below(FAULTY_MS))
 }
 
-/// The primary is lost.
+/// Picks a random failure of the primary.
 fn loss(random: &mut Random) -> Fault {
     let target = Target::Primary;
     let kind = match random.below(10) {
@@ -375,12 +380,12 @@ fn anything(random: &mut Random) -> Fault {
         18 => Kind::ApiSlow(random.pick(&[50, 500, 2000])),
         _ => random.pick(&[Kind::Flaky(5), Kind::Flaky(20), Kind::WatchesLate(500), Kind::WatchesLate(4000)]),
     };
-    // Most second failures come in the middle of a recovery.
+    // Most additional faults start during a recovery.
     let when = if random.chance(60) { When::Statement(random.between(1, 40)) } else { at(random) };
     Fault { when, kind, for_ms: time(random) }
 }
 
-/// What is no reason for a failover.
+/// Picks a random fault that does not justify a failover.
 fn harmless(random: &mut Random) -> Fault {
     let replica = Target::Replica(random.index(5));
     let kind = match random.below(9) {

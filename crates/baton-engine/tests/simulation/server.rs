@@ -1,5 +1,5 @@
-//! One simulated mysqld: what survives a crash, what does not, what its configuration says, what a look
-//! at it shows. Rules M1-M10 are those measured on 9.7.4 (docs/safety.md rests on them).
+//! One simulated `mysqld`: its configuration, the state that does and does not survive a crash, and its probe results.
+//! It follows the behaviors M1 to M10 in `docs/mysql-behavior.md`, which were measured on MySQL 9.7.4.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ pub fn addr(index: usize) -> ServerAddr {
     addr_of(index, 0)
 }
 
-/// Address of a server that was so many pods before: each has one of its own.
+/// Returns a server's address after its pod was recreated `life` times. Each pod has a different address.
 pub fn addr_of(index: usize, life: usize) -> ServerAddr {
     ServerAddr::new(&format!("10.0.{life}.{}", index + 1), 3306).unwrap()
 }
@@ -37,7 +37,7 @@ pub fn uuid(index: usize) -> String {
     format!("{index:08}-0000-0000-0000-000000000000")
 }
 
-/// One transaction of a server.
+/// Returns a GTID set with one transaction of a server.
 pub fn one(index: usize, number: u64) -> GtidSet {
     format!("{}:{number}", uuid(index)).parse().unwrap()
 }
@@ -45,12 +45,12 @@ pub fn one(index: usize, number: u64) -> GtidSet {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Power {
     Running,
-    /// Stopped by SIGSTOP: connections are accepted by the kernel, nothing answers.
+    /// Stopped by SIGSTOP. The kernel accepts connections, but the server does not respond.
     Frozen,
     Dead,
 }
 
-/// What the configuration file says.
+/// Settings from the server's configuration file.
 #[derive(Debug, Clone, Copy)]
 pub struct Config {
     pub boots_fenced: bool,
@@ -60,12 +60,12 @@ pub struct Config {
     pub names_replicas: bool,
 }
 
-/// A transaction in the binary log that the storage engine has not committed yet: it waits for
-/// acknowledgements (`AFTER_SYNC`), and nobody sees it.
+/// A transaction that is in the binary log but not yet committed in the storage engine. It waits for semi-sync ACKs
+/// (`AFTER_SYNC`) and is invisible to readers.
 #[derive(Debug, Clone)]
 pub struct Commit {
     pub set: GtidSet,
-    /// A client is connected that would be told.
+    /// Whether a client is still connected to receive the confirmation.
     pub client: bool,
     pub acked_by: BTreeSet<usize>,
 }
@@ -73,14 +73,14 @@ pub struct Commit {
 #[derive(Debug, Clone)]
 pub struct Channel {
     pub source: usize,
-    /// Which of the source's addresses it was told.
+    /// Pod generation of the source address that the replica is configured with.
     pub life: usize,
-    /// It was connected once, so the source's UUID is known.
+    /// Whether the receiver has ever connected, so that the source's UUID is known.
     pub met: bool,
     pub receiver: Receiver,
-    /// The receiver that runs acknowledges; decided when it connects.
+    /// Whether the running receiver sends semi-sync ACKs. This is fixed when it connects.
     pub acks: bool,
-    /// Another one with every change of the receiver: timers of the one before are void.
+    /// Counter that increases with every state change of the receiver. It invalidates earlier timers.
     pub generation: u64,
     pub received: GtidSet,
     pub applier: bool,
@@ -88,7 +88,7 @@ pub struct Channel {
     pub receiver_error: Option<(u32, u64)>,
     pub attempts: u64,
     pub beats: u64,
-    /// Since when something arrives from the source; `None`: nothing does.
+    /// Time since which traffic has been arriving from the source, or `None` if none arrives.
     pub live_since: Option<u64>,
     pub quiet_since: u64,
     pub position: u64,
@@ -96,14 +96,14 @@ pub struct Channel {
     pub applying: bool,
 }
 
-/// One connection of an operator.
+/// Server-side state of an operator's connection.
 #[derive(Debug, Clone, Default)]
 pub struct Session {
     pub epoch: Option<Epoch>,
     pub mark: i64,
-    /// Until when `Unfence` may take effect, on the server's clock.
+    /// Deadline for `Unfence` to take effect, on the server's clock.
     pub deadline: Option<i64>,
-    /// What it has committed, or is about to.
+    /// The empty transaction that this session has committed or is committing.
     pub wrote: Option<GtidSet>,
 }
 
@@ -111,12 +111,12 @@ pub struct Session {
 pub struct Server {
     pub index: usize,
     pub power: Power,
-    /// Another one with every start of the process.
+    /// Counter that increases with every restart of the process.
     pub incarnation: u64,
     pub config: Config,
     pub executed: GtidSet,
     pub waiting: Vec<Commit>,
-    /// Transactions of its own so far.
+    /// Number of transactions that originated on this server.
     pub written: u64,
     pub channel: Option<Channel>,
     pub read_only: bool,
@@ -128,44 +128,45 @@ pub struct Server {
     pub sessions: BTreeMap<u64, Session>,
     pub lock: Option<u64>,
     pub clock_offset_ms: i64,
-    /// How fast its clock runs, in thousandths.
+    /// Speed of the server's clock, where 1000 is real time.
     pub clock_rate: i64,
     pub lag_ms: u64,
-    /// Where it is, as its own query tells.
+    /// The zone that the zone query returns on this server.
     pub zone: Option<usize>,
-    /// Its applier meets an error with the next transaction.
+    /// Whether the applier fails on the next transaction.
     pub poisoned: bool,
-    /// The reign in which Baton let clients in last.
+    /// Epoch in which the server was last made writable.
     pub reign: Epoch,
-    /// How many had been let in before, in the whole fleet: who was opened later is the primary.
+    /// Cluster-wide sequence number of the last time this server was made writable, or 0. The server with the highest
+    /// number is the primary.
     pub opened: u64,
-    /// Statements that arrived, and that were begun: they are begun in order.
+    /// Numbers of statements that have arrived and that have started. Statements start in order of arrival.
     pub arrived: u64,
     pub begun: u64,
-    /// Nobody knows it: it follows the first primary, and acknowledges.
+    /// Whether the server is a semi-sync replica of the initial primary that Baton does not know.
     pub hidden: bool,
-    /// It started without replicating, and nobody has started that since.
+    /// Whether the server booted without starting replication, and replication has not been started since.
     pub idle: bool,
     pub died_at: Option<u64>,
     pub clock_was_set: bool,
-    /// How many pods it was before this one.
+    /// Number of times that the server's pod was recreated.
     pub life: usize,
-    /// Its pod has an address.
+    /// Whether the server's pod has an address.
     pub addressed: bool,
-    /// It will be another pod when it starts.
+    /// Whether the server will be in a new pod when it next starts.
     pub leaves: bool,
-    /// Nothing that is written to its disk ends.
+    /// Whether writes to the server's disk block.
     pub disk_stalls: bool,
-    /// Commits that wait for it, and when they began: the binary log does not have them yet.
+    /// Commits that wait for the disk, each with its start time. They are not in the binary log yet.
     pub hung: Vec<(u64, Commit)>,
     pub mariadb: bool,
     /// The source that the receiver last connected to since the process started.
     pub last_source: Option<usize>,
     pub feed: Option<Feed>,
     pub filters: Filters,
-    /// One of its filters drops the rows that clients write.
+    /// Whether one of the server's filters drops the rows that clients write.
     pub drops_rows: bool,
-    /// Transactions that it has, or will apply, without their rows.
+    /// Transactions that the server has applied, or will apply, without their rows.
     pub without_rows: GtidSet,
 }
 
@@ -219,34 +220,35 @@ impl Server {
         self.power == Power::Running
     }
 
-    /// Whether ordinary clients can write once it runs.
+    /// Checks whether ordinary clients can write to the server, or could if it were not frozen.
     pub fn open(&self) -> bool {
         self.power != Power::Dead && !self.read_only && !self.super_read_only && !self.offline
     }
 
-    /// Whether clients can read what it has committed. One that accepts writes as soon as it starts shows what a
-    /// crash brought back (M6), and nobody can keep clients from reading it: that does not count.
+    /// Checks whether client reads on this server count for the invariants. They do not on a server that boots
+    /// writable. It exposes the unconfirmed transactions that crash recovery commits (M6), and Baton cannot prevent
+    /// that.
     pub fn readable(&self) -> bool {
         self.runs() && self.open() && self.config.boots_fenced
     }
 
-    /// Its own clock, in milliseconds.
+    /// Returns the time on the server's own clock, in milliseconds.
     pub fn clock(&self, now: u64) -> i64 {
         i64::try_from(now).unwrap() * self.clock_rate / 1000 + self.clock_offset_ms
     }
 
-    /// All that its binary log has.
+    /// Returns all transactions in the server's binary log.
     pub fn log(&self) -> GtidSet {
         self.waiting.iter().fold(self.executed.clone(), |set, commit| set.union(&commit.set))
     }
 
-    /// A commit waits for this many.
+    /// Returns the number of semi-sync ACKs that a commit waits for.
     pub fn waits_for(&self) -> usize {
         if self.source_side { self.wait_count as usize } else { 0 }
     }
 
-    /// The process is gone. What waited is durable, and nobody was told (M6). Relay logs stay, unless
-    /// the next start throws them away (M7).
+    /// Kills the process. Transactions that waited for an ACK become committed, although they were never confirmed to
+    /// their clients (M6). Relay logs survive unless `relay_log_recovery` is on (M7).
     pub fn crash(&mut self) {
         self.power = Power::Dead;
         self.incarnation += 1;
@@ -270,20 +272,21 @@ impl Server {
         }
     }
 
-    /// Its applier waits for acknowledgements with what it received (M10).
+    /// Checks whether the applier is blocked waiting for semi-sync ACKs for the transactions that it applies (M10).
     fn applier_waits(&self, clients: usize) -> bool {
         let behind = |channel: &Channel| channel.applier && !self.executed.contains(&channel.received);
         clients < self.waits_for() && self.channel.as_ref().is_some_and(behind)
     }
 
-    /// Takes a statement, if a process is there: which process, and the statement's number in the queue.
+    /// Queues a statement. Returns the process's incarnation and the statement's position in the queue, or `None` if
+    /// the process is dead.
     pub fn take(&mut self) -> Option<(u64, u64)> {
         self.arrived += u64::from(self.power != Power::Dead);
         (self.power != Power::Dead).then_some((self.incarnation, self.arrived))
     }
 
-    /// The process starts as its configuration says. Whether replication starts is for the caller. What
-    /// was made a replica once is configured as one.
+    /// Starts the process with its configured settings. The caller decides whether replication starts. A server that
+    /// has a replication channel always boots read-only.
     pub fn boot(&mut self) {
         self.power = Power::Running;
         let fenced = self.config.boots_fenced || self.channel.is_some();

@@ -1,8 +1,9 @@
-//! Everything that is simulated behind one lock, the network to it, and the task that lets time pass.
+//! Core of the simulation: all simulated state behind one lock, the operators' network access to it, and the task that
+//! processes events.
 //!
-//! tokio's paused clock runs all of it on one thread: what is ready runs in the order in which it became
-//! ready, and when nothing is, the clock jumps to the next timer. Chance comes from the seed alone, so a
-//! seed is a run, to the event.
+//! Everything runs on one thread with tokio's paused clock. Tasks run in the order in which they become ready. When
+//! none is ready, the clock jumps to the next timer. All randomness comes from the seed, so the same seed always gives
+//! the same events.
 
 use std::{
     collections::BTreeSet,
@@ -32,32 +33,32 @@ use super::{
     statements::{Answer, Statement},
 };
 
-/// Not zero, so that "before" exists.
+/// Simulated time at the start of a run, in milliseconds. It is above zero so that earlier times are representable.
 pub const START_MS: u64 = 100_000;
-/// A server that is still at a statement is asked again after this, in milliseconds.
+/// Polling interval for a statement that is still executing, in milliseconds.
 const AT_IT_MS: u64 = 3;
-/// What waits for a cut to end is sent again this often, in milliseconds.
+/// Retransmission interval for a statement that a network partition blocks, in milliseconds.
 const AGAIN_MS: u64 = 100;
-/// Lines of a log that are kept.
+/// Maximum number of lines in the log of a run.
 const LOG_MAX: usize = 400_000;
 
-/// An operator as the simulation knows it: the process that runs now, and what it can reach.
+/// The simulation's state for one operator replica: its current process, and what it can reach.
 #[derive(Debug, Default)]
 pub struct Seat {
     pub gate: Arc<Gate>,
     pub leads: bool,
     pub view: Option<ClusterView>,
-    /// Servers that do not hear it.
+    /// Servers that do not receive this operator's traffic.
     pub unheard: BTreeSet<usize>,
-    /// Servers that it does not hear.
+    /// Servers whose traffic this operator does not receive.
     pub deaf: BTreeSet<usize>,
     pub cut_from_api: bool,
-    /// Servers that fell silent for it at once, when they were most of all.
+    /// Servers that became unreachable for this operator at the same time, if they are a majority.
     pub isolated: BTreeSet<usize>,
-    /// The process that runs, or ran last.
+    /// The current or most recent process.
     pub process: Option<Arc<Process>>,
     pub led_since: u64,
-    /// Process starts.
+    /// Number of process starts.
     pub starts: u64,
 }
 
@@ -66,42 +67,43 @@ pub struct State {
     pub fleet: Fleet,
     pub api: Api,
     pub seats: Vec<Seat>,
-    /// By which policy Jobs work, where there are Jobs; theirs is the last seat.
+    /// The policy for Jobs, or `None` if the run has no Jobs. Jobs use the last entry of `seats`.
     pub jobs: Option<Policy>,
     pub faults: Faults,
     pub random: Random,
     pub api_out: bool,
     pub api_slow_ms: u64,
     pub watch_late_ms: u64,
-    /// Percent of calls to the API server and of looks whose answer is lost or late.
+    /// Percentage of API server calls whose request is lost, and of those whose response is lost.
     pub flaky: u64,
     pub replay: bool,
-    /// Percent of calls that are answered with an error and not carried out, of writes that are carried out all the
-    /// same, and of what watches would show that is lost.
+    /// Percentage of API server calls that fail without being executed. The next two fields are the percentages of
+    /// writes that fail although they were executed, and of lost watch events.
     pub api_refuses: u64,
     pub api_fails: u64,
     pub watch_loses: u64,
-    /// When the last of the faults that have begun ends; 0: none has.
+    /// End time of the last fault that has started, or 0 if none has.
     pub trouble_at: u64,
-    /// Writes to the API server when the cluster became idle, before the first fault.
+    /// Number of API server writes when the cluster became idle, before the first fault.
     pub idle_writes: Option<u64>,
-    /// Writes to the API server when the records were checked last.
+    /// Number of API server writes when the records were last checked.
     pub checked_writes: u64,
-    /// Since when all is well as far as people are told, though nobody can write.
+    /// Time since which the status has been healthy although clients cannot write.
     pub well_since: Option<u64>,
     pub block_ms: u64,
-    /// In the end everybody replicates, and nothing excuses it.
+    /// Whether every server must replicate at the end, even if the status reports a problem for it.
     pub ends_well: bool,
     pub changes: Changes,
-    /// A server with a new disk may have forgotten its source, too.
+    /// Whether a server with a new disk may also lose its replication configuration.
     pub bare_wipes: bool,
     pub writers_rest: bool,
     pub healed: bool,
     /// The failure for which I13 is being checked.
     pub promise: Option<Promise>,
-    /// The only fault is an outage of the primary, which lasts until the cluster is writable again.
+    /// Whether the only fault is an outage of the primary, which lasts until the cluster is writable again.
     pub long_outage: bool,
-    /// What was checked last: where clients were sent, its opening, how many acknowledgements there were.
+    /// State at the last check of I1 and I4: the routed server, its `opened` number, and the number of confirmed
+    /// commits.
     pub checked: Option<(usize, u64, u64)>,
     log: Option<Vec<String>>,
 }
@@ -146,7 +148,8 @@ impl State {
         }
     }
 
-    /// Draws nothing where it cannot happen: seeds that know nothing of it are what they were.
+    /// Returns true with the given probability. It draws no random number for 0 percent, so seeds without that fault
+    /// keep their random sequence.
     pub fn strikes(&mut self, percent: u64) -> bool {
         percent > 0 && self.random.chance(percent)
     }
@@ -160,7 +163,7 @@ impl State {
     }
 }
 
-/// A statement on its way.
+/// A statement in transit to a server.
 struct Sent {
     operator: usize,
     server: usize,
@@ -174,7 +177,7 @@ pub struct Sim {
     start: Instant,
     state: Mutex<State>,
     earlier: Notify,
-    /// A server's process ended.
+    /// Signal that a server's process has died.
     pub deaths: Notify,
 }
 
@@ -192,7 +195,7 @@ impl Sim {
         START_MS + u64::try_from(self.start.elapsed().as_millis()).unwrap()
     }
 
-    /// Reads or changes the world; whatever it does, the invariants are checked after it.
+    /// Reads or changes the simulated state, and then checks the invariants.
     pub fn with<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.fleet.now = self.now();
@@ -210,12 +213,12 @@ impl Sim {
         self.with(|state| state.log.take()).unwrap_or_default()
     }
 
-    /// Something panicked in the middle of a change.
+    /// Checks whether a panic occurred while the state was locked.
     pub fn panicked(&self) -> bool {
         self.state.is_poisoned()
     }
 
-    /// Works off the queue of events for as long as the run lasts.
+    /// Processes the event queue for as long as the run lasts.
     pub async fn pass_time(self: Arc<Self>) {
         loop {
             let next = self.with(|state| state.fleet.queue.keys().next().map(|(at, _)| *at));
@@ -242,8 +245,8 @@ impl Sim {
         }
     }
 
-    /// Sends a statement to a server. It is carried out whatever becomes of who sent it; the receiver
-    /// fails when no answer will come. After `within_ms` the server refuses it.
+    /// Sends a statement to a server. It is executed even if the sender dies or freezes, but rejected if it would start
+    /// after `within_ms`. The returned receiver fails if no response will come.
     pub fn send(
         self: &Arc<Self>,
         operator: usize,
@@ -268,7 +271,8 @@ impl Sim {
         receiver
     }
 
-    /// What a cut delays arrives when it is over, which nobody waits for any more. `None`: it was only to connect.
+    /// Delivers and executes a statement. A statement that a partition delays arrives when the partition ends, even if
+    /// the sender has stopped waiting. A connection attempt is dropped instead, which returns `None`.
     async fn carry_out(&self, sent: &Sent) -> Option<Answer> {
         let Sent { operator, server, session, ref statement, until } = *sent;
         let taken = loop {
@@ -290,7 +294,7 @@ impl Sim {
                 if found.power == Power::Dead || found.incarnation != incarnation {
                     return Answer::Gone;
                 }
-                // Who stopped answers in the order in which it was asked.
+                // A server that was frozen executes its queued statements in order of arrival.
                 if found.power == Power::Frozen || (begun_at.is_none() && found.begun + 1 != ticket) {
                     return Answer::Wait;
                 }
@@ -300,7 +304,8 @@ impl Sim {
                     now
                 });
                 let first = begun == now;
-                // A clock that is set back would let it pass (docs/safety.md, "Known limits").
+                // On a real server, setting the clock back would let the late statement pass (`docs/safety.md`, "Known
+                // limits").
                 if begun > until && holds(Rule::InTime) {
                     return Answer::Refused(1242, "it came too late");
                 }
@@ -320,7 +325,8 @@ impl Sim {
         }
     }
 
-    /// A call to the API server. `None`: no answer, or an error, and unknown whether it was done.
+    /// Calls the API server. Returns `None` after an error or a lost response, in which case it is unknown whether the
+    /// call took effect.
     pub async fn call<R: Send + 'static>(
         self: &Arc<Self>,
         operator: usize,
@@ -353,7 +359,7 @@ impl Sim {
     }
 }
 
-/// An answer in a log.
+/// Formats a response for the log.
 fn short(answer: &Answer) -> String {
     let Answer::Seen(seen) = answer else { return format!("{answer:?}") };
     let channel = seen.channels.iter().map(|channel| {
@@ -370,7 +376,7 @@ pub async fn pause(ms: u64) {
 }
 
 impl State {
-    /// One event of the queue.
+    /// Processes one event from the queue.
     fn happen(&mut self, event: Event) {
         let fleet = &mut self.fleet;
         match event {

@@ -1,6 +1,7 @@
-//! What a server does with one statement of an operator, with the semantics of crates/baton-mysql/src/execute and
-//! crates/baton-mysql/src/dialect on 9.7.4. One statement is one step: whatever an action says in several can be
-//! interrupted between them.
+//! Execution of one operator statement on a simulated server. The semantics are those of
+//! `crates/baton-mysql/src/execute` and `crates/baton-mysql/src/dialect` on MySQL 9.7.4.
+//!
+//! Each statement is one step, so an action with several statements can be interrupted between them.
 
 use baton_core::{
     gtid::GtidSet,
@@ -16,11 +17,12 @@ use super::{
     server::{Channel, Server, Session, uuid},
 };
 
-/// How long Baton's sessions wait for a lock (crates/baton-mysql/src/dialect), in milliseconds.
+/// Lock wait timeout of Baton's sessions, in milliseconds. See `crates/baton-mysql/src/dialect`.
 const LOCK_WAIT_MS: u64 = 3000;
-/// The same where a healthy primary is to refuse writes.
+/// Lock wait timeout for making a healthy primary read-only in a switchover, in milliseconds.
 const BLOCK_WAIT_MS: u64 = 1000;
-/// How long a fence waits for commits that hang (crates/baton-mysql/src/execute/reign/fence.rs).
+/// Time for which fencing waits for stalled commits, in milliseconds. See
+/// `crates/baton-mysql/src/execute/reign/fence.rs`.
 const FENCE_WAIT_MS: u64 = 400;
 
 #[derive(Debug, Clone)]
@@ -31,33 +33,34 @@ pub enum Statement {
     StartReceiver,
     StartApplier,
     StopReplication,
-    /// The set, and how long the server waits.
+    /// Waits until this GTID set is applied, for at most this many milliseconds.
     WaitApplied(GtidSet, u64),
     Offline(bool),
     ReadOnly,
-    /// The same for a second at most.
+    /// Makes the server read-only, waiting at most one second for running commits.
     BlockWrites,
-    /// The same in offline mode, which has to do where commits hang.
+    /// Makes a server in `offline_mode` read-only. If commits are stalled on the disk, `offline_mode` alone has to
+    /// suffice.
     CloseOffline,
     AdministratorsOnly,
     EndClients,
     SemiSyncSource(bool, u32),
     SemiSyncReplica(bool),
     NewestEpoch,
-    /// Ends the sessions of lower reigns, unless there is one of a higher.
+    /// Kills the other sessions that carry an epoch, unless one of them has a higher epoch.
     EndClaims(Epoch),
-    /// Ends whoever holds the claim, and takes it.
+    /// Kills the session that holds the promotion lock, and takes the lock.
     TakeClaim,
     Mark,
     NoteDeadline(u64),
     HoldsClaim,
     WriteEpoch(Epoch),
-    /// Changes nothing, and is logged.
+    /// Commits a transaction that changes nothing but is written to the binary log.
     EmptyCommit,
     Unfence,
     GiveClaimBack,
     ForgetSource,
-    /// The server, and which of its addresses.
+    /// Sets the replication source, given by its server index and pod generation.
     ChangeSource(usize, usize),
     Feed(Change),
 }
@@ -70,14 +73,14 @@ pub enum Answer {
     Holds(bool),
     Seen(Box<Observation>),
     Refused(u16, &'static str),
-    /// The connection is gone, or nobody takes one.
+    /// The connection was closed or refused.
     Gone,
-    /// Not yet: the server is still at it.
+    /// The statement is still executing.
     Wait,
 }
 
 impl Fleet {
-    /// `since`: how long the server has been at it, in milliseconds.
+    /// Executes or continues a statement. `since` is the time for which it has been executing, in milliseconds.
     pub fn execute(&mut self, index: usize, session: u64, statement: &Statement, since: u64) -> Answer {
         if let Statement::Connect(epoch) = statement {
             self.sessions += 1;
@@ -154,7 +157,7 @@ impl Fleet {
         seen
     }
 
-    /// An applier that waits for acknowledgements cannot be stopped (M10).
+    /// Stops the receiver and the applier. This blocks while the applier waits for semi-sync ACKs (M10).
     pub fn stop_replication(&mut self, index: usize) -> Answer {
         let server = &self.servers[index];
         let Some(channel) = &server.channel else { return Answer::Done };
@@ -168,7 +171,8 @@ impl Fleet {
         Answer::Done
     }
 
-    /// `offline_mode` ends waiting clients without an answer, and replicas' connections (M3).
+    /// Sets `offline_mode`. Enabling it disconnects replicas and clients, without confirming the clients' waiting
+    /// commits (M3).
     fn offline(&mut self, index: usize, on: bool) -> Answer {
         self.servers[index].offline = on;
         if on {
@@ -183,8 +187,8 @@ impl Fleet {
         Answer::Done
     }
 
-    /// Blocks while a commit waits for an acknowledgement (M4).
-    /// It waits for commits under way as long as Baton's sessions wait for locks (M4).
+    /// Sets `super_read_only`. This blocks while any commit is unfinished, for example waiting for a semi-sync ACK
+    /// (M4), and fails after the lock wait timeout.
     fn read_only(&mut self, index: usize, since: u64) -> Answer {
         let waits = self.servers[index].under_way().next().is_some();
         if waits && since < LOCK_WAIT_MS {
@@ -197,7 +201,7 @@ impl Fleet {
         Answer::Done
     }
 
-    /// Switched off, it tells whoever waits that all is done (M2).
+    /// Enables or disables source-side semi-sync. Disabling it confirms all waiting commits to their clients (M2).
     fn semi_sync_source(&mut self, index: usize, on: bool, wait_count: u32) -> Answer {
         self.servers[index].source_side = on;
         if on {
@@ -222,7 +226,7 @@ impl Fleet {
         if let Statement::ChangeSource(source, _) = statement {
             self.judge_source(index, *source);
         }
-        // With the applier stopped too, the relay logs go.
+        // Changing the source discards the relay logs if the applier is stopped too.
         let kept = if channel.applier { channel.received.clone() } else { GtidSet::default() };
         let server = &self.servers[index];
         let lost = channel.received.subtract(&kept).subtract(&server.executed);
@@ -240,7 +244,7 @@ impl Fleet {
         Answer::Done
     }
 
-    /// `again`: it was inserted, and its commit waits.
+    /// Inserts the epoch row. `again` is true if the row was already inserted and its commit is waiting.
     fn write_epoch(&mut self, index: usize, epoch: Epoch, again: bool) -> Answer {
         if self.newest_epoch(index) == epoch {
             return Answer::Done;
@@ -258,7 +262,7 @@ impl Fleet {
         Answer::Wait
     }
 
-    /// Waits for acknowledgements as any commit does.
+    /// Commits an empty transaction, which waits for semi-sync ACKs like any other commit.
     fn empty_commit(&mut self, index: usize, session: u64) -> Answer {
         let server = &self.servers[index];
         if let Some(wrote) = &server.sessions[&session].wrote {
@@ -318,7 +322,7 @@ impl Fleet {
         Answer::Done
     }
 
-    /// I3 without semi-sync: nobody is opened in the reign in which another was and still accepts writes.
+    /// Checks that no other server without semi-sync is still writable in the same epoch (I3).
     fn one_of_a_reign(&mut self, index: usize, reign: Epoch) {
         let beside =
             |other: &&Server| other.index != index && other.open() && other.reign == reign && other.waits_for() == 0;
@@ -327,7 +331,7 @@ impl Fleet {
         }
     }
 
-    /// A connection ends; the server notices.
+    /// Ends a session on the server, and releases its promotion lock.
     pub fn close_session(&mut self, index: usize, session: u64) {
         let server = &mut self.servers[index];
         server.sessions.remove(&session);
@@ -357,7 +361,7 @@ fn fresh(source: usize, received: GtidSet, applier: bool) -> Channel {
     }
 }
 
-/// A replica that is set up, with the first address of its source.
+/// Returns a new, stopped channel that points to the source's initial address.
 pub fn following(source: usize) -> Channel {
     fresh(source, GtidSet::default(), false)
 }

@@ -1,4 +1,4 @@
-//! How a fault begins and how it ends.
+//! Injection and removal of each kind of fault.
 
 use std::collections::BTreeSet;
 
@@ -66,14 +66,14 @@ impl State {
         }
     }
 
-    /// The server that a person names.
+    /// Returns the address of the candidate that a user's request names.
     fn asked(&self, number: Option<usize>) -> Option<ServerAddr> {
         let servers = &self.fleet.servers;
         number.map(|number| servers[number % servers.len()].addr())
     }
 
-    /// A new disk; in later seeds every second one has forgotten its source, too, as one with another data directory
-    /// has.
+    /// Kills a replica and gives it an empty disk. From `BARE_FROM` on, about half of these replicas also lose their
+    /// replication configuration, as with a new data directory.
     fn wipe(&mut self, server: usize) {
         let replica = self.fleet.servers[server].channel.is_some() && self.fleet.servers[server].runs();
         if self.api.unfinished().is_some() || !replica || server == self.primary() {
@@ -88,7 +88,7 @@ impl State {
         }
     }
 
-    /// A transaction that nobody else has, while nothing recovers, whether its record is there or was deleted.
+    /// Writes an errant transaction on a replica. Does nothing during a recovery, even if its record was deleted.
     fn stray(&mut self, server: usize) {
         let replica = self.fleet.servers[server].channel.is_some() && self.fleet.servers[server].runs();
         if self.under_way().is_none() && replica && server != self.primary() {
@@ -101,7 +101,7 @@ impl State {
         }
     }
 
-    /// Which of these servers fall silent at once for these operators, if they are most of all.
+    /// Records, for each operator, which of these servers are about to become unreachable, if they are a majority.
     fn note_isolation(&mut self, servers: &[usize], operators: &[usize]) {
         for operator in operators {
             let seat = &self.seats[*operator];
@@ -197,7 +197,7 @@ impl State {
             seat.unheard.retain(|server| !concerns(*server));
             seat.deaf.retain(|server| !concerns(*server));
             seat.isolated.retain(|server| !concerns(*server));
-            // Those that are left are most of all no more.
+            // The servers that are still unreachable are no longer a majority.
             if seat.isolated.len() * 2 <= self.fleet.servers.iter().filter(|server| !server.hidden).count() {
                 seat.isolated.clear();
             }

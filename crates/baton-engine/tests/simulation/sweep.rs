@@ -1,4 +1,4 @@
-//! Many seeds on all cores, and what they came to.
+//! Runs many seeds in parallel and summarizes their outcomes.
 
 use std::{
     collections::BTreeMap,
@@ -13,11 +13,11 @@ use std::{
 
 use super::run::{Outcome, run};
 
-/// Failures that are listed.
+/// Maximum number of failures that the summary lists.
 const FAILURES_SHOWN: usize = 50;
-/// Progress is told after so many seeds.
+/// Number of seeds between two progress messages.
 const TOLD_EACH: u64 = 1000;
-/// After so many failures the rest is not tried.
+/// Number of failures after which the remaining seeds are skipped.
 const FAILURES_MAX: usize = 500;
 
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ pub struct Swept {
     without_failover: u64,
     /// Number of seeds that reached each situation of `coverage`.
     pub situations: BTreeMap<&'static str, u64>,
-    /// Reasons with how many seeds ended with them, and one of those.
+    /// Reasons for ending without a writable primary, each with its number of seeds and an example seed.
     why_not: BTreeMap<String, (u64, u64)>,
     simulated_ms: u64,
     took: Duration,
@@ -81,7 +81,7 @@ pub fn sweep(seeds: RangeInclusive<u64>, threads: usize) -> Swept {
                     if seed > last || swept.lock().unwrap().failures.len() >= FAILURES_MAX {
                         return;
                     }
-                    // A panic in a run is a failure of its seed.
+                    // A panic in a run counts as a failure of its seed.
                     let outcome = std::panic::catch_unwind(|| run(seed, false))
                         .unwrap_or_else(|_| Outcome { failure: Some("panicked".to_owned()), ..Outcome::default() });
                     swept.lock().unwrap().add(seed, outcome);

@@ -1,5 +1,6 @@
-//! I2: writes whose clients were never answered. Each may turn out either way, once: a client that has found its
-//! write on the primary, or has found that it is not there and written it again, is not to find the opposite later.
+//! Checks of writes whose outcome the client never learned (I2). Such a write may turn out committed or not, but that
+//! outcome must not change. A client that found its write on the primary must not lose it later. A client that found it
+//! missing and retried must not see it appear later.
 
 use baton_core::gtid::GtidSet;
 
@@ -8,21 +9,21 @@ use super::{fleet::Fleet, sim::State};
 #[derive(Debug, Default)]
 pub struct Unanswered {
     all: GtidSet,
-    /// Those that were found.
+    /// Writes that a client later found on the primary.
     found: GtidSet,
-    /// Those that were looked for in vain.
+    /// Writes that a client later found to be missing.
     missed: GtidSet,
 }
 
 impl Unanswered {
-    /// How many were found, and how many were not.
+    /// Returns the numbers of writes that were found, and found missing.
     pub fn count(&self) -> (u64, u64) {
         (self.found.count(), self.missed.count())
     }
 }
 
 impl Fleet {
-    /// The clients of what waits on a server will not be answered.
+    /// Marks the pending client commits on a server as having an unknown outcome.
     pub fn leave_unanswered(&mut self, index: usize) {
         let clients = self.servers[index].under_way().filter(|commit| commit.client);
         let all = clients.fold(self.unanswered.all.clone(), |all, commit| all.union(&commit.set));
@@ -31,8 +32,8 @@ impl Fleet {
 }
 
 impl State {
-    /// The clients that were not answered look for what they wrote, on the primary that they are sent to. What waits
-    /// there for acknowledgements, or for the disk, is neither there nor lost.
+    /// Simulates clients that search the routed primary for their writes with an unknown outcome. A write that still
+    /// waits there for a semi-sync ACK or for the disk counts as neither found nor missing.
     pub fn look_for_unanswered(&mut self) {
         let primary = self.primary();
         let routed = self.routed().filter(|routed| *routed == primary);

@@ -1,4 +1,4 @@
-//! All of the simulation: `super` in its files is this.
+//! Root module of the simulation. In its files, `super` refers to this module.
 
 pub mod actions;
 pub mod aimed;

@@ -1,10 +1,10 @@
-//! Clients: most go where the routing sends them, some try any server (old connections, stale DNS), and
-//! some read what is there. The fleet keeps the history: what each was told.
+//! Simulated clients. Most write to the routed server, some write to a random server (old connections, stale DNS), and
+//! some read. `Fleet` records the confirmed writes and the reads.
 
 use super::{fleet::Event, sim::State};
 
 impl State {
-    /// The next client decides, and the one after it is due.
+    /// Runs one client request, and schedules the next.
     pub fn client(&mut self) {
         if self.writers_rest {
             return;
@@ -31,7 +31,7 @@ impl State {
         }
     }
 
-    /// A read of what the routed server has committed.
+    /// Records a read of all transactions that the routed server has committed.
     fn read(&mut self, routed: Option<usize>) {
         let seen = routed.map(|index| &self.fleet.servers[index]).filter(|server| server.readable());
         if let Some(executed) = seen.map(|server| server.executed.clone()) {
