@@ -1,45 +1,47 @@
-//! The account with which a replica replicates, as the server itself keeps it: a server that has no channel, as a former
-//! primary, can be given the same. MySQL shows it in a table; MariaDB keeps it in a file that no statement reads.
+//! Reads the replication account that a replica has stored, so that a server without a channel, such as a former
+//! primary, can use the same one. MySQL exposes it in `mysql.slave_master_info`. MariaDB stores it in a file that SQL
+//! cannot read.
 
 use std::sync::Arc;
 
 use super::{canary::ask, dialect::change, error::SessionError, options::Account, rows::Named, session::Session};
 
-/// What is known of the account of one server.
+/// The known replication account of one server.
 #[derive(Debug, Clone, Default)]
 pub struct Found {
-    /// The newest one that was read.
+    /// The account that was read most recently.
     account: Option<Arc<Account>>,
-    /// There was none when it was asked for last.
+    /// Whether the latest read found no account.
     gone: bool,
 }
 
 impl Found {
-    /// Takes note of an answer. An account stays known: a replica that is promoted forgets it, and the server that it
-    /// replaced needs it then.
+    /// Records the result of a read. An account is remembered after it disappears from the server, because a promoted
+    /// replica drops its account just when the old primary needs it.
     pub fn note(&mut self, read: Option<Account>) {
         self.gone = read.is_none();
         self.account = read.map(Arc::new).or(self.account.take());
     }
 
-    /// Whether it was asked for in vain.
+    /// Returns whether the server has been checked and no account was ever found.
     #[must_use]
     pub fn none(&self) -> bool {
         self.gone && self.account.is_none()
     }
 }
 
-/// An account that a server of the cluster replicates with, else one that a server did.
+/// Returns an account that a server currently uses for replication, or else one that a server used earlier.
 #[must_use]
 pub fn best<'a>(all: impl Iterator<Item = &'a Found>) -> Option<Arc<Account>> {
     let known = all.filter_map(|found| Some((found.gone, found.account.as_ref()?)));
     known.min_by_key(|(gone, _)| *gone).map(|(_, account)| Arc::clone(account))
 }
 
-/// Reads the account of the server's only channel; `None`: it has no such channel, or does not show the account.
+/// Reads the account of the server's only channel. Returns `None` if the server does not have exactly one channel, or
+/// if the account cannot be read.
 ///
 /// # Errors
-/// [`SessionError`]; after `Silent` the session must be dropped.
+/// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
 pub async fn read(session: &mut Session, budget_ms: u64) -> Result<Option<Account>, SessionError> {
     if ask(session, change::SHOWS_ACCOUNT).await? != Some(1) {
         return Ok(None);

@@ -1,8 +1,9 @@
-//! Reads chosen transactions out of a server's binary logs as a replica would, and hands them on as a binary log
-//! of their own: byte for byte what the server wrote, readable by the server's `mysqlbinlog`.
+//! Exports selected transactions from a server's binary logs over the replication protocol. The output is a binary log
+//! with the original events, byte for byte, which the server's `mysqlbinlog` can read.
 //!
-//! Reading is by file and position, so that it is the same for every series; the choice is made here, by GTID.
-//! Layout of events: MySQL reference manual, "The Binary Log"; MariaDB: "2-Binlog Event Header", "GTID_EVENT".
+//! The logs are requested by file and position, which works the same on every version, and are filtered here by GTID.
+//! For the event layout, see "The Binary Log" in the MySQL reference manual, and "2-Binlog Event Header" and
+//! "GTID_EVENT" in the MariaDB documentation.
 
 #[cfg(any(test, feature = "testing"))]
 pub mod file;
@@ -30,10 +31,10 @@ use baton_core::{gtid::GtidSet, id::ServerAddr, observation::FailureKind, versio
 
 /// First bytes of a binary log.
 pub const MAGIC: &[u8; 4] = b"\xfebin";
-/// Longest wait for an answer or an event, in milliseconds.
+/// Timeout for a response or for the next event, in milliseconds.
 const STEP_MS: u64 = 30_000;
 
-/// Types of events, as the header numbers them.
+/// Event type codes, as they appear in the event header.
 mod kind {
     pub(super) const STOP: u8 = 3;
     pub(super) const ROTATE: u8 = 4;
@@ -50,46 +51,47 @@ mod kind {
     pub(super) const MARIADB_ENCRYPTION: u8 = 164;
 }
 
-/// Why the transactions could not be read.
+/// Reason why an export failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
-    /// The server.
+    /// The connection or a query failed.
     #[error(transparent)]
     Session(#[from] SessionError),
-    /// The oldest binary log begins after the first of them.
+    /// The binary log with the first requested transaction has been purged.
     #[error("the binary logs of {0} that have the first of these transactions are purged")]
     Purged(ServerAddr),
-    /// Some are not in the binary logs.
+    /// Some requested transactions are not in the binary logs.
     #[error("the binary logs of {server} lack {missing}")]
     Missing {
-        /// The server.
+        /// Server address.
         server: ServerAddr,
-        /// What is missing.
+        /// GTIDs of the missing transactions.
         missing: GtidSet,
     },
-    /// An event that makes no sense.
+    /// An event is malformed.
     #[error("the binary log of {0} cannot be read: {1}")]
     Broken(ServerAddr, String),
-    /// What was read cannot be written.
+    /// Writing the output failed.
     #[error("cannot write: {0}")]
     Write(#[from] io::Error),
 }
 
-/// What was read.
+/// Summary of a completed export.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exported {
     /// The server's version.
     pub version: String,
-    /// The binary log in which the first of them was looked for.
+    /// The binary log at which reading started.
     pub first_file: String,
-    /// The transactions.
+    /// GTIDs of the exported transactions.
     pub found: GtidSet,
 }
 
-/// Reads the transactions `extra` of `addr`; `write` gets the pieces of a binary log, in order.
+/// Exports the transactions `extra` from the server `addr`. `write` receives the chunks of the resulting binary log, in
+/// order.
 ///
 /// # Errors
-/// [`ExportError`]; all are read or it fails.
+/// [`ExportError`]. The export fails unless it finds all requested transactions.
 pub async fn export(
     addr: &ServerAddr,
     options: &Options,
@@ -115,7 +117,7 @@ pub async fn export(
     Ok(Exported { version: version.to_string(), first_file, found })
 }
 
-/// Names of the binary logs of `addr` that have some of `extra`, oldest first.
+/// Returns the names of the binary logs on `addr` that contain transactions from `extra`, oldest first.
 ///
 /// # Errors
 /// [`SessionError`].
@@ -136,7 +138,7 @@ pub async fn locate(addr: &ServerAddr, options: &Options, extra: &GtidSet) -> Re
     Ok(found)
 }
 
-/// The newest binary log before which none of `extra` was written.
+/// Returns the newest binary log that starts before all transactions in `extra`, or `None` if that log has been purged.
 pub(super) async fn first_file(session: &mut Session, extra: &GtidSet) -> Result<Option<String>, SessionError> {
     for name in names(session).await? {
         if extra.subtract(&before(session, &name).await?) == *extra {
@@ -146,14 +148,14 @@ pub(super) async fn first_file(session: &mut Session, extra: &GtidSet) -> Result
     Ok(None)
 }
 
-/// The binary logs, newest first.
+/// Lists the binary logs, newest first.
 async fn names(session: &mut Session) -> Result<Vec<String>, SessionError> {
     let rows = session.query("list the binary logs", binlog::LIST, 1, STEP_MS).await?;
     let names = rows.iter().flatten().filter_map(|row| Named(row).text(&["Log_name"]));
     Ok(names.rev().collect())
 }
 
-/// What was written before a binary log was begun.
+/// Returns the GTIDs that were written before the binary log `name` started.
 async fn before(session: &mut Session, name: &str) -> Result<GtidSet, SessionError> {
     let rows = session.query("look into a binary log", &binlog::beginning(name), 1, STEP_MS).await?;
     let before = rows
@@ -177,19 +179,20 @@ async fn next(stream: &mut BinlogStream) -> Result<Option<Event>, SessionError> 
     event.transpose().map_err(SessionError::from)
 }
 
-/// What of `extra` was not found. MariaDB's numbers may belong to others; the last of each run does not.
+/// Returns the GTIDs in `extra` that were not found. On MariaDB, sequence numbers inside an interval may belong to
+/// other servers, so only the last number of each interval must be found.
 fn missing(extra: &GtidSet, found: &GtidSet, flavor: Flavor) -> GtidSet {
     let missing = extra.subtract(found);
     let lasts = extra.runs().all(|(source, _, last)| found.has(source, last));
     if flavor == Flavor::MariaDb && lasts { GtidSet::default() } else { missing }
 }
 
-/// Picks the events of chosen transactions.
+/// Filter that passes the events of the selected transactions.
 struct Chooser<'a> {
     extra: &'a GtidSet,
-    /// Description of the format that was handed on last.
+    /// The format description event that was last written to the output.
     format: Option<Vec<u8>>,
-    /// The event belongs to a chosen transaction.
+    /// Whether the current event belongs to a selected transaction.
     inside: bool,
     found: BTreeMap<String, Vec<u64>>,
 }
@@ -199,7 +202,7 @@ impl<'a> Chooser<'a> {
         Self { extra, format: None, inside: false, found: BTreeMap::new() }
     }
 
-    /// What of an event is handed on.
+    /// Returns the bytes to write for an event. The result is empty if the event is skipped.
     fn take(&mut self, event: &Event) -> io::Result<Vec<Vec<u8>>> {
         let number = event.header().event_type_raw();
         match number {
@@ -220,17 +223,19 @@ impl<'a> Chooser<'a> {
         if !self.inside {
             return Ok(Vec::new());
         }
-        // What is packed in it follows unpacked.
+        // The driver follows a compressed payload with its decompressed events. Skip those, because the payload already
+        // contains them.
         self.inside = number != kind::PAYLOAD;
         Ok(vec![bytes(event)?])
     }
 
-    /// Each file begins with its format; where that changes, what follows needs the new one.
+    /// Handles the format description event that starts each file. It is written only if it is the first one or the
+    /// format has changed.
     fn format(&mut self, event: &Event) -> io::Result<Vec<Vec<u8>>> {
         let data = event.data().to_vec();
         self.inside = false;
         let first = self.format.is_none();
-        // Where a server was started is in there too, and does not matter.
+        // Ignore the creation time, which differs between files and does not affect the format.
         let same = self.format.as_ref().is_some_and(|known| without_time(known) == without_time(&data));
         if same {
             return Ok(Vec::new());
@@ -252,12 +257,13 @@ impl<'a> Chooser<'a> {
     }
 }
 
-/// A description of the format without the time at which the file was made: 4 bytes after version and server.
+/// Returns a format description without its creation time, the 4 bytes that follow the binlog version and the server
+/// version.
 fn without_time(data: &[u8]) -> (&[u8], &[u8]) {
     (data.get(..52).unwrap_or(data), data.get(56..).unwrap_or_default())
 }
 
-/// An event as it stands in the server's file; its checksum must be right.
+/// Serializes an event exactly as it is in the server's file. Fails if its checksum is wrong.
 fn bytes(event: &Event) -> io::Result<Vec<u8>> {
     let alg = event.footer().get_checksum_alg().map_err(io::Error::other)?;
     if let (Some(alg @ BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32), Some(sum)) = (alg, event.checksum())
@@ -270,7 +276,7 @@ fn bytes(event: &Event) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Source and number of a transaction, as sets name them.
+/// Returns the source and the sequence number in a GTID event, in the notation of GTID sets.
 fn gtid(event: &Event) -> io::Result<(String, u64)> {
     let data = event.data();
     let short = || io::Error::other("an event is too short");

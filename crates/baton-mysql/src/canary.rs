@@ -1,8 +1,8 @@
-//! A write canary: Baton commits a row of its own on the primary, so that commits that hang show up in looks
-//! while no client writes.
+//! The write canary: Baton periodically commits a row on the primary, so that probes detect stalled commits even when
+//! no client is writing.
 //!
-//! One commit is under way at most, also when another process had begun one that still hangs: whoever writes
-//! holds a lock of the server, and a session that hangs holds it until it ends.
+//! At most one canary commit is in flight, even across operator processes. The writing session holds a named lock on
+//! the server, and a stalled session keeps that lock until it ends.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,22 +19,22 @@ use baton_core::{id::ServerAddr, observation::FailureKind};
 
 /// Pause between two commits.
 const PAUSE: Duration = Duration::from_secs(1);
-/// A commit is waited for so long, in milliseconds; then the session is left to its fate.
+/// Timeout of a commit, in milliseconds. The session is abandoned after that.
 const COMMIT_MS: u64 = 600_000;
-/// Budget of everything else, in milliseconds.
+/// Timeout of all other statements, in milliseconds.
 const ASK_MS: u64 = 2000;
 
-/// The canary of one server; runs until it is dropped.
+/// The write canary of one server. It runs until it is dropped.
 #[derive(Debug)]
 pub struct Canary {
-    /// The server.
+    /// Server address.
     pub addr: ServerAddr,
-    /// How to reach it.
+    /// Connection options.
     pub options: watch::Receiver<Arc<Options>>,
 }
 
 impl Canary {
-    /// Commits again and again.
+    /// Commits once a second, and reconnects after an error.
     pub async fn run(self) {
         let known = Known::default();
         loop {
@@ -45,7 +45,7 @@ impl Canary {
         }
     }
 
-    /// Commits on one connection until that fails, or the server takes no writes.
+    /// Commits repeatedly on one connection, until a statement fails or the server becomes read-only.
     async fn sing(&self, known: &Known) -> Result<(), SessionError> {
         let options = self.options.borrow().clone();
         let connected = Session::connect(&self.addr, &options, known, "baton/canary", options.connect_ms);
@@ -69,12 +69,13 @@ impl Canary {
     }
 }
 
-/// Whether the server takes writes: where nothing but `read_only` refuses them, Baton's account would pass it.
+/// Returns whether `read_only` is off. Check this before a write, because `read_only` without `super_read_only` does
+/// not stop Baton's privileged account.
 pub(super) async fn writable(session: &mut Session) -> Result<bool, SessionError> {
     Ok(ask(session, texts::WRITABLE).await? == Some(1))
 }
 
-/// The one number that a statement answers with.
+/// Runs a query and returns the number in the `answer` column of its first row.
 pub(super) async fn ask(session: &mut Session, text: &str) -> Result<Option<u64>, SessionError> {
     let rows = session.query("a question before a write", text, 1, ASK_MS).await?;
     let first = rows.first().and_then(|rows| rows.first()).map(Named);

@@ -1,5 +1,5 @@
-//! What is asked now and then on a new connection: whether a failover would be refused a step, what the server would do by
-//! itself after its next start, and whether a disk is full.
+//! A periodic check on a new connection. It finds privileges that a failover would lack, startup settings that are
+//! unsafe after a restart, and full disks.
 
 use super::{
     error::SessionError,
@@ -9,21 +9,21 @@ use super::{
 };
 use baton_core::{observation::FailureKind, version::Version};
 
-/// What was found.
+/// Result of the periodic check of one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Checkup {
-    /// Rights that the account lacks for a failover.
+    /// Privileges that a failover needs and Baton's account lacks.
     pub lacks: Vec<&'static str>,
-    /// Settings that are off for the next start.
+    /// The variables among `super_read_only` and `skip_replica_start` that will be off after the next restart.
     pub open_at_start: Vec<&'static str>,
-    /// Within the last four minutes a statement failed because a disk or a table is full.
+    /// Whether a statement failed within the last four minutes because a disk or a table was full.
     pub full: bool,
 }
 
-/// Asks for all of it. What the account may not read is not known, and not an error.
+/// Runs the check. Anything that the account may not read is left unreported and is not an error.
 ///
 /// # Errors
-/// [`SessionError`]; after `Silent` the session must be dropped.
+/// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
 pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, SessionError> {
     let held = rights::held(session, budget_ms).await?;
     let lacks = rights::missing(session.version, &held);
@@ -44,9 +44,14 @@ pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, Sess
     })
 }
 
-/// One row. What was persisted counts at the next start; else a setting that nobody changed since the last one is as the
-/// configuration says, and of others it cannot be known: `read_only = OFF` changes `super_read_only` too, and does not say so.
-/// Errors 1021, 1114 and 3675 say that a disk or a table is full. Some that come again and again are one finding.
+/// Builds the query for the startup settings and for disk-full errors. It returns one row.
+///
+/// A persisted value applies at the next start. Otherwise the current value is the configured one, unless it was
+/// changed at runtime, in which case the result is NULL. A runtime change of `read_only` counts too, because `read_only
+/// = OFF` also turns `super_read_only` off without updating its `VARIABLE_SOURCE`.
+///
+/// Errors 1021, 1114 and 3675 report a full disk or table. The four-minute window merges recurring errors into one
+/// continuous finding.
 fn text(version: Version) -> String {
     let persisted = |name: &str| {
         format!("(SELECT VARIABLE_VALUE FROM performance_schema.persisted_variables WHERE VARIABLE_NAME = '{name}')")

@@ -1,8 +1,8 @@
-//! Overwrites a server with the data of another one (`CLONE INSTANCE`), on sessions of its own: it takes as long as the
-//! data is large, and neither looks nor failovers wait for it.
+//! Rebuilds a server from another one with `CLONE INSTANCE`. A clone takes time in proportion to the data size, so it
+//! uses its own sessions and blocks neither probes nor failovers.
 //!
-//! The server refuses to be overwritten while it is `super_read_only`, so that is off while it lasts; `read_only` and
-//! `offline_mode` keep clients out. With the restart at its end it is as its configuration says.
+//! MySQL rejects a clone while `super_read_only` is on, so that is off during the clone. `read_only` and `offline_mode`
+//! keep clients out instead. The restart at the end of the clone restores the configured settings.
 
 use std::sync::Arc;
 
@@ -27,33 +27,35 @@ use baton_core::{
     time::Mono,
 };
 
-/// Longest wait for an answer to anything but the copy itself, in milliseconds.
+/// Timeout of every statement except the clone itself, in milliseconds.
 const STEP_MS: u64 = 5000;
 
-/// A server must begin within this time by its own clock, in milliseconds: a process that slept does no harm.
+/// Time within which the clone must start, on the server's clock, in milliseconds. It keeps an operator that was paused
+/// from starting a clone late.
 const VALID_MS: u64 = 5000;
 
-/// The process' clock.
+/// Monotonic clock of the operator process.
 pub type Now = Arc<dyn Fn() -> Mono + Send + Sync>;
 
-/// Why a server was not overwritten.
+/// Reason why a clone did not end with a restarted server.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CloneError {
-    /// Something did not hold on the server: it has what it had, and is as it was.
+    /// The clone was refused. The server's data and settings are unchanged.
     #[error("{0}")]
     Refused(String),
-    /// The same, but administrators may still write there.
+    /// The clone was refused and the data is unchanged, but the settings could not be restored. `super_read_only` may
+    /// still be off.
     #[error("{0}")]
     Open(String),
-    /// The copy is complete, and the server waits to be started.
+    /// The clone is complete, but `mysqld` has to be started again.
     #[error("the copy is complete, and mysqld must be started there: nothing did (error 3707)")]
     NotRestarted,
-    /// Anything else; the server tells how far it came.
+    /// Any other failure. The server's `performance_schema.clone_status` shows how far the clone got.
     #[error("{0}")]
     Broken(String),
 }
 
-/// A session with one server.
+/// Session for the clone operations on one server.
 pub struct Cloner {
     session: Session,
     now: Now,
@@ -66,7 +68,7 @@ impl std::fmt::Debug for Cloner {
 }
 
 impl Cloner {
-    /// Connects.
+    /// Connects to the server.
     ///
     /// # Errors
     /// [`SessionError`].
@@ -76,7 +78,7 @@ impl Cloner {
         Ok(Self { session: Box::pin(connect).await?, now: Arc::clone(now) })
     }
 
-    /// Looks at the server, complete and fresh.
+    /// Takes a full probe without cached values.
     ///
     /// # Errors
     /// [`SessionError`].
@@ -86,8 +88,9 @@ impl Cloner {
         look::take(&mut self.session, &mut Kept::default(), glance, move || now()).await
     }
 
-    /// The same with what it says about copies, and about the process that wrote what it has `alone`. A server that cannot be copied
-    /// has nothing to say.
+    /// Takes a full probe and reads the facts that decide whether the server can take part in a clone. If `alone` gives
+    /// its errant transactions, this also checks how the process that wrote them ended. The facts are empty for
+    /// versions without `CLONE`.
     ///
     /// # Errors
     /// [`SessionError`].
@@ -125,7 +128,7 @@ impl Cloner {
         })
     }
 
-    /// The newest copy that the server received; `None`: it knows of none.
+    /// Returns the status of the latest clone into this server, or `None` if it has no record of one.
     ///
     /// # Errors
     /// [`SessionError`].
@@ -137,26 +140,28 @@ impl Cloner {
                 took_ms: row.number(&["took_ms"]).unwrap_or_default(),
                 error: row.text(&["error"]).unwrap_or_default(),
             })),
-            // There is no such table without the plugin.
+            // The table does not exist without the clone plugin.
             Err(error) if error.code == Some(1146) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Refuses everybody's writes again, if this is the server that was to be overwritten and nobody has opened it since.
+    /// Turns `super_read_only` back on, if the server has the given UUID and has not been made writable in the
+    /// meantime.
     ///
     /// # Errors
     /// [`SessionError`].
     pub async fn close(&mut self, uuid: &str) -> Result<(), SessionError> {
         let closed = self.row("ask whether it refuses writes", clone::CLOSED).await?;
         if closed.and_then(|row| Named(&row).number::<u8>(&["closed"])) == Some(1) {
-            // To set it once more would hide that it was never open.
+            // Setting it again would change its `VARIABLE_SOURCE`, which is the proof that it has been on since
+            // startup.
             return Ok(());
         }
         self.say("refuse writes again", &clone::undo(uuid)).await
     }
 
-    /// Ends the copy that a connection makes.
+    /// Aborts a clone by killing its connection.
     ///
     /// # Errors
     /// [`SessionError`].
@@ -164,7 +169,8 @@ impl Cloner {
         self.say("end the copy", &reign::kill(session)).await
     }
 
-    /// Overwrites the server, within `budget_ms`. It must begin before `until`, and soon, by the server's clock.
+    /// Replaces the server's data with the donor's, within `budget_ms`. The clone must start before `until` and within
+    /// 5 s. The server enforces that deadline on its own clock.
     ///
     /// # Errors
     /// [`CloneError`].
@@ -176,7 +182,8 @@ impl Cloner {
         budget_ms: u64,
     ) -> Result<(), CloneError> {
         let refused = |error: SessionError| CloneError::Refused(error.to_string());
-        // Counted from before the answer: a process that sleeps from here on does not get more time.
+        // Read the server's clock before computing the remaining time, so that a pause of this process cannot extend
+        // the deadline.
         self.say("ask for the time", reign::MARK_NOW).await.map_err(refused)?;
         let valid_ms = until.since_ms((self.now)()).min(VALID_MS);
         self.say("note the deadline", &reign::note_deadline(valid_ms)).await.map_err(refused)?;
@@ -194,7 +201,7 @@ impl Cloner {
         }
     }
 
-    /// It has what it had, and is as it was.
+    /// Restores the settings that a refused clone changed, if any.
     async fn undone(&mut self, uuid: &str) -> Result<(), SessionError> {
         let touched = self.row("ask what was changed", clone::TOUCHED).await?;
         if touched.and_then(|row| Named(&row).number::<u8>(&["touched"])) == Some(0) {
@@ -222,9 +229,10 @@ impl Cloner {
                 Err(CloneError::Refused(reason.to_owned()))
             }
             Err(error) if error.code == Some(clone::NOT_RESTARTED) => Err(CloneError::NotRestarted),
-            // Its words may repeat the text.
+            // The message of a syntax error may quote the statement, which contains the password.
             Err(error) if error.code == Some(1064) => Err(CloneError::Refused(error.without_words().to_string())),
-            // What the server answers before it does anything: it lacks a right, or an option forbids it.
+            // The server returns these errors before it discards any data: a privilege is missing, or a server option
+            // forbids the statement.
             Err(error) if matches!(error.code, Some(1227 | 1290)) => Err(CloneError::Refused(error.to_string())),
             Err(error) => Err(CloneError::Broken(error.to_string())),
         }
@@ -243,19 +251,19 @@ impl Cloner {
     }
 }
 
-/// Whether certificates are to be checked.
+/// Returns whether the TLS mode requires certificate verification.
 #[must_use]
 pub fn checks(options: &Options) -> bool {
     matches!(options.tls.mode, TlsMode::VerifyCa | TlsMode::VerifyIdentity)
 }
 
-/// `user@host` as GRANT takes it.
+/// Quotes `user@host` for use in a `GRANT` statement.
 fn account(current: &str) -> String {
     let (user, host) = current.rsplit_once('@').unwrap_or((current, "%"));
     format!("{}@{}", dialect::quote(user), dialect::quote(host))
 }
 
-/// A failed look, in words.
+/// Returns the message for a failed probe.
 #[must_use]
 pub fn words(error: &SessionError) -> String {
     match error.kind {

@@ -39,7 +39,7 @@ pub(crate) struct StoredAccount {
     pub(crate) password: Option<SecretString>,
 }
 
-/// One channel.
+/// The definition of one replication channel.
 #[derive(Debug, Clone)]
 pub(crate) struct Definition {
     pub(crate) name: String,
@@ -102,7 +102,8 @@ impl Definition {
         self.stored.as_ref().filter(|stored| !stored.user.is_empty())?.password.as_ref()
     }
 
-    /// All options of an exact copy, including the delay and the filters that a sibling does not take over.
+    /// Returns all options for an exact copy of the channel. They include the delay and the ID filters, which an
+    /// ordinary new replica does not inherit.
     pub(crate) fn all_options(&self) -> Vec<ChannelOption> {
         let ids = ID_FILTERS.into_iter().filter_map(|(kind, option)| {
             let ids: Vec<u32> = self.filters.rules(kind).filter_map(|id| id.parse().ok()).collect();

@@ -1,7 +1,7 @@
-//! All SQL that Baton speaks, chosen by what a version can do.
+//! Builds Baton's SQL statements in the syntax that each server version supports.
 //!
-//! Texts are made here and nowhere else, so that quoting has one place and snapshot tests show every
-//! statement for every version. What a server reported goes through [`quote`].
+//! Keeping the statements in this module gives quoting a single implementation, and lets snapshot tests show them for
+//! each version. Any value that a server reported must go through [`quote`].
 
 pub mod binlog;
 pub mod canary;
@@ -17,18 +17,21 @@ pub(crate) mod survey;
 
 use baton_core::version::{Flavor, Version};
 
-/// Asks for the version and whether there is a `performance_schema` to ask, in every dialect.
+/// Selects the server version and whether `performance_schema` is enabled. Works on every version.
 pub const VERSION: &str = "SELECT @@version AS version, @@performance_schema AS performance_schema LIMIT 1";
 
-/// Asks MariaDB for the start time of its process. `Uptime` counts to the start of the statement, so the answer is constant.
+/// Selects the start time of a MariaDB server process. `Uptime` counts to the start of the statement, so the result is
+/// constant.
 pub(crate) const STARTED: &str = "SELECT CAST(UNIX_TIMESTAMP() - VARIABLE_VALUE AS UNSIGNED) AS started \
     FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'";
-/// The file with which the server itself checks certificates.
+/// Selects the CA file that the server uses to verify certificates.
 pub const SSL_CA: &str = "SELECT @@ssl_ca AS ssl_ca";
-/// Remembers the server's clock in the session, when the statement runs and not when it arrived.
+/// Stores the server's current time in the session, as the reference for statement deadlines. `SYSDATE` returns the
+/// time at which the statement executes, not the time at which it arrived.
 pub const MARK: &str = "SET @baton_mark = SYSDATE(6)";
 
-/// Fails, and with it all that follows in the same text, once more than `left_ms` have passed since [`MARK`].
+/// Builds a deadline guard: a statement that fails if more than `left_ms` have passed on the server's clock since
+/// [`MARK`]. The server then skips the remaining statements of the batch.
 #[must_use]
 pub fn in_time(left_ms: u64) -> String {
     format!(
@@ -38,12 +41,12 @@ pub fn in_time(left_ms: u64) -> String {
     )
 }
 
-/// The number of the server's error when [`in_time`] fails.
+/// MySQL error number with which [`in_time`] fails ("Subquery returns more than 1 row").
 pub const TOO_LATE: u16 = 1242;
 
-/// Opens a transaction that can change nothing.
+/// Starts a read-only transaction.
 pub const READ_ONLY_BEGIN: &str = "START TRANSACTION READ ONLY";
-/// Ends it.
+/// Ends the read-only transaction.
 pub const READ_ONLY_END: &str = "ROLLBACK";
 
 /// Sets every session variable that Baton's statements depend on, so that no global default or `init_connect` affects them.
@@ -64,17 +67,18 @@ pub fn prepare(version: Version) -> String {
     )
 }
 
-/// A name as an SQL identifier.
+/// Quotes a name as an SQL identifier.
 fn identifier(name: &str) -> String {
     format!("`{}`", name.replace('\0', "").replace('`', "``"))
 }
 
-/// A user and a host as an SQL account name.
+/// Quotes a user and a host as an SQL account name.
 fn account_name(user: &str, host: &str) -> String {
     format!("{}@{}", quote(user), quote(host))
 }
 
-/// Asks for the port that takes administrators when there is no connection left; `None`: it has none.
+/// Returns the query for the admin address and port, which accept administrators when `max_connections` is reached.
+/// `None` if the version has no admin port.
 #[must_use]
 pub fn admin(version: Version) -> Option<&'static str> {
     match version.flavor {
@@ -83,20 +87,21 @@ pub fn admin(version: Version) -> Option<&'static str> {
     }
 }
 
-/// A text as an SQL string, for sessions prepared with `NO_BACKSLASH_ESCAPES`: only the quote itself
-/// is special. NUL cannot be sent and is left out.
+/// Quotes a string literal. The session must use `NO_BACKSLASH_ESCAPES`, so that the single quote is the only special
+/// character. NUL characters cannot be sent and are removed.
 #[must_use]
 pub fn quote(text: &str) -> String {
     format!("'{}'", text.replace('\0', "").replace('\'', "''"))
 }
 
-/// Whether a user's query can only read. The transaction it runs in refuses changes of data; this
-/// refuses what no transaction holds back: settings, administration, files.
+/// Checks whether a user-defined query is read-only. The read-only transaction around the query already rejects data
+/// changes. This check also rejects what a transaction does not prevent: changing settings, administrative statements,
+/// named locks and writing files.
 #[must_use]
 pub fn only_reads(query: &str) -> bool {
     let mut words = query.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).filter(|word| !word.is_empty());
     let first = words.next().unwrap_or_default().to_ascii_uppercase();
-    // A comment or anything else before the first word could hide another statement.
+    // A comment or other text before the first keyword could hide another statement.
     let plain_start = query.trim_start().get(..first.len()).is_some_and(|start| start.eq_ignore_ascii_case(&first));
     let reads = matches!(first.as_str(), "SELECT" | "SHOW" | "WITH" | "TABLE" | "VALUES");
     let changes = |word: &str| {
@@ -106,12 +111,12 @@ pub fn only_reads(query: &str) -> bool {
     plain_start && reads && !words.any(changes)
 }
 
-/// The word of this version: `REPLICA` or `SLAVE`.
+/// Returns the keyword that the version uses: `REPLICA` or `SLAVE`.
 fn replica(version: Version) -> &'static str {
     if version.has_replica_words() { "REPLICA" } else { "SLAVE" }
 }
 
-/// Milliseconds as seconds with a fraction.
+/// Formats milliseconds as fractional seconds.
 fn seconds(ms: u64) -> String {
     format!("{}.{:03}", ms / 1000, ms % 1000)
 }
@@ -120,7 +125,7 @@ fn switch(on: bool) -> &'static str {
     if on { "ON" } else { "OFF" }
 }
 
-/// Which names a server's semi-sync plugins use.
+/// Variable naming scheme of a server's semi-sync plugins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SemiSyncWords {
     /// `rpl_semi_sync_source_*`, `rpl_semi_sync_replica_*`.
@@ -137,7 +142,7 @@ impl SemiSyncWords {
         }
     }
 
-    /// The setting for how many acknowledgements a commit waits for.
+    /// Returns the suffix of the variable that sets how many semi-sync ACKs a commit waits for.
     fn wait_count(self) -> &'static str {
         match self {
             Self::SourceReplica => "wait_for_replica_count",

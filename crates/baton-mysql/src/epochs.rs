@@ -1,4 +1,5 @@
-//! The table of epochs, made and read while all is well: a failover that has to make it lets clients wait for two commits more.
+//! Creates and reads the table `baton.epoch` while the cluster is healthy. A failover that has to create the table
+//! makes clients wait for two extra commits.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +23,8 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 /// Budget of each statement.
 const STATEMENT: Duration = Duration::from_secs(2);
 
-/// Makes the table on a primary that lacks it; ends when there is one.
+/// Creates the epoch table on a primary that lacks it, and retries until the table exists. It creates nothing on
+/// versions without `super_read_only`.
 pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
     let (known, mut pause) = (Known::default(), RETRY_FIRST);
     loop {
@@ -37,8 +39,9 @@ pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
     }
 }
 
-/// Tells the newest epoch that is written down on a primary, once. Whose object was deleted and made anew begins with the first
-/// one, which no server would take.
+/// Reads the highest epoch stored on a primary and publishes it once, retrying until the read succeeds. A
+/// `MysqlCluster` that was deleted and recreated would otherwise start again at the first epoch, which the servers
+/// would reject.
 pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newest: watch::Sender<Epoch>) {
     let (known, mut pause) = (Known::default(), RETRY_FIRST);
     loop {
@@ -69,14 +72,15 @@ async fn written(addr: &ServerAddr, options: &Options, known: &Known) -> Result<
     Ok(Epoch(newest.unwrap_or_default()))
 }
 
-/// Whether there is one now.
+/// Makes one attempt to create the table. Returns whether no further attempt is needed.
 async fn make(addr: &ServerAddr, options: &Options, known: &Known) -> Result<bool, SessionError> {
     let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
     if !session.version.has_super_read_only() {
-        // Baton's account would write there also when it has just been replaced.
+        // Without `super_read_only`, Baton's account could write to a primary that has just been replaced, so the table
+        // is not created in advance.
         return Ok(true);
     }
-    // A commit that hangs keeps the lock, so that there is never a second one.
+    // A stalled commit keeps the named lock, so a second attempt cannot pile up behind it.
     let mut there = ask(&mut session, reign::EPOCH_TABLE).await? == Some(1);
     if !there && ask(&mut session, reign::EPOCH_TABLE_LOCK).await? == Some(1) {
         for text in reign::epoch_table_make() {

@@ -1,5 +1,5 @@
-//! What a failure of the driver means: the difference between "no process", "no answer" and "alive
-//! but unwilling" decides failovers, so it is made here, once.
+//! Classifies driver errors. Failover decisions depend on whether a server's process is gone, is unresponsive, or is
+//! alive but rejects the request, so this distinction is made in one place.
 
 use std::io::ErrorKind;
 
@@ -12,58 +12,59 @@ use baton_core::{
     time::Mono,
 };
 
-/// Longest message kept, in characters.
+/// Maximum length of an error message, in characters.
 const MESSAGE_MAX: usize = 300;
 
-/// A failed exchange with a server.
+/// Error from connecting to a server or running a statement on it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct SessionError {
-    /// What it means.
+    /// Classification of the failure.
     pub kind: FailureKind,
-    /// MySQL error number where the server answered with one.
+    /// MySQL error number, if the server returned one.
     pub code: Option<u16>,
-    /// In words, bounded, without secrets.
+    /// Error message, truncated and without secrets.
     pub message: String,
-    /// Statements of the text that were answered before.
+    /// Number of statements in the batch that completed before the error.
     pub answered: usize,
 }
 
 impl SessionError {
-    /// No answer in time.
+    /// Creates a timeout error.
     #[must_use]
     pub fn silent(what: &str, waited_ms: u64) -> Self {
         Self::new(FailureKind::Silent, &format!("no answer to {what} within {waited_ms} ms"))
     }
 
-    /// A failure of a kind.
+    /// Creates an error of the given kind, without a MySQL error number.
     #[must_use]
     pub fn new(kind: FailureKind, message: &str) -> Self {
         Self { kind, code: None, message: shorten(message), answered: 0 }
     }
 
-    /// The same without the server's words, which may repeat a statement that holds a secret.
+    /// Removes the server's message, which may quote a statement that contains a secret.
     #[must_use]
     pub fn without_words(self) -> Self {
         let code = self.code.unwrap_or_default();
         Self { message: format!("error {code}: the words are left out, for they may repeat a secret"), ..self }
     }
 
-    /// Whether a statement reached the server after its time, by the server's clock: it did nothing
+    /// Returns whether the statement reached the server after its deadline on the server's clock, and so had no effect
     /// ([`dialect::in_time`]).
     #[must_use]
     pub fn came_too_late(&self) -> bool {
         self.code == Some(dialect::TOO_LATE) && self.answered == 0
     }
 
-    /// Whether the account may not do or see what was asked: another account could.
+    /// Returns whether the account lacks a privilege, or the requested table, variable or feature is unavailable.
     #[must_use]
     pub fn lacks_privilege(&self) -> bool {
-        // Database, table, column, global privilege, routine, others' connections, and tables that are not there.
+        // Access denied to a database, table, column, global operation, routine or another user's connection; unknown
+        // table (two codes); unknown variable; unsupported feature.
         matches!(self.code, Some(1044 | 1142 | 1143 | 1227 | 1370 | 1095 | 1109 | 1146 | 1193 | 1235))
     }
 
-    /// As the core records it.
+    /// Converts the error to the core's failure record.
     #[must_use]
     pub fn failure(&self, at: Mono) -> Failure {
         Failure { at, kind: self.kind, message: self.message.clone() }
@@ -88,15 +89,16 @@ impl From<Error> for SessionError {
     }
 }
 
-/// Error numbers of MySQL and MariaDB by what they say about the server.
+/// Classifies a MySQL or MariaDB error number.
 fn server_kind(code: u16) -> FailureKind {
     match code {
-        // Access denied (three ways), host not allowed, plugin not known to the client or the server,
-        // password expired (two ways), account locked (MySQL, MariaDB).
+        // Access denied (three codes), host not allowed, authentication plugin unknown to the client or the server,
+        // password expired (two codes), account locked (MySQL, MariaDB).
         1044 | 1045 | 1698 | 1130 | 1251 | 1524 | 1820 | 1862 | 3118 | 4151 => FailureKind::Credentials,
-        // Too many connections: of all, per account, of a resource; no memory; host blocked; no thread.
+        // Too many connections (overall, per user, by resource limit), out of memory, host blocked, cannot create a
+        // thread.
         1040 | 1203 | 1226 | 1041 | 1129 | 1135 => FailureKind::Saturated,
-        // Only encrypted connections are let in.
+        // The server requires TLS (`require_secure_transport`).
         3159 => FailureKind::Tls,
         _ => FailureKind::Statement,
     }
@@ -112,7 +114,7 @@ fn io_kind(io: &std::io::Error) -> FailureKind {
         | ErrorKind::NetworkUnreachable
         | ErrorKind::AddrNotAvailable
         | ErrorKind::NotFound => FailureKind::Address,
-        // Packets that make no sense come as `Other`, for instance the banner of another service.
+        // The driver reports malformed packets, such as another service's banner, as `Other`.
         ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::Other => FailureKind::NotMysql,
         _ => FailureKind::Refused,
     }
@@ -129,7 +131,7 @@ fn io_words(io: &std::io::Error) -> String {
     }
 }
 
-/// Without times: what is shown is the same with each attempt.
+/// Describes a TLS error without timestamps, so that the message is the same for every attempt.
 fn tls_words(tls: &rustls::Error) -> String {
     match tls {
         rustls::Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
@@ -160,7 +162,7 @@ fn driver_words(driver: &DriverError) -> String {
         DriverError::UnknownAuthPlugin { name } => unsupported_plugin(name),
         DriverError::CleartextPluginDisabled => unsupported_plugin("mysql_clear_password"),
         DriverError::MysqlOldPasswordDisabled => unsupported_plugin("mysql_old_password"),
-        // The others carry packets and values, which may hold anything.
+        // The other variants include raw packets or values, which could contain anything.
         _ => "the answer is not one of a MySQL server".to_owned(),
     }
 }
@@ -172,7 +174,7 @@ fn unsupported_plugin(name: &str) -> String {
     )
 }
 
-/// One line, bounded.
+/// Converts a message to one line and truncates it.
 fn shorten(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(MESSAGE_MAX).collect()
 }
@@ -218,7 +220,7 @@ mod tests {
         assert_eq!(SessionError::from(closed).kind, FailureKind::Refused);
     }
 
-    /// An expired certificate would be told with the time of each attempt: a write to the API server every time.
+    /// If the message included the time of the attempt, every attempt would cause a write to the API server.
     #[test]
     fn an_expired_certificate_is_told_in_the_same_words() {
         let expired = |second| {

@@ -37,8 +37,9 @@ fn event(row: &Row) -> Option<Event> {
     })
 }
 
-/// Gives the named events that have status `from` their new status, on this server only. An event that cannot be altered does
-/// not keep the others from it; the first error is returned. The session is closed, because its settings are changed.
+/// Sets the new status of each named event that currently has the status `from`, on this server only. If one event
+/// cannot be altered, the others still are, and the first error is returned. The session is closed afterward, because
+/// its settings have changed.
 pub(super) async fn alter(
     mut session: Session,
     from: Status,

@@ -1,4 +1,5 @@
-//! Actions on servers: one session per server kept ready for them, apart from the observing one.
+//! Executes actions on servers. Each server has a standby session for actions, separate from the session that probes
+//! it.
 
 mod errant;
 mod inventory;
@@ -37,12 +38,12 @@ use baton_core::{
 };
 use baton_engine::ports::Servers;
 
-/// Sessions for actions on the servers of one cluster.
+/// Executor of actions on the servers of one cluster. It owns the sessions that the actions use.
 pub struct MysqlServers {
     options: watch::Receiver<Arc<Options>>,
     slots: std::sync::Mutex<BTreeMap<ServerAddr, Arc<Mutex<Slot>>>>,
     inventory: std::sync::Mutex<Inventory>,
-    /// UID of the `MysqlCluster`, which signs the owner locks.
+    /// UID of the `MysqlCluster`, which identifies it as the holder of the owner locks.
     owner: Option<String>,
     /// Whether the `MysqlCluster` may take the owner locks now.
     may_lock: Box<dyn Fn() -> bool + Send + Sync>,
@@ -59,24 +60,26 @@ impl std::fmt::Debug for MysqlServers {
 #[derive(Debug, Default)]
 struct Slot {
     ready: Option<Ready>,
-    /// A second session, for the one statement that may hang: the epoch's commit waits for an acker,
-    /// and the claim must not be lost with it. Ready beforehand too, as long as the watch brings new ones.
+    /// Second session, for statements that can block. The commit of the epoch row waits for a semi-sync ACK, and a
+    /// timeout there must not drop the session that holds the promotion lock. This session is also connected in
+    /// advance, as long as the watch keeps supplying new sessions.
     writer: Option<Session>,
     known: Known,
 }
 
-/// A session with what was seen in it.
+/// A session for actions, with the probe data that was cached on it.
 #[derive(Debug)]
 struct Ready {
     session: Session,
     kept: Kept,
     claim: Option<Claim>,
-    /// There is a table of epochs.
+    /// Whether the table `baton.epoch` is known to exist.
     epochs: bool,
 }
 
 impl Ready {
-    /// Whether it can be the session of a new claim ([`reign::claimants`]).
+    /// Returns whether this session can be reused to take a new promotion lock. It must not have taken one before, and
+    /// the server must support tagging an existing session with an epoch ([`reign::claimants`]).
     ///
     /// [`reign::claimants`]: super::dialect::reign::claimants
     fn may_claim(&self) -> bool {
@@ -84,13 +87,13 @@ impl Ready {
     }
 }
 
-/// The right to unfence, as far as this process knows; the server has the last word.
+/// Local record of a promotion lock and its deadline. The server checks the deadline again on its own clock.
 #[derive(Debug, Clone, Copy)]
 struct Claim {
     until: Instant,
 }
 
-/// When an action was asked for, and until when it may take.
+/// Start time and deadline of an action.
 #[derive(Debug, Clone, Copy)]
 struct Time {
     begun: Instant,
@@ -98,8 +101,8 @@ struct Time {
 }
 
 impl MysqlServers {
-    /// Sessions are made when they are first needed, by [`MysqlServers::warm`], or handed over by the
-    /// watch ([`MysqlServers::adopt`]).
+    /// Creates an executor without sessions. A session is opened on first use or by [`MysqlServers::warm`], or is
+    /// supplied by the server's watch ([`MysqlServers::adopt`]).
     #[must_use]
     pub fn new(options: watch::Receiver<Arc<Options>>, now: Arc<dyn Fn() -> Mono + Send + Sync>) -> Self {
         Self {
@@ -141,32 +144,34 @@ impl MysqlServers {
         Arc::clone(slots.entry(addr.clone()).or_default())
     }
 
-    /// Forgets the sessions of servers that left.
+    /// Drops the sessions and cached data of the servers for which `keep` returns false.
     pub fn keep_only(&self, keep: impl Fn(&ServerAddr) -> bool) {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         slots.retain(|addr, _| keep(addr));
         self.inventory().keep_only(keep);
     }
 
-    /// Takes note of what a watch found out beside its looks: the looks that actions end with say it too. A failover
-    /// chooses by those.
+    /// Stores the results of a watch's background checks. The probe that ends each action includes them, because a
+    /// failover chooses the new primary from those probes.
     pub fn note(&self, addr: &ServerAddr, beside: Beside) {
         self.inventory().note(addr, beside);
     }
 
-    /// Whether a server without a channel has an account to replicate with: that in the Secret, or one that a replica shows.
+    /// Returns whether a replication account is available for a server that has no channel: the one in the Secret, or
+    /// one read from a replica.
     #[must_use]
     pub fn has_account(&self) -> bool {
         self.options.borrow().replication.is_some() || self.inventory().shown_account().is_some()
     }
 
-    /// Makes sure that a session is ready, so that a recovery need not connect first.
+    /// Opens the standby session for a server if there is none, so that a recovery does not have to connect first.
     ///
     /// # Errors
-    /// [`ActionError::Contact`].
+    /// [`ActionError::Contact`] if the server cannot be reached.
     pub async fn warm(&self, addr: &ServerAddr, budget_ms: u64) -> Result<(), ActionError> {
         let slot = self.slot(addr);
-        // Whoever holds the slot has a session. One that is there is exchanged by the watch now and then.
+        // A locked slot is in use by an action, so it has a session. An existing session needs no check, because the
+        // watch replaces it periodically.
         let ready = slot.try_lock().map_or(true, |slot| slot.ready.is_some());
         if ready {
             return Ok(());
@@ -174,9 +179,11 @@ impl MysqlServers {
         Box::pin(self.act(addr, Action::Look, budget_ms)).await.map(|_| ())
     }
 
-    /// Takes over a session that was just made and looked through; the one before becomes the second, whose place it takes,
-    /// where a new one would be slow at first. Gives back the one that is left over: the new one while an action or a claim
-    /// uses the others.
+    /// Installs a freshly connected and probed session as the standby session for actions. The previous one becomes the
+    /// writer session, because a brand-new session is slow on first use.
+    ///
+    /// Returns the surplus session for the caller to close. That is `session` itself if an action is running or a
+    /// promotion lock is still valid.
     pub fn adopt(&self, addr: &ServerAddr, session: Session, kept: Kept) -> Option<Session> {
         let slot = self.slot(addr);
         let Ok(mut slot) = slot.try_lock() else {
@@ -187,7 +194,8 @@ impl MysqlServers {
         }
         let fresh = Ready { session, kept, claim: None, epochs: false };
         let before = slot.ready.replace(fresh)?;
-        // The next claim would end one that holds the lock.
+        // A session that may still hold the promotion lock cannot be the writer, because the next promotion would kill
+        // it.
         if before.claim.is_some() || !before.session.version.has_replication_tables() {
             return Some(before.session);
         }
@@ -202,7 +210,8 @@ impl MysqlServers {
         let options = self.options.borrow().clone();
         let reused = slot.ready.is_some();
         match self.attempt(addr, action, &options, &mut slot, time).await {
-            // A warm session may have died unnoticed, with its server long since back.
+            // The standby session may have been closed unnoticed, for example by a server restart. Retry once on a new
+            // session.
             Err(Failed::Session(error)) if reused && was_closed(&error) && !needs_claim(action) => {
                 self.attempt(addr, action, &options, &mut slot, time).await
             }
@@ -210,8 +219,9 @@ impl MysqlServers {
         }
     }
 
-    /// The session is taken out of its slot while it is used: whatever breaks off the action, also the
-    /// caller who waits no longer, nobody meets a session with an answer outstanding.
+    /// Runs the action once. The session is taken out of its slot while it is in use. If the action is interrupted, or
+    /// the caller drops the future, the session is dropped too. A later action therefore never gets a session with a
+    /// response outstanding.
     async fn attempt(
         &self,
         addr: &ServerAddr,
@@ -237,7 +247,7 @@ impl MysqlServers {
             if !work.ready.kept.filled {
                 work.look().await?;
             } else if work.scope.may_have_outside(addr) {
-                // Statements must name this cluster's channels.
+                // Refresh the channel list, because statements must name this cluster's channels only.
                 work.quick_look().await?;
             }
             Box::pin(work.run(action)).await
@@ -250,8 +260,11 @@ impl MysqlServers {
         result
     }
 
-    /// The session for an action. A claim leaves another one to write with, and gets one that carries its epoch where
-    /// others know a claim by that.
+    /// Returns the session for an action, and connects if necessary.
+    ///
+    /// Taking the promotion lock needs two sessions. The standby session is reused if a writer session exists and the
+    /// server can tag a session with an epoch. Otherwise the standby session becomes the writer, and a new session
+    /// connects with the epoch in its `program_name`.
     async fn ready(
         &self,
         addr: &ServerAddr,
@@ -270,7 +283,7 @@ impl MysqlServers {
                     return Ok(before);
                 }
                 if let Some(before) = before {
-                    // What was seen there a moment ago need not be asked for again.
+                    // Keep the cached probe data, so that the new session does not have to read it again.
                     kept = Some((before.session.version, before.kept));
                     slot.writer = Some(before.session);
                 }
@@ -298,7 +311,7 @@ fn was_closed(error: &SessionError) -> bool {
     matches!(error.kind, FailureKind::Refused | FailureKind::NotMysql)
 }
 
-/// Actions that mean something only in the session that made the claim.
+/// Returns whether the action must run in the session that holds the promotion lock.
 fn needs_claim(action: &Action) -> bool {
     matches!(action, Action::WriteEpoch { .. } | Action::Unfence)
 }

@@ -1,6 +1,28 @@
-//! The MySQL shell: sessions with deadlines, looks, and the SQL behind every action.
+//! Baton's MySQL adapter: sessions with deadlines, probes, and the SQL behind every action on a server.
 //!
-//! Everything a server says is data; everything Baton says to a server is made in [`dialect`].
+//! The [`dialect`] module builds the SQL, and `execute` runs it. Text that a server returns is treated as data and is
+//! quoted before it is used in a statement.
+//!
+//! # Where to review fencing and promotion
+//!
+//! The statements are in `dialect/reign.rs`, `dialect/semi_sync.rs` and `dialect/change.rs`. The snapshots in
+//! `dialect/snapshots` show them for each server version. `docs/safety.md` ("Failing over") specifies their order.
+//!
+//! Fencing the old primary (`fence` in `execute/reign/fence.rs`):
+//!
+//! 1. `SET GLOBAL offline_mode = ON`, then `KILL` for the clients that remain.
+//! 2. `SET GLOBAL rpl_semi_sync_source_enabled = OFF`.
+//! 3. `SET GLOBAL super_read_only = ON`, then `KILL` for the clients that have reconnected.
+//!
+//! An unreachable primary is fenced through its semi-sync replicas. `STOP REPLICA IO_THREAD` on enough of them keeps it
+//! from confirming commits (`stop_receiver` in `execute/threads.rs`).
+//!
+//! Promoting the new primary (`execute/reign.rs`):
+//!
+//! 1. `claim` takes the promotion lock with `GET_LOCK('baton.claim', 1)` and stores a deadline in the session.
+//! 2. `write_epoch` runs `STOP REPLICA`, `INSERT INTO baton.epoch` and `RESET REPLICA ALL`.
+//! 3. `unfence` runs the one statement that makes the server writable. It has no effect after the deadline. In
+//!    simplified form: `SET GLOBAL read_only = IF(SYSDATE(6) < @baton_deadline, 0, @@global.read_only)`.
 
 pub mod account;
 pub mod binlog;

@@ -10,7 +10,7 @@ use super::{
 };
 use baton_core::{id::ServerAddr, observation::FailureKind, version::Version};
 
-/// The result of one attempt.
+/// The result of one test login with a replication account.
 #[derive(Debug, Clone)]
 pub struct Trial {
     pub(crate) account: Account,
@@ -41,7 +41,7 @@ pub(crate) async fn refusal(
     }
     let options = Options { operator: account.clone(), operator_before: None, ..options.clone() };
     let mut session = match Box::pin(Session::connect(addr, &options, known, "baton/login-check", budget_ms)).await {
-        // The server's text names the operator's address, which differs between operator replicas.
+        // Omit the server's message. It includes the client address, which differs between operator replicas.
         Err(SessionError { kind: FailureKind::Credentials, code: Some(code), .. }) => {
             return Ok(Some(format!("the login fails with error {code}")));
         }

@@ -1,4 +1,5 @@
-//! One look: asks, reads the answer by name, keeps what is asked for only now and then.
+//! Runs a probe: sends its statements, parses the results by column name, and caches the values that only a full probe
+//! reads.
 
 mod channels;
 pub(super) mod processes;
@@ -36,37 +37,37 @@ use baton_core::{
     version::{Flavor, Version},
 };
 
-/// Replicas read from one server at most.
+/// Maximum number of replicas that are read from one server.
 const DOWNSTREAM_MAX: usize = 200;
 
-/// What is found out beside the looks, on connections of its own.
+/// Results of the background checks of a server, which run on separate connections and are merged into each probe.
 #[derive(Debug, Clone, Default)]
 pub struct Beside {
-    /// Answers of the user's queries.
+    /// Results of the user-defined queries.
     pub facts: Facts,
-    /// Why new connections are not taken.
+    /// The error with which the server rejects new connections, if it does.
     pub refuses_new: Option<Failure>,
-    /// What is asked now and then.
+    /// Result of the periodic check of privileges, startup settings and disk space.
     pub checkup: Checkup,
-    /// The account that it replicates with.
+    /// The replication account that was read from the server.
     pub account: account::Found,
-    /// Its configuration; `None` until the first survey.
+    /// The server's configuration. `None` until the first survey.
     pub survey: Option<Arc<Survey>>,
-    /// Results of logging in to it with the replication accounts.
+    /// Results of test logins to the server with the replication accounts.
     pub trials: Vec<Trial>,
-    /// The connection that holds its owner lock for another `MysqlCluster`.
+    /// ID of the connection that holds the server's owner lock for another `MysqlCluster`.
     pub other_owner: Option<u64>,
-    /// Length of its host name.
+    /// Length of the server's host name.
     pub host_len: usize,
-    /// The name in its certificate, if it is a pod with a stable name.
+    /// The name in the server's certificate, if it is a pod with a stable name.
     pub certificate_name: Option<String>,
-    /// The Secret has a replication account.
+    /// Whether the Secret has a replication account.
     pub secret_account: bool,
     /// The TLS error because of which the newest connection fell back to plaintext.
     pub tls_fallback: Option<String>,
 }
 
-/// What was read with the newest slow look.
+/// Per-connection cache, mainly of the values from the latest full probe.
 #[derive(Debug, Clone, Default)]
 pub struct Kept {
     /// Semi-sync variables by name.
@@ -77,30 +78,30 @@ pub struct Kept {
     binlog_readers: BTreeSet<String>,
     registered: Option<Vec<Downstream>>,
     lock: Option<Lock>,
-    /// UUIDs of connections that acknowledge, one for each; empty where a replica did not say its own.
+    /// Replica UUID of each semi-sync connection. An entry is empty if the replica did not announce its UUID.
     acknowledging: Vec<String>,
-    /// How many were counted right after they were listed.
+    /// Number of semi-sync connections, read right after they were listed.
     clients_after: Option<u32>,
     commits: Option<Commits>,
     /// `Uptime` when it was first read, and the time of that probe. It stays fixed so that equal probes compare equal.
     uptime: Option<(u64, Mono)>,
-    /// What is found out beside the looks.
+    /// Results of the background checks.
     pub beside: Beside,
     sets: Sets,
     texts: Texts,
-    /// A slow look was taken on this connection.
+    /// Whether a full probe has been taken on this connection.
     pub filled: bool,
-    /// Parts that this account may not read.
+    /// Parts of the probe that the account lacks the privilege to read.
     pub denied: Vec<Part>,
 }
 
 impl Kept {
-    /// The lock that the last complete probe showed.
+    /// Returns the blocking lock that the last full probe found.
     pub(crate) fn lock(&self) -> Option<Lock> {
         self.lock
     }
 
-    /// The words the server's semi-sync plugins use; `None`: there are none.
+    /// Returns the naming scheme of the server's semi-sync plugins, or `None` if no plugin is loaded.
     #[must_use]
     pub fn words(&self) -> Option<SemiSyncWords> {
         let has = |prefix: &str| self.semi_sync.iter().any(|(name, _)| name.starts_with(prefix));
@@ -114,28 +115,29 @@ impl Kept {
     }
 }
 
-/// One look: what it asks beyond the ordinary, and how long it may take.
+/// Options of one probe: its optional parts and its timeout.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Glance {
-    /// Also what changes rarely or costs more; else that is as it was in the last slow look.
+    /// Whether this is a full probe, which also reads values that change rarely or are expensive to read. A quick probe
+    /// reuses them from the last full probe.
     pub slow: bool,
-    /// Also `SHOW REPLICAS`.
+    /// Whether to include `SHOW REPLICAS`.
     pub replica_hosts: bool,
-    /// Also commits under way.
+    /// Whether to count slow commits.
     pub commits: bool,
-    /// Also who would hold it up, or lose a transaction, if it were to refuse writes.
+    /// Whether to list the sessions that would block setting `read_only` or would lose an open transaction.
     pub holders: bool,
-    /// The server waits that long first.
+    /// Time that the server sleeps before the probe, in milliseconds.
     pub pause_ms: Option<u64>,
-    /// Longest time to the complete answer, the pause not counted.
+    /// Timeout for the complete response, in milliseconds, not counting the sleep.
     pub budget_ms: u64,
 }
 
-/// Looks at the server. A part that the account may not read is left out from then on, so that a
-/// missing privilege costs that part and not the look.
+/// Probes the server. If the account lacks the privilege for an optional part, the probe is repeated without it, and
+/// later probes on this connection omit it too.
 ///
 /// # Errors
-/// [`SessionError`]; after `Silent` the session must be dropped.
+/// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
 pub async fn take(
     session: &mut Session,
     kept: &mut Kept,
@@ -163,7 +165,7 @@ pub async fn take(
             Err(error) if error.lacks_privilege() => {
                 let part = parts.get(error.answered).copied().filter(|part| part.optional()).ok_or(error)?;
                 if part == Part::SemiSyncVariables && !names.is_empty() {
-                    // A plugin was unloaded, and with it went its variables.
+                    // A semi-sync plugin was unloaded, so the cached variable names are stale.
                     (kept.semi_sync, kept.texts) = (Vec::new(), Texts::default());
                 } else {
                     kept.denied.push(part);
@@ -228,7 +230,8 @@ impl Answer {
         kept.acknowledging = self.dumps().filter_map(acknowledging).collect();
     }
 
-    /// One row for each connection that reads the binary log. Of two rows for a thread, one that acknowledges is kept.
+    /// Returns one row per connection that reads the binary log. If a thread has two rows, the one with semi-sync
+    /// enabled is kept.
     fn dumps(&self) -> impl Iterator<Item = &Row> {
         let mut rows: Vec<_> = self.rows(Part::Dumps).iter().collect();
         rows.sort_by_cached_key(|row| {
@@ -404,7 +407,7 @@ fn owned(texts: &[&str]) -> Vec<String> {
     texts.iter().copied().map(str::to_owned).collect()
 }
 
-/// One row of [`reign::holders`](super::dialect::reign::holders).
+/// Parses one row of the query [`reign::holders`](super::dialect::reign::holders).
 pub(super) fn holder(row: &Row) -> Option<Holder> {
     let idle = Named(row).flag(&["idle"])?;
     held(row, if idle { HolderKind::Locks } else { HolderKind::Writes })
@@ -415,18 +418,20 @@ fn held(row: &Row, kind: HolderKind) -> Option<Holder> {
     Some(Holder { id: row.number(&["id"])?, seconds: row.number(&["seconds"])?, kind })
 }
 
-/// What a value of `read_only` says: since 12.0.1 MariaDB has words for it, and more than two.
+/// Returns whether a value of `read_only` means read-only. MariaDB 12.0.1 and newer report one of several words instead
+/// of 0 or 1.
 fn refuses_writes(read_only: &str) -> bool {
     read_only != "0" && !read_only.eq_ignore_ascii_case("off")
 }
 
-/// What MariaDB's binary log and applier say of domains and servers; empty elsewhere.
+/// Returns the union of MariaDB's `gtid_binlog_state` and `gtid_slave_pos`, by domain and server ID. The set is empty
+/// on MySQL.
 fn written(row: &Named<'_>) -> Option<GtidSet> {
     let state = |name| GtidSet::of_binlog_state(&row.text(&[name]).unwrap_or_default()).ok();
     Some(state("gtid_binlog_state")?.union(&state("gtid_slave_pos")?))
 }
 
-/// The host of a process list's `host:port`; a bare one stays.
+/// Strips the port from a process list's `host:port`. A host without a port is returned unchanged.
 fn host_part(text: &str) -> String {
     match text.rsplit_once(':') {
         Some((host, port)) if port.parse::<u16>().is_ok() && (!host.contains(':') || host.ends_with(']')) => {

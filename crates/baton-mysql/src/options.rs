@@ -1,4 +1,5 @@
-//! How to reach the servers of one cluster: accounts and TLS. Nothing in here prints a secret.
+//! Connection options for the servers of one cluster: accounts, TLS and user-defined queries. Debug output never
+//! includes a secret.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +13,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use baton_core::{id::ServerAddr, network::Network};
 
-/// An account.
+/// MySQL account.
 #[derive(Debug, Clone)]
 pub struct Account {
     /// User name.
@@ -33,19 +34,19 @@ impl Account {
     }
 }
 
-/// How much TLS is asked for.
+/// TLS requirement for connections to the servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsMode {
-    /// None.
+    /// Never use TLS.
     Disabled,
-    /// Where the server offers it.
+    /// Use TLS if the server supports it and the handshake succeeds, otherwise plaintext.
     Preferred,
-    /// Always, without checking the certificate.
+    /// Require TLS, but accept any certificate.
     Required,
-    /// Always, with a certificate of the given authority. The driver asks for the server's name in it
-    /// all the same, so this is as strict as the next one for now.
+    /// Require TLS and a certificate signed by the configured CA. The driver currently verifies the host name too, so
+    /// this mode is as strict as `VerifyIdentity`.
     VerifyCa,
-    /// Always, with a certificate of the given authority for the server's name.
+    /// Require TLS and a certificate that is signed by the configured CA and matches the server's name.
     VerifyIdentity,
 }
 
@@ -59,17 +60,17 @@ impl fmt::Debug for Pem {
     }
 }
 
-/// TLS of the sessions. Clones share what was made of the certificates: it is large, and sessions that
-/// share it can resume.
+/// TLS configuration of the sessions. Clones share the driver's TLS state, which is large, and which lets connections
+/// resume TLS sessions.
 #[derive(Debug, Clone)]
 pub struct Tls {
-    /// How much.
+    /// TLS mode.
     pub mode: TlsMode,
-    /// The authority's certificates.
+    /// CA certificates.
     pub ca: Option<Pem>,
-    /// The client's certificate and key.
+    /// Client certificate and key.
     pub client: Option<(Pem, Pem)>,
-    /// Names that the certificates of servers known by IP address are made out to.
+    /// Expected certificate name of each server that is addressed by IP address.
     pub names: BTreeMap<ServerAddr, String>,
     templates: Templates,
 }
@@ -83,8 +84,8 @@ impl PartialEq for Tls {
 impl Eq for Tls {}
 
 impl Tls {
-    /// TLS with the authority's certificates `ca` and the own certificate and key `client`; `names` are
-    /// those of servers known by IP address.
+    /// Creates a TLS configuration from the CA certificates `ca` and the client certificate and key `client`. `names`
+    /// has the expected certificate names of servers that are addressed by IP address.
     #[must_use]
     pub fn new(
         mode: TlsMode,
@@ -95,14 +96,14 @@ impl Tls {
         Self { mode, ca, client, names, templates: Templates::default() }
     }
 
-    /// Options of the driver with this TLS, the same for all sessions to servers of one certificate name.
+    /// Returns the driver options that all sessions with this certificate name share. `make` builds them on first use.
     pub(super) fn template(&self, name: Option<&String>, make: impl FnOnce() -> Opts) -> Opts {
         let mut made = self.templates.0.lock().unwrap_or_else(PoisonError::into_inner);
         made.entry(name.cloned()).or_insert_with(make).clone()
     }
 }
 
-/// By certificate name; `None`: the host's. Made with the first session. Holds no account.
+/// Cached driver options by certificate name, where `None` stands for the host name. They contain no credentials.
 #[derive(Clone, Default)]
 struct Templates(Arc<Mutex<BTreeMap<Option<String>, Opts>>>);
 
@@ -112,28 +113,28 @@ impl fmt::Debug for Templates {
     }
 }
 
-/// How to reach the servers of one cluster.
+/// Connection options for the servers of one cluster.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// The operator's account.
     pub operator: Account,
-    /// The account before the last change of the Secret; tried once when the new one is refused.
+    /// The operator's account before the Secret last changed. It is tried once if the current account is rejected.
     pub operator_before: Option<Account>,
-    /// The account replicas use.
+    /// The replication account from the Secret.
     pub replication: Option<Account>,
-    /// TLS.
+    /// TLS configuration.
     pub tls: Tls,
     /// The addresses that discovered host names may resolve to.
     pub networks: Networks,
-    /// What is asked besides the ordinary look.
+    /// User-defined queries that run in addition to the probes.
     pub queries: Queries,
-    /// A server's replicas are also read from `SHOW REPLICAS`.
+    /// Whether probes also discover replicas with `SHOW REPLICAS`.
     pub read_replica_hosts: bool,
-    /// Baton keeps semi-sync: its settings at the primary are part of every look.
+    /// Whether Baton manages semi-sync. If so, every probe of the primary reads the semi-sync settings.
     pub keeps_semi_sync: bool,
-    /// How often a source is to send a heartbeat through a channel that has no interval of its own, in milliseconds.
+    /// Heartbeat interval for a channel that has none configured, in milliseconds.
     pub heartbeat_ms: u64,
-    /// Longest wait for a connection, in milliseconds.
+    /// Connection timeout, in milliseconds.
     pub connect_ms: u64,
 }
 
@@ -153,28 +154,28 @@ impl Networks {
     }
 }
 
-/// The user's queries; each gives one value.
+/// User-defined queries that run on each server. Each returns one value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Queries {
-    /// Name of the cluster.
+    /// Query for the cluster name.
     pub cluster_name: Option<String>,
-    /// Domain.
+    /// Query for the cluster's domain.
     pub domain: Option<String>,
-    /// Promotion rule.
+    /// Query for the server's promotion rule.
     pub promotion_rule: Option<String>,
-    /// Zone.
+    /// Query for the server's zone.
     pub zone: Option<String>,
-    /// Region.
+    /// Query for the server's region.
     pub region: Option<String>,
-    /// Environment.
+    /// Query for the server's environment.
     pub environment: Option<String>,
-    /// Alias of the server.
+    /// Query for the server's alias.
     pub server_alias: Option<String>,
-    /// Semi-sync priority.
+    /// Query for the server's semi-sync priority.
     pub semi_sync_priority: Option<String>,
-    /// Lag in seconds.
+    /// Query for the replication lag in seconds.
     pub lag: Option<String>,
 }
 
-/// Options that change while sessions run: a changed Secret is used with the next connection.
+/// Shared handle to options that can change at runtime. A changed Secret applies from the next connection.
 pub type Shared = Arc<tokio::sync::watch::Receiver<Arc<Options>>>;

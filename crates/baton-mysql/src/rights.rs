@@ -1,5 +1,5 @@
-//! What the account may do on a server, and what it lacks for a failover: a right that is missing is otherwise noticed when
-//! the step is refused that needs it.
+//! Reads the privileges of Baton's account and reports those that a failover needs but the account lacks. Without this
+//! check, a missing privilege would only show when a failover step is denied.
 
 use std::collections::BTreeSet;
 
@@ -8,14 +8,15 @@ use mysql_async::{Row, Value};
 use super::{error::SessionError, session::Session};
 use baton_core::version::{Flavor, Version};
 
-/// Rights of the account, of its roles too.
+/// Lists the privileges of the account, including those of its roles.
 const GRANTS: &str = "SHOW GRANTS";
-/// This one is all the others.
+/// Grant that implies every other privilege.
 const ALL: &str = "ALL PRIVILEGES";
 
 const SYSTEM_USER: &str = "SYSTEM_USER";
 
-/// Rights for everything that a failover needs, by docs/mysql.md. `SUPER` is the other ones with an underscore.
+/// Global privileges that a failover needs on MySQL 8.0 and newer, as listed in `docs/mysql.md`. `SUPER` can replace
+/// the dynamic privileges, whose names contain an underscore.
 const MYSQL_80: &[&str] = &[
     "PROCESS",
     "RELOAD",
@@ -38,7 +39,7 @@ const MARIADB: &[&str] = &[
     "CONNECTION ADMIN",
 ];
 
-/// Rights for everything that the session's account has, in capitals.
+/// Returns the global privileges of the session's account, in upper case.
 ///
 /// # Errors
 /// [`SessionError`].
@@ -47,7 +48,7 @@ pub async fn held(session: &mut Session, budget_ms: u64) -> Result<BTreeSet<Stri
     Ok(rows.iter().flatten().filter_map(text).flat_map(|grant| rights(&grant)).collect())
 }
 
-/// What a failover needs and `held` lacks.
+/// Returns the privileges that a failover needs and `held` lacks.
 #[must_use]
 pub fn missing(version: Version, held: &BTreeSet<String>) -> Vec<&'static str> {
     let needed = match version.flavor {
@@ -59,7 +60,8 @@ pub fn missing(version: Version, held: &BTreeSet<String>) -> Vec<&'static str> {
         held.contains(right) || (version.flavor == Flavor::MySql && right.contains('_') && held.contains("SUPER"))
     };
     let mut missing: Vec<_> = needed.iter().copied().filter(|right| !has(right)).collect();
-    // Without it a fence cannot end the sessions of accounts that have it, and their waiting commits return OK. SUPER does not imply it.
+    // Without `SYSTEM_USER`, fencing cannot kill the sessions of accounts that have it, and their waiting commits
+    // return OK. `SUPER` does not imply it.
     missing.extend((version.has_system_user() && !held.contains(SYSTEM_USER)).then_some(SYSTEM_USER));
     missing.retain(|_| !held.contains(ALL));
     missing
@@ -89,7 +91,7 @@ fn text(row: &Row) -> Option<String> {
     })
 }
 
-/// Rights that a line of `SHOW GRANTS` gives for everything.
+/// Returns the global privileges (`ON *.*`) in one line of `SHOW GRANTS`.
 fn rights(grant: &str) -> BTreeSet<String> {
     let all = grant.strip_prefix("GRANT ").and_then(|rest| rest.split_once(" ON *.* TO "));
     let names = all.map(|(names, _)| names.split(',').map(|name| name.trim().to_ascii_uppercase()));

@@ -1,17 +1,17 @@
-//! Reads rows by column name, tolerant of what an older or another server does not have.
+//! Reads result rows by column name, and tolerates columns that some versions or flavors lack.
 
 use std::borrow::Cow;
 
 use mysql_async::{Column, Row, Value};
 
-/// Longest answer of a user's query that is kept, in characters.
+/// Maximum length that is kept of a user-defined query's result, in characters.
 const TEXT_MAX: usize = 255;
 
-/// One row, read by any of several names for the same thing.
+/// Row whose columns are accessed by a list of alternative names.
 pub(super) struct Named<'a>(pub(super) &'a Row);
 
 impl Named<'_> {
-    /// The first of the named columns that is there and not NULL.
+    /// Returns the first of the named columns that exists and is not NULL.
     fn value(&self, names: &[&str]) -> Option<Cow<'_, str>> {
         let columns = self.0.columns_ref();
         names.iter().find_map(|name| {
@@ -20,23 +20,23 @@ impl Named<'_> {
         })
     }
 
-    /// The same as text of its own.
+    /// Returns the column as an owned string.
     pub(super) fn text(&self, names: &[&str]) -> Option<String> {
         self.value(names).map(Cow::into_owned)
     }
 
-    /// The same as a number.
+    /// Parses the column as a number.
     pub(super) fn number<T: std::str::FromStr>(&self, names: &[&str]) -> Option<T> {
         self.value(names)?.trim().parse().ok()
     }
 
-    /// The same as a switch: `ON`, `Yes`, `1`.
+    /// Parses the column as a boolean. `ON`, `Yes`, `1` and `true` are true.
     pub(super) fn flag(&self, names: &[&str]) -> Option<bool> {
         self.value(names).map(|text| is_on(&text))
     }
 }
 
-/// Whether a text means "on".
+/// Returns whether a value is one of MySQL's spellings of "on".
 pub(super) fn is_on(text: &str) -> bool {
     ["on", "yes", "1", "true"].iter().any(|on| text.eq_ignore_ascii_case(on))
 }
@@ -62,12 +62,12 @@ pub(super) fn size(row: &Row) -> usize {
     size_of::<Row>() + (0..row.len()).map(|index| size_of::<Value>() + heap(index)).sum::<usize>()
 }
 
-/// The first column of a row, bounded.
+/// Returns the first column of a row as text, truncated to the maximum length.
 pub(super) fn first_text(row: &Row) -> Option<String> {
     value_text(row.as_ref(0)?).map(|text| text.chars().take(TEXT_MAX).collect())
 }
 
-/// Name and value, as `SHOW VARIABLES` and `SHOW STATUS` answer.
+/// Parses a row of `SHOW VARIABLES` or `SHOW STATUS` into the lower-case name and the value.
 pub(super) fn pair(row: &Row) -> Option<(String, String)> {
     Some((value_text(row.as_ref(0)?)?.to_ascii_lowercase(), value_text(row.as_ref(1)?)?.into_owned()))
 }

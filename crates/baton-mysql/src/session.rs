@@ -1,7 +1,7 @@
-//! One connection to one server, with a deadline on everything.
+//! A connection to one server, with a deadline on every operation.
 //!
-//! A session whose deadline passed is dropped and never used again: the answer may still come, and it
-//! would be taken for the answer to something else.
+//! A session that timed out must be dropped. The late response could still arrive, and would be mistaken for the
+//! response to the next statement.
 
 use std::{
     net::IpAddr,
@@ -27,34 +27,35 @@ use baton_core::{
     version::{Flavor, Version},
 };
 
-/// Longest answer accepted, in bytes.
+/// Maximum packet size, in bytes.
 const PACKET_MAX: usize = 16 * 1024 * 1024;
 /// Longest row in the result of a user's query, in bytes. The driver refuses a longer one when it reads the packet header.
 const USER_ROW_MAX: usize = 64 * 1024;
-/// Memory for the rows of one text of Baton's own statements, in bytes.
+/// Memory limit for the rows that one batch of Baton's own statements returns, in bytes.
 const RESULT_MAX: usize = 32 * 1024 * 1024;
-/// The server ends a session that is idle for longer, in seconds.
+/// Idle time after which the server closes a session (`wait_timeout`), in seconds.
 const IDLE_S: usize = 3600;
 
-/// Server ids under which binary logs are read.
+/// Start and size of the range of server IDs that Baton uses to read binary logs.
 const READER_ID: u32 = 4_294_900_000;
 const READERS: u32 = 60_000;
 
-/// Share of a connection's budget that finding the address may take: its failure must not look like a
-/// silent server.
+/// Divisor that limits DNS resolution to a part of the connection timeout. A DNS timeout must not be reported as an
+/// unresponsive server.
 const RESOLVE_SHARE: u32 = 2;
-/// How long what a connection taught is taken to hold.
+/// Time for which a server's admin port and a TLS failure are cached.
 const KNOWN_FOR: Duration = Duration::from_secs(600);
 
-/// How long a mark of the server's clock is used: its clock may run faster or slower than ours. Sessions for actions are
-/// made anew more often.
+/// Maximum age of a reference time taken on the server's clock, which can drift from the operator's. Standby sessions
+/// for actions are replaced more often than this.
 const MARKED_FOR: Duration = Duration::from_secs(15);
-/// A mark whose answer took longer is made again: what passed between the two is lost to the statements after it.
+/// Round-trip time above which the reference time is taken again. The delay between the server reading its clock and
+/// the response arriving shortens the deadlines of later statements.
 const MARK_TOOK: Duration = Duration::from_millis(50);
-/// Attempts at a better one.
+/// Maximum number of attempts to take the reference time.
 const MARK_TRIES: u32 = 3;
 
-/// What connections to a server taught.
+/// Cache of what earlier connections found out about a server: its admin port and any TLS failure.
 #[derive(Debug, Default)]
 pub struct Known(Mutex<Lessons>);
 
@@ -63,7 +64,7 @@ struct Lessons {
     /// Time and error of the last failed TLS handshake under `Preferred`. TLS is not tried again with every connection, because
     /// an aborted handshake counts against the operator's host (`max_connect_errors`).
     plain: Option<(Instant, String)>,
-    /// Where it takes administrators when it has no connection left, and when it was asked.
+    /// The server's admin address and port. `asked` is the time at which they were last queried.
     admin: Option<(String, u16)>,
     asked: Option<Instant>,
 }
@@ -79,24 +80,24 @@ impl Known {
     }
 }
 
-/// A connection in a known state: fixed SQL mode, no transaction.
+/// A connection in a known state: fixed SQL mode and no open transaction.
 pub struct Session {
     conn: Conn,
-    /// Who made the server and which version it is.
+    /// Server flavor and version.
     pub version: Version,
-    /// `performance_schema` is on.
+    /// Whether `performance_schema` is enabled.
     pub performance_schema: bool,
-    /// The connection is encrypted.
+    /// Whether the connection uses TLS.
     pub tls: bool,
     /// The TLS error because of which the connection fell back to plaintext.
     pub(crate) tls_fallback: Option<String>,
-    /// The passwords that are kept out of its errors and results.
+    /// Passwords to remove from the session's errors and results.
     pub(super) passwords: Passwords,
-    /// Why it goes through the port for administrators: the ordinary one took no connection.
+    /// The error from the regular port, if the session had to connect through the admin port.
     pub refused: Option<SessionError>,
     /// Start time of the server process in Unix seconds; MariaDB only.
     pub(crate) started: Option<u64>,
-    /// When the server's clock was last marked.
+    /// Local time at which the server confirmed storing its reference time (`@baton_mark`).
     marked: Option<Instant>,
 }
 
@@ -107,7 +108,7 @@ impl std::fmt::Debug for Session {
 }
 
 impl Session {
-    /// Connects within `budget_ms`; `program` is shown by the server as the client's name.
+    /// Connects within `budget_ms`. `program` is sent as the connection attribute `program_name`.
     ///
     /// # Errors
     /// [`SessionError`] with the kind of failure.
@@ -186,7 +187,7 @@ impl Session {
         Ok(session)
     }
 
-    /// Asks now and then where the server takes administrators.
+    /// Queries the server's admin address and port, unless the cached ones are still fresh.
     async fn learn(&mut self, known: &Known) -> Result<(), SessionError> {
         let fresh = known.lessons().asked.is_some_and(|at| at.elapsed() < KNOWN_FOR);
         let Some(text) = dialect::admin(self.version).filter(|_| !fresh) else { return Ok(()) };
@@ -198,10 +199,10 @@ impl Session {
         Ok(())
     }
 
-    /// Runs statements as one text and answers with the rows of each, within `budget_ms`.
+    /// Runs a batch of statements within `budget_ms`, and returns the rows of its first `results` result sets.
     ///
     /// # Errors
-    /// [`SessionError`]; after `Silent` the session must be dropped.
+    /// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
     pub async fn query(
         &mut self,
         what: &str,
@@ -232,13 +233,15 @@ impl Session {
         }
     }
 
-    /// Runs a statement that changes something, and answers when it is done. It does nothing when it reaches the server
-    /// after `until`: what is said to a server that hangs, or is out of reach, arrives when it is back, and would change
-    /// what somebody else has done there by then.
+    /// Executes a statement that changes the server, and waits for it to finish.
+    ///
+    /// A guard in the same batch makes the server skip the statement if it arrives after `until`. A statement sent to a
+    /// hung or unreachable server is delivered when the server is back, and could otherwise undo what another executor
+    /// has done since.
     ///
     /// # Errors
-    /// [`SessionError`]; [`SessionError::came_too_late`] tells that it did nothing. After `Silent` the session must be
-    /// dropped.
+    /// [`SessionError`]. If [`SessionError::came_too_late`] is true, the statement had no effect. The session must be
+    /// dropped after a timeout (`Silent`).
     pub async fn change(&mut self, what: &str, text: &str, until: Instant) -> Result<(), SessionError> {
         let marked = match self.marked.filter(|marked| marked.elapsed() < MARKED_FOR) {
             Some(marked) => marked,
@@ -247,8 +250,8 @@ impl Session {
         self.change_by(what, text, until, marked, until).await
     }
 
-    /// The same for what is better done late than never: the server does it until `latest`, whether anybody waits for it
-    /// or not.
+    /// Executes a statement that should take effect even if it arrives late. The caller waits until `until`, but the
+    /// server still executes the statement until `latest`.
     ///
     /// # Errors
     /// As [`Session::change`].
@@ -259,7 +262,8 @@ impl Session {
         until: Instant,
         latest: Instant,
     ) -> Result<(), SessionError> {
-        // One that hangs would not answer a question before.
+        // Use the reference time even if it is old. A hung server would not answer a request for a new one, and the
+        // statement would never be sent.
         let marked = match self.marked {
             Some(marked) => marked,
             None => self.mark(until).await?,
@@ -280,14 +284,14 @@ impl Session {
         let left_ms = ms(until.saturating_duration_since(Instant::now())).max(1);
         let result = self.query(what, &text, 2, left_ms).await;
         if result.as_ref().is_err_and(SessionError::came_too_late) {
-            // Or its clock was set.
+            // The server's clock may have been changed, so take a new reference time for the next statement.
             self.marked = None;
         }
         result.map(drop)
     }
 
-    /// Marks the server's clock. The mark is older than the time that is noted for it, so that the server's time is over
-    /// before ours.
+    /// Stores a reference time on the server, and returns the local time at which the response arrived. The server read
+    /// its clock before that, so a deadline expires on the server no later than it does locally.
     async fn mark(&mut self, until: Instant) -> Result<Instant, SessionError> {
         for attempt in 1.. {
             let asked = Instant::now();
@@ -320,16 +324,18 @@ impl Session {
         Ok(all)
     }
 
-    /// The server's number of this connection, with which another one can end it.
+    /// Returns the connection ID, which another session can pass to `KILL`.
     #[must_use]
     pub fn id(&self) -> u64 {
         u64::from(self.conn.id())
     }
 
-    /// One value of a user's query: prepared, so that it is one statement, and read only.
+    /// Runs a user-defined query and returns the first column of its first row. The query runs in a read-only
+    /// transaction, and as a prepared statement so that it cannot contain several statements.
     ///
     /// # Errors
-    /// [`SessionError`]. The session must be dropped after `Silent`, and after `NotMysql`, which reports an oversized row.
+    /// [`SessionError`]. The session must be dropped after `Silent`, and after `NotMysql`, which reports an oversized
+    /// row.
     pub async fn user_query(&mut self, text: &str, budget_ms: u64) -> Result<Option<String>, SessionError> {
         if !dialect::only_reads(text) {
             return Err(SessionError::new(FailureKind::Statement, "only a SELECT without INTO or a SHOW is asked"));
@@ -353,8 +359,8 @@ impl Session {
         self.passwords.check(row.and_then(|row| rows::first_text(&row)))
     }
 
-    /// Asks for a binary log from its beginning on, and for all after it, up to where they end now. The session
-    /// becomes the stream.
+    /// Converts the session into a stream of binary log events, from the start of `file` to the current end of the last
+    /// log.
     ///
     /// # Errors
     /// [`SessionError`].
@@ -362,7 +368,7 @@ impl Session {
         if self.version.flavor == Flavor::MariaDb {
             self.query("prepare to read binary logs", dialect::binlog::MARIADB_READS_GTIDS, 0, budget_ms).await?;
         }
-        // A number that no replica has: the server ends another connection of the same.
+        // Use a server ID that no replica has, because the source disconnects any other reader with the same ID.
         let reader = READER_ID + std::process::id() % READERS;
         let request = BinlogStreamRequest::new(reader).with_filename(file.as_bytes()).with_non_blocking();
         let stream = timeout(Duration::from_millis(budget_ms), self.conn.get_binlog_stream(request)).await;
@@ -370,13 +376,13 @@ impl Session {
         stream.map_err(SessionError::from)
     }
 
-    /// Ends the session politely; the server may not answer any more.
+    /// Closes the session gracefully, with a short timeout in case the server no longer responds.
     pub async fn close(self) {
         let _ended = timeout(Duration::from_millis(200), self.conn.disconnect()).await;
     }
 }
 
-/// Where and how to connect, with the address found.
+/// Connection parameters, with the host name already resolved.
 struct Target<'a> {
     addr: &'a ServerAddr,
     port: u16,
@@ -388,10 +394,11 @@ struct Target<'a> {
 }
 
 impl Target<'_> {
-    /// Through the port for administrators, when there is one and the ordinary one takes no connection more.
+    /// Connects through the admin port after the regular port reported too many connections. Returns `refused` if no
+    /// admin port is known.
     async fn connect_admin(self, refused: SessionError) -> Result<Session, SessionError> {
         let Some((address, port)) = self.known.lessons().admin.clone() else { return Err(refused) };
-        // Anything but one address of its own means that the server listens where it does for everybody.
+        // Unless the admin address is one specific IP address, use the server's regular addresses.
         let own = address.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified());
         let ips = own.map_or(self.ips, |ip| vec![ip]);
         let session = Target { port, ips, ..self }.connect(&self.options.operator).await?;
@@ -416,7 +423,8 @@ impl Target<'_> {
         Ok(Session { tls_fallback, ..Session::prepare(conn, false).await? })
     }
 
-    /// The name stays the one that TLS checks; the driver gets the addresses and resolves nothing.
+    /// Builds the driver's options. The driver gets the resolved IP addresses and does no DNS lookup. The host name is
+    /// still passed for TLS verification.
     fn builder(&self, account: &Account, encrypted: bool) -> OptsBuilder {
         let tls = &self.options.tls;
         let builder = if encrypted {

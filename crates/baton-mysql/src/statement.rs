@@ -1,5 +1,5 @@
-//! One statement on any database that speaks MySQL's protocol, for the `sql` hook and for inventories. Not a session of
-//! Baton's: what the server's own defaults are holds.
+//! Runs a single statement on any database that speaks the MySQL protocol, for the `sql` hook and for inventory
+//! queries. Unlike Baton's own sessions, these connections keep the server's default session settings.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,16 +16,17 @@ use baton_core::{id::ServerAddr, observation::FailureKind};
 /// Longest packet that is sent or received, in bytes. One row is one packet.
 const PACKET_MAX: usize = 4 << 20;
 
-/// Where a statement is run.
+/// Connection parameters of the database on which a statement runs.
 #[derive(Debug, Clone)]
 pub struct Database {
-    /// The server.
+    /// Server address.
     pub addr: ServerAddr,
-    /// The account.
+    /// Account to log in with.
     pub account: Account,
-    /// The database that names without one are of.
+    /// Default schema.
     pub name: Option<String>,
-    /// The authority that the server's certificate must be of; `None`: any will do, and none, too.
+    /// CA that must have signed the server's certificate. With `None`, any certificate is accepted, and so is a
+    /// plaintext connection.
     pub ca: Option<Pem>,
 }
 
@@ -86,10 +87,10 @@ impl Database {
         }
     }
 
-    /// Runs `statement` with one of `values` for each `?`; how many rows it changed.
+    /// Runs `statement` with `values` bound to its `?` placeholders, and returns the number of affected rows.
     ///
     /// # Errors
-    /// [`SessionError`]; after `Silent` it may have been run.
+    /// [`SessionError`]. After a timeout (`Silent`), the statement may have been executed.
     pub async fn run(&self, statement: &str, values: Vec<String>, limit: Duration) -> Result<u64, SessionError> {
         let run = async {
             let mut conn = self.connect().await?;
@@ -106,8 +107,7 @@ impl Database {
         within(limit, run).await
     }
 
-    /// The first `most` rows that `query` answers with: values as text by the name of their column, without those that
-    /// are NULL.
+    /// Returns the first `most` rows of `query`, each as a map from column name to text. NULL values are omitted.
     ///
     /// # Errors
     /// [`SessionError`].
@@ -146,7 +146,7 @@ impl Database {
                     }
                 }
             }
-            // What is left of a long answer goes with the connection.
+            // Dropping the connection discards the unread rest of a long result.
             drop(conn);
             Ok(())
         };

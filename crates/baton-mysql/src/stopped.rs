@@ -1,27 +1,29 @@
-//! How the process ended that wrote some of a server's transactions, as the binary logs tell.
+//! Determines from the binary logs whether the `mysqld` process that wrote a set of transactions was shut down cleanly
+//! or crashed.
 
 use mysql_async::Row;
 
 use super::{binlog::first_file, dialect::binlog, error::SessionError, rows::Named, session::Session};
 use baton_core::gtid::GtidSet;
 
-/// Budget of each question, in milliseconds.
+/// Timeout of each query, in milliseconds.
 const STEP_MS: u64 = 5000;
-/// Binary logs that are looked at.
+/// Maximum number of binary logs to inspect.
 const FILES_MAX: usize = 20;
-/// Length of the event at the end of the last binary log of a process that was asked to stop, without and with its checksum.
+/// Length of the `Stop` event that ends a binary log after a clean shutdown, without and with a checksum.
 const STOP_LEN: [u64; 2] = [19, 23];
-/// The same of the event that leads to the next binary log, without the name of that.
+/// Length of a `Rotate` event, not counting the name of the next file, without and with a checksum.
 const ROTATE_LEN: [u64; 2] = [27, 31];
 
-/// Whether the process that wrote `extra` was asked to stop: then MySQL tells clients whose commits wait for acknowledgements that
-/// they are committed. Also when that cannot be told any more.
+/// Returns whether the process that wrote the transactions `extra` was shut down cleanly. On a clean shutdown, MySQL
+/// confirms to clients the commits that are still waiting for a semi-sync ACK (M1). Also returns true if the binary
+/// logs are purged or too many to inspect.
 pub(super) async fn in_order(session: &mut Session, extra: &GtidSet) -> Result<bool, SessionError> {
     let Some(first) = first_file(session, extra).await? else { return Ok(true) };
     let rows = session.query("list the binary logs", binlog::LIST, 1, STEP_MS).await?;
     let file = |row: &Row| {
         let row = Named(row);
-        // Positions do not count the header of an encrypted one.
+        // Event positions do not include the 512-byte header of an encrypted binary log.
         let header = if row.text(&["Encrypted"]).is_some_and(|text| text == "Yes") { 512 } else { 0 };
         Some((row.text(&["Log_name"])?, row.number::<u64>(&["File_size"])?.saturating_sub(header)))
     };
@@ -35,7 +37,7 @@ pub(super) async fn in_order(session: &mut Session, extra: &GtidSet) -> Result<b
     Ok(true)
 }
 
-/// Whether a binary log ends with an event of this type, which has one of these lengths.
+/// Returns whether a binary log ends with an event of type `wanted` that has one of the given lengths.
 async fn ends_with(
     session: &mut Session,
     file: &str,
@@ -52,7 +54,7 @@ async fn ends_with(
                     return Ok(true);
                 }
             }
-            // No event begins there.
+            // The server returns an error if no event starts at this position.
             Err(error) if error.code.is_some() => {}
             Err(error) => return Err(error),
         }

@@ -61,7 +61,7 @@ pub(crate) async fn binlog_filters(session: &mut Session) -> Result<Filters, Ses
     Ok(filters)
 }
 
-/// Surveys the server. `filters` are its [`binlog_filters`].
+/// Reads the server's configuration. `filters` is the result of [`binlog_filters`].
 pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<Survey, SessionError> {
     let at = Instant::now();
     let variables = rows(session, "read variables", texts::VARIABLES).await?;

@@ -1,10 +1,10 @@
-//! The standing watch of one server: looks as often as asked, reports every failure at once, and
-//! never waits for anything without a deadline.
+//! The watch of one server: a task that probes it continuously on a persistent connection. It reports each failure
+//! immediately, and every request to the server has a deadline.
 //!
-//! At the primary the server itself waits before each look (`DO SLEEP`), so the client is always in a
-//! read and a closed socket is seen the moment it closes. At replicas the pause is ours, so that the
-//! session is free when a look is wanted at once. What may be slow (new connections, the user's
-//! queries) goes through connections of its own (`side`).
+//! On the primary, the pause between probes runs on the server (`DO SLEEP`). The client therefore always has a read
+//! pending, and notices a closed socket immediately. On replicas the operator sleeps instead, which keeps the session
+//! free for an urgent probe. Work that can be slow, such as testing new connections and running user-defined queries,
+//! uses separate connections (`side`).
 
 mod side;
 mod surveyor;
@@ -33,46 +33,47 @@ use baton_core::{
     time::Mono,
 };
 
-/// What changes rarely is asked for this often.
+/// Interval between full probes, which also read the values that change rarely.
 const SLOW_EVERY: Duration = Duration::from_secs(1);
 /// Longest wait for the first survey of a server.
 const FIRST_SURVEY: Duration = Duration::from_millis(500);
-/// Longest pause between connection attempts in the first ten seconds, and ever, in milliseconds.
+/// Maximum pause between connection attempts, in milliseconds: during the first seconds of an outage, and overall.
 const RETRY_MS: (u64, u64) = (250, 2000);
-/// How much faster that pause grows for a server that has never answered.
+/// Factor by which the pause between connection attempts grows faster for a server that has never responded.
 const UNREACHED_SPEEDUP: u32 = 20;
 
-/// How a server is to be looked at.
+/// Probe schedule of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pace {
-    /// Time between looks, in milliseconds.
+    /// Interval between probes, in milliseconds.
     pub interval_ms: u64,
-    /// A look that takes longer counts as silence, in milliseconds.
+    /// Probe timeout, in milliseconds. A slower server counts as unresponsive.
     pub answer_ms: u64,
-    /// Something is wrong: look with this pause, in milliseconds, instead.
+    /// Shorter interval that replaces `interval_ms` while the cluster has a problem, in milliseconds.
     pub hurry_ms: Option<u64>,
-    /// Let the server wait, so that a closed connection is seen at once.
+    /// Whether the pause between probes runs on the server, so that a closed connection is noticed immediately. This is
+    /// set for the primary.
     pub held: bool,
-    /// It is to refuse writes soon: ask who would hold that up.
+    /// Whether the server is about to be made read-only. Probes then list the sessions that would block that.
     pub closes: bool,
-    /// Ask the user's query for lag. Not while nobody can write to the primary: what is read from a table of heartbeats
-    /// grows then, on every replica.
+    /// Whether to run the user-defined lag query. It is suspended while the primary accepts no writes, because a lag
+    /// computed from a heartbeat table then grows on every replica.
     pub lag: bool,
 }
 
-/// The watch of one server; ends when the receiver of the looks is gone.
+/// Task that probes one server. It ends when the receiver of the probe results is dropped.
 pub struct Watch {
-    /// The server.
+    /// Server address.
     pub addr: ServerAddr,
-    /// How to reach it.
+    /// Connection options.
     pub options: watch::Receiver<Arc<Options>>,
-    /// How to look at it.
+    /// Probe schedule.
     pub pace: watch::Receiver<Pace>,
-    /// Where looks go; bounded: who does not take them is not sent newer ones.
+    /// Channel for the probe results. It is bounded, so probing pauses while the receiver falls behind.
     pub looks: mpsc::Sender<(ServerAddr, Look)>,
-    /// Who takes over new connections, so that one is always ready for action.
+    /// Action executor that receives the watch's fresh connections, so that it always has a standby session.
     pub servers: Option<Arc<MysqlServers>>,
-    /// Reads the clock.
+    /// Monotonic clock.
     pub now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
 
@@ -82,13 +83,13 @@ impl std::fmt::Debug for Watch {
     }
 }
 
-/// Why a connection ended without having failed.
+/// Reason why a connection was closed without a failure.
 enum Ended {
     OptionsChanged,
     NobodyListens,
 }
 
-/// What the watch keeps between looks and connections.
+/// State that the watch keeps across probes and connections.
 struct State {
     known: Arc<Known>,
     kept: Kept,
@@ -101,7 +102,7 @@ struct State {
 }
 
 impl Watch {
-    /// Runs until nobody listens.
+    /// Runs until the receiver of the probe results or the sender of the options is dropped.
     pub async fn run(mut self) {
         let known = Arc::new(Known::default());
         let (beside_sender, beside) = watch::channel(Beside::default());
@@ -140,7 +141,7 @@ impl Watch {
         }
     }
 
-    /// Looks on one connection until it fails or has to end.
+    /// Connects and probes until the connection fails, the options change or the watch has to end.
     async fn serve(&mut self, state: &mut State) -> Result<Ended, SessionError> {
         let options = self.options.borrow_and_update().clone();
         let mut session = self.reconnect(&options, state).await?;
@@ -148,8 +149,8 @@ impl Watch {
             let pace = self.pace.borrow_and_update().clone();
             let held = pace.held && pace.hurry_ms.is_none() && state.slow_at.is_some();
             state.kept.beside.clone_from(&state.beside.borrow());
-            // Where Baton keeps semi-sync, what somebody changes at the primary is to be seen at once, and what
-            // Baton has mended must not be shown again as it was.
+            // If Baton manages semi-sync, every probe of the primary is a full one. A manual change is then seen
+            // immediately, and cached values cannot show a setting that Baton has already corrected.
             let complete = pace.held && options.keeps_semi_sync;
             let glance = Glance {
                 slow: complete || state.slow_at.is_none_or(|at| at.elapsed() >= SLOW_EVERY),
@@ -168,7 +169,8 @@ impl Watch {
             state.failing = None;
             state.connected.send_replace(true);
             if !std::mem::replace(&mut state.reached, true) {
-                // Decisions on a server depend on its configuration, so the first report waits a moment for it.
+                // Decisions about a server depend on its configuration, so wait briefly for the first survey before
+                // reporting a probe.
                 drop(timeout(FIRST_SURVEY, state.beside.wait_for(|beside| beside.survey.is_some())).await);
                 state.slow_at = None;
                 continue;
@@ -190,8 +192,8 @@ impl Watch {
         }
     }
 
-    /// Connects. After a failure, a connection that takes longer than a look may is one more sign of
-    /// silence: it is reported at once and still waited for, because a slow server is not a dead one.
+    /// Connects to the server. After a failure, an attempt that exceeds the probe timeout is immediately reported as
+    /// another timeout. The attempt still continues, because the server may only be slow.
     async fn reconnect(&self, options: &Options, state: &mut State) -> Result<Session, SessionError> {
         let answer_ms = self.pace.borrow().answer_ms;
         let failing = state.failing.is_some();
@@ -202,7 +204,7 @@ impl Watch {
                 Ok(connected) => return connected,
                 Err(_) => {
                     let silent = SessionError::silent("a new connection", answer_ms).failure((self.now)());
-                    // Whether anybody listens shows with the next look.
+                    // If the receiver is gone, the next report notices it.
                     drop(self.report(Err(silent)).await);
                 }
             }
@@ -212,7 +214,7 @@ impl Watch {
 
     async fn connect(&self, options: &Options, state: &mut State) -> Result<Session, SessionError> {
         let budget_ms = options.connect_ms.max(self.pace.borrow().answer_ms);
-        // Connecting is rare: its large state must not be part of every watch that only looks.
+        // The connect future is large and rarely needed. Boxing it keeps it out of the memory of every watch.
         let connected = Box::pin(Session::connect(&self.addr, options, &state.known, "baton/watch", budget_ms));
         let session = connected.await?;
         state.kept = Kept::default();
@@ -220,8 +222,8 @@ impl Watch {
         Ok(session)
     }
 
-    /// One look. When there is hurry while the server waits, a new connection takes over; `None`
-    /// then: look again.
+    /// Takes one probe. If urgent probing starts while the server is in `DO SLEEP`, this replaces the session with a
+    /// new connection and returns `None`. The caller then probes again.
     async fn look(
         &mut self,
         session: &mut Session,
@@ -256,12 +258,12 @@ impl Watch {
         }
     }
 
-    /// Hands over a look, waiting for room.
+    /// Sends a probe result, and waits if the channel is full.
     async fn report(&self, look: Look) -> Result<(), mpsc::error::SendError<(ServerAddr, Look)>> {
         self.looks.send((self.addr.clone(), look)).await
     }
 
-    /// Waits, but not when there is hurry.
+    /// Sleeps for `ms`, or until urgent probing starts.
     async fn pause(&mut self, ms: u64) {
         tokio::select! {
             () = sleep(Duration::from_millis(ms)) => {}
@@ -270,7 +272,7 @@ impl Watch {
     }
 }
 
-/// Waits until there is hurry.
+/// Waits until the schedule changes and requests urgent probing.
 async fn hurry(pace: &mut watch::Receiver<Pace>) {
     while pace.changed().await.is_ok() {
         if pace.borrow_and_update().hurry_ms.is_some() {
@@ -280,9 +282,9 @@ async fn hurry(pace: &mut watch::Receiver<Pace>) {
     std::future::pending().await
 }
 
-/// Pause before the next attempt to connect: none before the first, short ones for ten seconds, then
-/// growing for a minute. Up to a quarter less, differently for each server and attempt, so that many
-/// do not come at once.
+/// Returns the pause before the next connection attempt, in milliseconds. The first retry is immediate, and the pauses
+/// stay short for the first seconds. They then grow until the outage has lasted a minute. A jitter of up to a quarter
+/// is subtracted, which differs by server and attempt, so that reconnects are spread out.
 fn retry_ms(addr: &ServerAddr, attempts: u32, failing_for: Duration) -> u64 {
     let failing_ms = u64::try_from(failing_for.as_millis()).unwrap_or(u64::MAX);
     let growing_ms = match attempts {

@@ -109,7 +109,7 @@ mod tests {
         prop::collection::vec((kind, any::<bool>(), prop::collection::vec(any::<u8>(), 0..40)), 0..12)
     }
 
-    /// Whatever the input, the output is no larger and has only wanted transactions.
+    /// Asserts that the output is no larger than the input and contains only wanted transactions, for any input.
     fn assert_bounded(file: &[u8], wanted: &GtidSet) {
         if let Ok((selected, found)) = select(file, wanted) {
             assert!(selected.len() <= file.len() && wanted.contains(&found), "{found}");

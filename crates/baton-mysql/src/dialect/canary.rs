@@ -1,9 +1,10 @@
-//! The texts of the write canary.
+//! Statements of the write canary, a periodic test commit on the primary.
 
-/// Takes the canary's lock; 1: taken.
+/// Takes the canary's lock. Returns 1 on success.
 pub const LOCK: &str = "SELECT GET_LOCK('baton.canary', 0) AS answer";
 
-/// Whether there is a table; making one that exists would be logged.
+/// Returns 1 if the canary table exists. This is checked first, because `CREATE TABLE IF NOT EXISTS` is written to the
+/// binary log even if the table exists.
 pub const TABLE: &str = "SELECT COUNT(*) AS answer FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'canary'";
 
@@ -14,9 +15,10 @@ pub const MAKE: [&str; 2] = [
      beat BIGINT UNSIGNED NOT NULL) ENGINE = InnoDB",
 ];
 
-/// Whether ordinary clients may write; 1: they may. Since 12.0.1 MariaDB answers with words, and all but one refuse it.
+/// Returns 1 if `read_only` is off. MariaDB 12.0.1 and newer report the variable as a word, and every word except `OFF`
+/// means read-only.
 pub const WRITABLE: &str = "SELECT CONCAT(@@global.read_only) IN ('0', 'OFF') AS answer";
 
-/// What is committed.
+/// The canary's write, which increments a counter.
 pub const WRITE: &str =
     "USE baton; INSERT INTO baton.canary (id, beat) VALUES (1, 1) ON DUPLICATE KEY UPDATE beat = beat + 1";

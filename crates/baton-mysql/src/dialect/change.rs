@@ -1,4 +1,4 @@
-//! The texts that start, stop and move replication, by what a version understands.
+//! Statements that start, stop and reconfigure replication, in the syntax of each server version.
 
 use super::{account_name, identifier, quote, replica, seconds};
 use baton_core::{
@@ -8,7 +8,7 @@ use baton_core::{
     version::{Flavor, Version},
 };
 
-/// A statement about the threads of all channels.
+/// Builds a `START` or `STOP` statement for all channels.
 fn threads(version: Version, verb: &str, thread: &str) -> String {
     match version.flavor {
         Flavor::MariaDb => format!("{verb} ALL SLAVES{thread}"),
@@ -34,7 +34,7 @@ impl Threads {
     }
 }
 
-/// A statement for the named channels, or for all if `channels` is `None`.
+/// Builds a `START` or `STOP` statement for each named channel, or one for all channels if `channels` is `None`.
 fn for_each(version: Version, verb: &str, clause: &str, channels: Option<&[String]>) -> String {
     let one = |name: &String| match version.flavor {
         Flavor::MariaDb => format!("{verb} SLAVE {}{clause}", quote(name)),
@@ -63,7 +63,7 @@ pub(crate) fn start(
     for_each(version, "START", &format!("{}{}", which.clause(), account.unwrap_or_default()), channels)
 }
 
-/// Restricts [`APPLIERS`] to the named channels.
+/// Returns [`APPLIERS`] with its worker rows restricted to the named channels.
 pub(crate) fn appliers(channels: Option<&[String]>) -> String {
     channels.map_or_else(|| APPLIERS.to_owned(), |names| format!("{APPLIERS} AND w.CHANNEL_NAME IN ({})", list(names)))
 }
@@ -89,7 +89,7 @@ pub fn stop_receiver(version: Version) -> String {
     threads(version, "STOP", " IO_THREAD")
 }
 
-/// Allows `more` connections than are allowed now.
+/// Raises `max_connections` by `more`.
 #[must_use]
 pub fn connections(more: u32) -> String {
     format!("SET GLOBAL max_connections = @@GLOBAL.max_connections + {more}")
@@ -113,14 +113,14 @@ pub fn start_applier(version: Version) -> String {
     threads(version, "START", " SQL_THREAD")
 }
 
-/// First the appliers that have read all that was received, and handed it out to those that apply it; then the connections
-/// of those that are in the middle of a transaction.
+/// Lists two kinds of applier threads. Rows with `applies = 0` are coordinators that have read and dispatched the whole
+/// relay log. Rows with `applies = 1` are workers that are in the middle of a transaction.
 pub const APPLIERS: &str = "SELECT PROCESSLIST_ID AS id, 0 AS applies FROM performance_schema.threads \
     WHERE NAME IN ('thread/sql/replica_sql', 'thread/sql/slave_sql') AND PROCESSLIST_STATE LIKE '%has read all relay log%' \
     UNION ALL SELECT t.PROCESSLIST_ID, 1 FROM performance_schema.replication_applier_status_by_worker w \
     JOIN performance_schema.threads t ON t.THREAD_ID = w.THREAD_ID WHERE w.APPLYING_TRANSACTION <> ''";
 
-/// The threads that hand out what was received to those that apply it.
+/// Lists the applier coordinators, which read the relay log and dispatch transactions to the workers.
 pub const COORDINATORS: &str = "SELECT PROCESSLIST_ID AS id FROM performance_schema.threads \
     WHERE NAME IN ('thread/sql/replica_sql', 'thread/sql/slave_sql')";
 
@@ -136,7 +136,7 @@ pub fn start_replication(version: Version) -> String {
     threads(version, "START", "")
 }
 
-/// Forgets the configuration of one channel, its relay logs included.
+/// Builds `RESET REPLICA ALL` for one channel, which removes its configuration and its relay logs.
 #[must_use]
 pub fn forget_source(version: Version, channel: &str) -> String {
     match version.flavor {
@@ -145,18 +145,18 @@ pub fn forget_source(version: Version, channel: &str) -> String {
     }
 }
 
-/// MariaDB's name of a channel, after the verb.
+/// Returns MariaDB's connection name clause, which follows the verb.
 fn connection(channel: &str) -> String {
     if channel.is_empty() { String::new() } else { format!(" {}", quote(channel)) }
 }
 
-/// MySQL's name of a channel, at the end.
+/// Returns MySQL's `FOR CHANNEL` clause, which ends the statement.
 fn for_channel(version: Version, channel: &str) -> String {
     if version.has_channels() { format!(" FOR CHANNEL {}", quote(channel)) } else { String::new() }
 }
 
-/// Waits until a set is applied, at most `wait_ms` (whole seconds before 8.0). Answers at once when it
-/// is applied already.
+/// Builds the query that waits up to `wait_ms` until a GTID set is applied. It returns immediately if the set is
+/// already applied. Before MySQL 8.0 the timeout is rounded up to whole seconds.
 #[must_use]
 pub fn wait_applied(version: Version, set: &GtidSet, wait_ms: u64) -> String {
     let text = quote(&set_text(version, set));
@@ -165,7 +165,7 @@ pub fn wait_applied(version: Version, set: &GtidSet, wait_ms: u64) -> String {
         Flavor::MySql if version.has_fractional_waits() => {
             format!("SELECT WAIT_FOR_EXECUTED_GTID_SET({text}, {})", seconds(wait_ms))
         }
-        // A timeout of 0 would wait for ever.
+        // A timeout of 0 would wait forever.
         Flavor::MySql if version.has_wait_for_executed() => {
             format!("SELECT WAIT_FOR_EXECUTED_GTID_SET({text}, {})", wait_ms.div_ceil(1000).max(1))
         }
@@ -175,8 +175,8 @@ pub fn wait_applied(version: Version, set: &GtidSet, wait_ms: u64) -> String {
     }
 }
 
-/// A set as the server writes it. MariaDB's positions get server id 0: waiting compares domain and
-/// sequence only.
+/// Formats a GTID set in the server's syntax. MariaDB positions get server ID 0, because `MASTER_GTID_WAIT` compares
+/// only the domain and the sequence number.
 fn set_text(version: Version, set: &GtidSet) -> String {
     let text = set.to_string();
     if version.flavor == Flavor::MySql {
@@ -190,16 +190,17 @@ fn set_text(version: Version, set: &GtidSet) -> String {
     text.split(',').filter_map(position).collect::<Vec<_>>().join(",")
 }
 
-/// TLS of a channel as it was found or as it is to be; empty texts are not stated.
+/// TLS options of a replication channel, either as read from a server or as they should be set. Empty values are
+/// omitted from statements.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ChannelTls {
-    /// On.
+    /// Whether the channel uses TLS (`SOURCE_SSL`).
     pub on: bool,
-    /// The source's certificate is verified.
+    /// Whether the replica verifies the source's certificate (`SOURCE_SSL_VERIFY_SERVER_CERT`).
     pub verify: bool,
-    /// Certificate files and the like on the replica: the option's name after `SSL_`, and its value.
+    /// Certificate paths and similar options, as pairs of the option name after `SSL_` and its value.
     pub files: Vec<(&'static str, String)>,
-    /// Allowed protocol versions.
+    /// Allowed TLS protocol versions.
     pub versions: Option<String>,
 }
 
@@ -276,19 +277,21 @@ pub(crate) fn filters(version: Version, channel: &str, filters: &Filters) -> Opt
         .then(|| format!("CHANGE REPLICATION FILTER {}{}", clauses.join(", "), for_channel(version, channel)))
 }
 
-/// Where a channel is to point, and with what; an account that is not given stays as it is.
+/// Target configuration of a replication channel. The account is passed separately, and stays unchanged if none is
+/// given.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Repoint {
     /// Channel name; empty for the default one.
     pub channel: String,
-    /// It replicates by GTID already and its applier runs on, so that no relay log is discarded: that is
-    /// not said again, because the server would refuse it.
+    /// Whether the source is changed while the applier keeps running, which preserves the relay logs. The channel
+    /// already uses GTID auto-positioning in that case. `SOURCE_AUTO_POSITION` is omitted, because the server rejects
+    /// it while the applier runs.
     pub live: bool,
-    /// The source.
+    /// Address of the new source.
     pub source: ServerAddr,
-    /// TLS; always restated.
+    /// TLS options. They are always included in the statement.
     pub tls: ChannelTls,
-    /// Heartbeat interval in milliseconds; a change of source resets it unless restated.
+    /// Heartbeat interval in milliseconds. It is always included, because changing the source would reset it.
     pub heartbeat_ms: u64,
     /// Seconds between connection attempts.
     pub connect_retry_s: u64,
@@ -296,7 +299,8 @@ pub struct Repoint {
     pub retry_count: u64,
 }
 
-/// Verb and prefix of the statement that configures a channel, with the channel's name after the verb.
+/// Returns the start of the statement that configures a channel, and the option prefix (`SOURCE` or `MASTER`). On
+/// MariaDB the start includes the connection name.
 fn change(version: Version, channel: &str) -> (String, &'static str) {
     if version.has_change_replication_source() {
         ("CHANGE REPLICATION SOURCE TO".to_owned(), "SOURCE")
@@ -307,7 +311,8 @@ fn change(version: Version, channel: &str) -> (String, &'static str) {
     }
 }
 
-/// Points a channel at a source, by GTID. `account` is user and password.
+/// Builds the statement that points a channel at a source with GTID auto-positioning. `account` is the user and the
+/// password.
 #[must_use]
 pub fn repoint(version: Version, how: &Repoint, account: Option<(&str, &str)>) -> String {
     configure(version, how, account, &[])
@@ -341,11 +346,13 @@ pub(crate) fn configure(
     format!("{verb} {}{}", parts.join(", "), for_channel(version, &how.channel))
 }
 
-/// Whether the account may read [`ACCOUNT`]: where it may not, asking would be noted as an attempt, again and again.
+/// Returns 1 if Baton's account can see the table that [`ACCOUNT`] reads. This is checked first, because the server
+/// would otherwise record a denied access each time.
 pub const SHOWS_ACCOUNT: &str = "SELECT COUNT(*) AS answer FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA = 'mysql' AND TABLE_NAME = 'slave_master_info'";
 
-/// The account of each channel; none where MySQL keeps it in a file, as it may before 8.4.
+/// Selects the replication account of each channel. It returns no rows if MySQL stores the connection metadata in a
+/// file, which is possible before 8.4.
 pub const ACCOUNT: &str = "SELECT User_name, User_password FROM mysql.slave_master_info";
 
 fn tls(word: &str, tls: &ChannelTls) -> Vec<String> {
@@ -357,7 +364,8 @@ fn tls(word: &str, tls: &ChannelTls) -> Vec<String> {
     parts
 }
 
-/// Sets only how quickly silence is noticed on a channel.
+/// Builds the statement that sets a channel's heartbeat interval, one connection attempt per second and a retry count
+/// of 86,400. The source stays unchanged.
 #[must_use]
 pub fn replication_settings(version: Version, channel: &str, heartbeat_ms: u64) -> String {
     let (verb, word) = change(version, channel);
@@ -365,7 +373,7 @@ pub fn replication_settings(version: Version, channel: &str, heartbeat_ms: u64) 
     format!("{verb} {}{}", parts.join(", "), for_channel(version, channel))
 }
 
-/// Has the applier of a channel lag behind on purpose.
+/// Builds the statement that sets a channel's `SOURCE_DELAY`.
 #[must_use]
 pub fn delay(version: Version, channel: &str, seconds: u32) -> String {
     let (verb, word) = change(version, channel);
@@ -375,7 +383,7 @@ pub fn delay(version: Version, channel: &str, seconds: u32) -> String {
 fn settings(version: Version, word: &str, heartbeat_ms: u64, retry_s: u64, retry_count: u64) -> Vec<String> {
     let heartbeat = format!("{word}_HEARTBEAT_PERIOD = {}", seconds(heartbeat_ms));
     let retry = format!("{word}_CONNECT_RETRY = {retry_s}");
-    // MariaDB takes the number of attempts as a server option only.
+    // On MariaDB the retry count is a server option, not a channel option.
     let count = (version.flavor == Flavor::MySql).then(|| format!("{word}_RETRY_COUNT = {retry_count}"));
     [heartbeat, retry].into_iter().chain(count).collect()
 }
@@ -387,6 +395,6 @@ pub fn net_timeout(version: Version, seconds: u64) -> String {
     format!("SET GLOBAL {name} = {seconds}")
 }
 
-/// MariaDB starts a replica where its applier stood; a server that was a primary never had one. This
-/// makes it start where its own binary log ends.
+/// Sets `gtid_slave_pos` so that a former MariaDB primary replicates from the end of its own binary log. MariaDB starts
+/// at the applier's last position, and a server that has only been a primary has no such position.
 pub const MARIADB_START_AT_OWN_END: &str = "SET GLOBAL gtid_slave_pos = @@global.gtid_current_pos";

@@ -1,4 +1,4 @@
-//! The texts that overwrite a server with the data of another one.
+//! Statements that rebuild a server (the recipient) from another one (the donor) with `CLONE INSTANCE`.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +10,21 @@ use baton_core::{
     version::Version,
 };
 
-/// Global settings that a copy's two servers must have alike.
+/// Selects the global settings that must be equal on the donor and the recipient.
 pub const ALIKE: &str = "SELECT @@innodb_page_size AS innodb_page_size, @@character_set_server AS character_set_server, \
                          @@collation_server AS collation_server, @@lower_case_table_names AS lower_case_table_names";
-/// What differs when it differs, by column.
+/// Column names of the settings that must be equal on the donor and the recipient.
 pub const ALIKE_NAMES: [&str; 4] =
     ["innodb_page_size", "character_set_server", "collation_server", "lower_case_table_names"];
 
-/// Whether the server refuses everybody's writes, and that was not set while it ran but by its own configuration.
+/// SQL condition that is true if `super_read_only` is on, comes from the server's startup configuration, and has not
+/// been set at runtime.
 const CLOSED_SINCE_START: &str = "(@@global.super_read_only AND (SELECT COUNT(*) FROM performance_schema.variables_info \
                                   WHERE VARIABLE_NAME = 'super_read_only' AND VARIABLE_SOURCE IN ('COMMAND_LINE', \
                                   'GLOBAL', 'SERVER', 'EXPLICIT', 'EXTRA', 'LOGIN', 'PERSISTED')) = 1)";
 
-/// Whether the plugin is active; who is asked; since when it refuses writes; whether it refuses changes of tables while
-/// it is copied.
+/// Builds the query for four facts: whether the clone plugin is active, the current account, whether `super_read_only`
+/// has been on since startup, and whether `clone_block_ddl` blocks DDL during a clone.
 #[must_use]
 pub fn facts() -> String {
     format!(
@@ -34,57 +35,63 @@ pub fn facts() -> String {
     )
 }
 
-/// Which databases the binary log leaves out.
+/// Returns the statement that shows the binary log filters (`binlog-do-db`, `binlog-ignore-db`).
 #[must_use]
 pub fn binlog_status(version: Version) -> &'static str {
     if version.series() >= (8, 2) { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
 }
 
-/// A table that a copy would leave empty.
+/// Selects one non-InnoDB table. `CLONE` leaves such tables empty on the recipient.
 pub const FOREIGN: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name FROM information_schema.TABLES \
                            WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE <> 'InnoDB' AND TABLE_SCHEMA NOT IN \
                            ('mysql', 'sys', 'performance_schema', 'information_schema') LIMIT 1";
 
-/// The newest copy that the server received, and the connection that does it, while there is one.
+/// Selects the status of the recipient's latest clone operation and, while it runs, its connection ID.
 pub const STATUS: &str = "SELECT c.STATE AS state, t.PROCESSLIST_ID AS session, c.ERROR_MESSAGE AS error, \
                           TIMESTAMPDIFF(MICROSECOND, c.BEGIN_TIME, NOW(6)) DIV 1000 AS took_ms FROM performance_schema.clone_status c \
                           LEFT JOIN performance_schema.threads t ON t.PROCESSLIST_ID = c.PID AND t.PROCESSLIST_COMMAND = 'Query'";
 
-/// Takes the right to overwrite this server, which goes with the session; 1: taken.
+/// Takes the rebuild lock, which is held until the session ends. Returns 1 on success.
 pub const LOCK: &str = "SELECT GET_LOCK('baton.rebuild', 0) AS locked";
 
-/// Everything that must hold on the recipient in the moment in which it begins.
+/// Conditions that the recipient must meet at the moment when the clone starts.
 #[derive(Debug)]
 pub struct Guard<'a> {
-    /// `server_uuid`.
+    /// Expected `server_uuid`.
     pub uuid: &'a str,
-    /// What it has alone.
+    /// Errant transactions, which must all be in the recipient's `gtid_executed`.
     pub extra: &'a GtidSet,
-    /// All that it may have.
+    /// Upper bound for the recipient's `gtid_executed`.
     pub allowed: &'a GtidSet,
 }
 
-/// How a server is overwritten.
+/// Parameters of a clone operation.
 #[derive(Debug)]
 pub struct Copy<'a> {
-    /// Whose data it gets.
+    /// Address of the donor.
     pub donor: &'a ServerAddr,
-    /// The account there.
+    /// User name on the donor.
     pub user: &'a str,
-    /// Its password.
+    /// Password on the donor.
     pub password: &'a str,
-    /// Nothing goes over the wire in clear text.
+    /// Whether the connection to the donor must use TLS (`REQUIRE SSL`).
     pub encrypted: bool,
-    /// The donor's certificate is checked as that of its source is.
+    /// Whether the recipient verifies the donor's certificate against its own `ssl_ca`, as it does for a replication
+    /// source.
     pub verify: bool,
-    /// It has a channel, whose receiver may run.
+    /// Whether the recipient has a replication channel, which may be running and must be stopped first.
     pub replica: bool,
 }
 
-/// The statements, sent as one text, that discard what a server has. The first fails unless everything holds there, by
-/// the server's own clock too (as in [`super::reign::unfence`]), and the server runs no statement of a text after one that
-/// failed: a server that is not as it was judged is not touched. The last but one asks once more, for in between
-/// administrators may write. `@baton_rebuild` tells whether anything was changed.
+/// Builds the statements that discard the recipient's data and start the clone. They must be sent as one batch.
+///
+/// The first statement fails unless all conditions hold on the server, including a deadline on the server's own clock
+/// (as in [`super::reign::unfence`]). The server skips the rest of a batch after an error, so a server that has changed
+/// since the decision is left untouched.
+///
+/// The statement before `CLONE INSTANCE` checks the conditions again, because administrators can write once
+/// `super_read_only` is off. `@baton_rebuild` is set if the first check passed, which means that settings may have
+/// changed.
 #[must_use]
 pub fn begin(guard: &Guard<'_>, copy: &Copy<'_>) -> Vec<String> {
     let Guard { uuid, extra, allowed } = guard;
@@ -113,7 +120,7 @@ pub fn begin(guard: &Guard<'_>, copy: &Copy<'_>) -> Vec<String> {
     texts.push("SET GLOBAL super_read_only = OFF".to_owned());
     let list = only_if(&format!("{judged} AND @@global.read_only AND @@global.offline_mode"), &list);
     texts.push(format!("SET GLOBAL clone_valid_donor_list = {list}"));
-    // Without it the server encrypts where it can.
+    // Without `REQUIRE SSL`, the server uses TLS if it is available.
     let secure = if copy.encrypted { " REQUIRE SSL" } else { "" };
     texts.push(format!(
         "CLONE INSTANCE FROM {}@{}:{} IDENTIFIED BY {}{secure}",
@@ -125,7 +132,7 @@ pub fn begin(guard: &Guard<'_>, copy: &Copy<'_>) -> Vec<String> {
     texts
 }
 
-/// `value` where the server finds that all this holds; else the statement fails.
+/// Builds an SQL expression that yields `value` if the condition `all` holds, and otherwise makes the statement fail.
 fn only_if(all: &str, value: &str) -> String {
     match holds(Rule::ServerDecides) {
         true => format!("IF({all}, {value}, (SELECT 1 UNION SELECT 2))"),
@@ -133,14 +140,15 @@ fn only_if(all: &str, value: &str) -> String {
     }
 }
 
-/// Whether [`begin`] has changed anything, by the session that said it.
+/// Checks whether [`begin`] passed its first check and may have changed settings. Must run in the same session.
 pub const TOUCHED: &str = "SELECT @baton_rebuild IS NOT NULL AS touched";
 
-/// Whether it refuses everybody's writes.
+/// Selects `super_read_only`.
 pub const CLOSED: &str = "SELECT @@global.super_read_only AS closed";
 
-/// Refuses everybody's writes again on the server that was to be overwritten, and lets clients in as before where the
-/// session is the one of [`begin`]. One that somebody has opened since is left.
+/// Builds the statement that reverts the settings after a refused clone. It turns `super_read_only` back on. In the
+/// session that ran [`begin`], it also restores `offline_mode`. It has no effect on a server with another UUID, or on
+/// one that has been made writable since.
 #[must_use]
 pub fn undo(uuid: &str) -> String {
     let same = format!("@@global.server_uuid = {} AND @@global.read_only", quote(uuid));
@@ -150,12 +158,12 @@ pub fn undo(uuid: &str) -> String {
     )
 }
 
-/// The number of the server's error when a condition of [`begin`] did not hold.
+/// MySQL error number that reports a failed condition of [`begin`].
 pub const REFUSED: u16 = 1242;
-/// The copy is there, and nobody started the server again.
+/// MySQL error number for a clone that completed when no supervisor process restarted `mysqld`.
 pub const NOT_RESTARTED: u16 = 3707;
 
-/// What a row of [`ALIKE`] says.
+/// Converts a row of [`ALIKE`] to a map from setting name to value.
 pub fn alike<'a>(text: impl Fn(&'static str) -> Option<String> + 'a) -> BTreeMap<String, String> {
     ALIKE_NAMES.into_iter().map(|name| (name.to_owned(), text(name).unwrap_or_default())).collect()
 }

@@ -1,9 +1,10 @@
-//! The texts about single transactions and the binary logs that hold them.
+//! Statements that skip or inject transactions, reset GTIDs, and purge or flush binary logs.
 
 use super::quote;
 use baton_core::{gtid::GtidSet, version::Version};
 
-/// Name of the transaction at which an applier stopped; others that were applied beside it stop with 3030.
+/// Builds the query for the GTID of the transaction at which the applier failed. Workers with error 3030 are excluded,
+/// because they only stopped as a result of another worker's failure.
 #[must_use]
 pub fn failed(version: Version) -> String {
     let column = if version.tells_what_is_applied() { "APPLYING_TRANSACTION" } else { "LAST_SEEN_TRANSACTION" };
@@ -18,13 +19,13 @@ pub(crate) fn failed_in(version: Version, channel: &str) -> String {
     format!("{} AND CHANNEL_NAME = {}", failed(version), quote(channel))
 }
 
-/// Number of threads that apply at the same time, before there was a table about them.
+/// Selects the number of parallel applier workers, for versions without the worker status table.
 pub const WORKERS: &str = "SELECT @@GLOBAL.slave_parallel_workers AS workers";
 
-/// Leaves out the next transaction where there are no names.
+/// Skips the next transaction on a replica that cannot skip by GTID.
 pub const SKIP_NEXT: &str = "SET GLOBAL sql_slave_skip_counter = 1";
 
-/// Commits nothing under each of these names.
+/// Builds the statements that commit an empty transaction for each GTID in `set`.
 #[must_use]
 pub fn empty(set: &GtidSet) -> String {
     let names = set.runs().flat_map(|(source, first, last)| (first..=last).map(move |number| (source, number)));
@@ -34,20 +35,20 @@ pub fn empty(set: &GtidSet) -> String {
     format!("{all}SET SESSION gtid_next = 'AUTOMATIC'")
 }
 
-/// Ends what [`empty`] left half done.
+/// Cleans up the session after the statements of [`empty`] failed partway.
 pub const EMPTY_NO_MORE: &str = "ROLLBACK; SET SESSION gtid_next = 'AUTOMATIC'";
 
-/// Removes all binary logs and GTIDs, and makes `kept` those that count as executed.
+/// Builds the statements that delete all binary logs and GTIDs, and then set `gtid_purged` to `kept`.
 #[must_use]
 pub fn reset(version: Version, kept: &GtidSet) -> String {
     let what = if version.has_binary_log_words() { "BINARY LOGS AND GTIDS" } else { "MASTER" };
     format!("RESET {what}; SET GLOBAL gtid_purged = {}", quote(&kept.to_string()))
 }
 
-/// 1 in the column `id` where no other session is about to [`reset`].
+/// Takes the lock that serializes [`reset`]. Returns 1 in the column `id` on success.
 pub const RESET_LOCK: &str = "SELECT GET_LOCK('baton.reset', 0) AS id";
 
-/// Gives back [`RESET_LOCK`].
+/// Releases [`RESET_LOCK`].
 pub const RESET_UNLOCK: &str = "SELECT RELEASE_LOCK('baton.reset') AS id";
 
 /// Removes the binary logs before `to`.
@@ -56,10 +57,11 @@ pub fn purge(to: &str) -> String {
     format!("PURGE BINARY LOGS TO {}", quote(to))
 }
 
-/// Goes on in a new binary log. Replicas are not to do the same.
+/// Rotates the binary log. The statement is not logged, so that replicas do not rotate theirs.
 pub const FLUSH: &str = "FLUSH NO_WRITE_TO_BINLOG BINARY LOGS";
 
-/// How many binary logs `log` is further than `newest`; `None`: it is older, or none of that server's.
+/// Returns how many rotations lead from the binary log `newest` to `log`. `None` if `log` is older or has another base
+/// name.
 #[must_use]
 pub fn ahead(newest: &str, log: &str) -> Option<u32> {
     let (name, number) = newest.rsplit_once('.')?;

@@ -32,7 +32,8 @@ pub(crate) struct Event {
     pub(crate) collation: String,
 }
 
-/// Sets the character set for [`alter`]. The statement itself is sent as UTF-8, so a name that is not ASCII needs that.
+/// Sets the session's character set and collation to those of the event, for [`alter`]. The statement is sent as UTF-8,
+/// so the character set must be UTF-8 if a name is not ASCII.
 pub(crate) fn names(event: &Event) -> String {
     let ascii = [&event.name.schema, &event.name.name, &event.definer].iter().all(|text| text.is_ascii());
     let charset = if ascii || event.charset.starts_with("utf8") { &event.charset } else { "utf8mb4" };

@@ -1,86 +1,87 @@
-//! The text of a look: several statements in one round trip, each with its place in the answer.
+//! Builds the SQL of a probe: a batch of statements that takes one round trip and returns one result set per statement.
 
 use super::{reign, replica, seconds};
 use baton_core::version::{Flavor, Version};
 
-/// What one result of a look holds.
+/// One statement of a probe, named after the content of its result set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Nothing: the wait before the look.
+    /// The `DO SLEEP` before the probe. It returns no rows.
     Pause,
-    /// One row of variables.
+    /// One row of global variables.
     Settings,
-    /// A row per replication channel.
+    /// One row per replication channel (`SHOW REPLICA STATUS`).
     Channels,
-    /// One row: what is executed by now, and how many threads apply.
+    /// One row with `gtid_executed`, read again after the channels, and the number of applier workers.
     Executed,
-    /// Name and value of semi-sync variables.
+    /// Names and values of the semi-sync system variables.
     SemiSyncVariables,
-    /// Name and value of semi-sync and heartbeat status.
+    /// Names and values of the status variables for semi-sync, heartbeats and uptime.
     Status,
-    /// A row per channel with heartbeats.
+    /// One row per channel with the number of heartbeats received.
     Heartbeats,
-    /// A row per channel with the heartbeat interval.
+    /// One row per channel with the heartbeat interval.
     Intervals,
-    /// A row per connected replica with its host.
+    /// The binlog dump threads, with the host and UUID of each connected replica.
     Dumps,
-    /// Name and value of the count of ackers once more, after they were listed.
+    /// The number of semi-sync replicas, read again after the dump threads were listed.
     Clients,
-    /// A row per connection, where there is no better way to find replicas and commits.
+    /// `SHOW PROCESSLIST`, which shows replicas and slow commits when the `performance_schema` tables are unavailable.
     Processes,
-    /// A row per registered replica.
+    /// One row per registered replica (`SHOW REPLICAS`).
     ReplicaHosts,
-    /// One row: commits that take long, and writes to binary logs.
+    /// One row with the number of slow commits and the number of binary log writes.
     Commits,
-    /// A row per connection that would hold up a server that is to refuse writes.
+    /// One row per connection that would block setting `read_only`.
     Holders,
-    /// A row per connection whose transaction would be rolled back then.
+    /// One row per connection whose open transaction would be rolled back if the server became read-only.
     Uncommitted,
-    /// A row per global lock, and per applier thread that waits for a lock.
+    /// One row per global lock, and per applier thread that waits for a lock.
     Locks,
 }
 
-/// A look as text, with the meaning of each result.
+/// The SQL of a probe, with the meaning of each result set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LookText {
-    /// The statements.
+    /// The statements, separated by semicolons.
     pub text: String,
-    /// What their results hold, in order.
+    /// The content of each result set, in order.
     pub parts: Vec<Part>,
 }
 
-/// What a look is to ask for.
+/// Parameters that select the statements of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ask<'a> {
-    /// Of which server.
+    /// Server version.
     pub version: Version,
-    /// `performance_schema` is on.
+    /// Whether `performance_schema` is enabled.
     pub performance_schema: bool,
-    /// Also what changes rarely or costs more.
+    /// Whether this is a full probe, which also reads values that change rarely or are expensive to read.
     pub slow: bool,
-    /// Also `SHOW REPLICAS`.
+    /// Whether to include `SHOW REPLICAS`.
     pub replica_hosts: bool,
-    /// Also commits under way.
+    /// Whether to count slow commits.
     pub commits: bool,
-    /// Also who would hold it up, or lose a transaction, if it were to refuse writes.
+    /// Whether to list the sessions that would block setting `read_only` or would lose an open transaction.
     pub holders: bool,
-    /// The server waits first, so that the client is always in a read and sees the connection close.
+    /// Time that the server sleeps before the probe, in milliseconds. The client then always has a read pending, and
+    /// notices immediately when the connection closes.
     pub pause_ms: Option<u64>,
-    /// Parts that this account may not read.
+    /// Parts to omit because the account lacks the privilege to read them.
     pub denied: &'a [Part],
-    /// Names of all semi-sync variables there are; empty when they are still to be found out.
+    /// Names of all semi-sync variables on the server. Empty if they are not known yet.
     pub semi_sync: &'a [&'a str],
 }
 
 impl Part {
-    /// Whether a look is worth something without this part.
+    /// Returns whether a probe is still usable without this part.
     #[must_use]
     pub fn optional(self) -> bool {
         !matches!(self, Self::Pause | Self::Settings | Self::Channels)
     }
 }
 
-/// The text of a look.
+/// Builds the SQL of a probe.
 #[must_use]
 pub fn look(ask: Ask<'_>) -> LookText {
     let version = ask.version;
@@ -91,7 +92,7 @@ pub fn look(ask: Ask<'_>) -> LookText {
         (true, Part::Channels),
         (ask.slow && version.names_half_received(), Part::Executed),
         (tables, Part::Heartbeats),
-        // MySQL 5.6 counts heartbeats here; MariaDB does so with the channels.
+        // MySQL 5.6 reports heartbeats in the global status, so every probe reads it. MariaDB reports them per channel.
         (ask.slow || version.flavor == Flavor::MySql && !version.has_replication_tables(), Part::Status),
         (ask.slow, Part::SemiSyncVariables),
         (ask.slow && tables, Part::Intervals),
@@ -170,7 +171,7 @@ fn settings(version: Version) -> String {
     format!("SELECT {common}, {renamed}, {own}{fences}")
 }
 
-/// The text that lists replication channels.
+/// Builds the statement that lists the replication channels.
 #[must_use]
 pub fn channels(version: Version) -> String {
     match version.flavor {
@@ -179,7 +180,8 @@ pub fn channels(version: Version) -> String {
     }
 }
 
-/// To list variables by a pattern costs a server 2.5 ms (9.7), to read those that are known a twentieth of it.
+/// Builds the query for the semi-sync variables, by name if the names are known. On MySQL 9.7, listing them by pattern
+/// takes 2.5 ms, and reading them by name takes a twentieth of that.
 fn semi_sync_variables(known: &[&str]) -> String {
     if known.is_empty() {
         return "SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync_%'".to_owned();
@@ -188,9 +190,10 @@ fn semi_sync_variables(known: &[&str]) -> String {
     known.iter().map(one).collect::<Vec<_>>().join(" UNION ALL ")
 }
 
-/// Named one by one, which costs half of a pattern, in the words of either generation of plugins.
+/// Builds the query for the status variables of both semi-sync plugin generations. Listing the names costs half as much
+/// as a pattern.
 fn status(version: Version) -> String {
-    // Elsewhere they are with the channels.
+    // Versions with the replication tables report heartbeats per channel.
     let heartbeats =
         if version.has_replication_tables() { "" } else { "'Slave_received_heartbeats', 'Slave_heartbeat_period', " };
     format!(
@@ -201,13 +204,16 @@ fn status(version: Version) -> String {
     )
 }
 
-/// How many replicas acknowledge, in the words of either generation of plugins.
+/// Selects the number of connected semi-sync replicas, for either plugin generation.
 const CLIENTS: &str =
     "SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_source_clients', 'Rpl_semi_sync_master_clients')";
 
-/// The threads table takes no lock that connecting clients need, so it is asked where there is one. A
-/// replica says its UUID, and that it acknowledges, by variables of its session. What Baton itself reads is no replica.
-/// MySQL 8.4 sets both semi-sync variables, which gives two rows for one thread. Only a server names its channel when it connects.
+/// Lists the binlog dump threads. It reads `performance_schema.threads`, which takes no lock that connecting clients
+/// need.
+///
+/// A replica announces its UUID and its use of semi-sync in user variables of its session. MySQL 8.4 sets both
+/// semi-sync variables, which gives two rows for one thread. `is_server` separates replicas from other binlog readers,
+/// because only a server sends its channel name as a connection attribute. Baton's own export connections are excluded.
 const DUMPS: &str = "SELECT t.PROCESSLIST_HOST AS host, u.VARIABLE_VALUE AS uuid, a.VARIABLE_VALUE AS acknowledges, \
     t.THREAD_ID AS thread, @@performance_schema_session_connect_attrs_size BETWEEN 0 AND 255 \
     OR EXISTS (SELECT 1 FROM performance_schema.session_connect_attrs c \
@@ -231,13 +237,21 @@ fn locks(version: Version) -> String {
     if version.shows_locks() { format!("{held} UNION ALL {waiting}") } else { waiting.to_owned() }
 }
 
-/// Every connection, with the beginning of what it runs.
+/// Lists all connections, each with the start of its current statement.
 pub const PROCESSES: &str = "SHOW PROCESSLIST";
 
-/// Statements of at least a second that are in their commit; those that wait for an acknowledgement or a lock are in
-/// other states. A table that goes is committed before its file is removed. Writes to binary logs are counted when
-/// they end; a sum of 0 says that nobody counts them. Before 8.0 an explicit commit is still `starting`, and any other
-/// one is at its `query end`, as a rollback is: where there is nothing else, that no write ends says nothing either.
+/// Builds the query that detects stalled commits.
+///
+/// `waiting` counts statements that have run for at least a second and are in a commit state. Statements that wait for
+/// a semi-sync ACK or for a lock are in other states. DDL that removes a table file is excluded, because the file is
+/// removed after the commit.
+///
+/// `writes` is the number of completed binary log writes. It is NULL if the sum is 0, which means that the instrument
+/// is disabled.
+///
+/// Before MySQL 8.0, an explicit `COMMIT` stays in the state `starting`. Other commits are in `query end`, but so are
+/// rollbacks, which write nothing. If all counted statements are in `query end`, a lack of writes proves nothing, so
+/// `writes` is NULL.
 fn commits(version: Version) -> String {
     let unsure = if version.series() >= (8, 0) { "" } else { ", 'query end'" };
     format!(

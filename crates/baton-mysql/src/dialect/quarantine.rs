@@ -1,5 +1,5 @@
-//! What a person runs to look at transactions that only one server has, to save them and to rebuild the
-//! server: exact texts, by what the version understands.
+//! Builds the commands with which a user inspects and saves the errant transactions of a quarantined server, and then
+//! rebuilds it. The commands match the server's version.
 
 use baton_core::{
     gtid::GtidSet,
@@ -7,10 +7,11 @@ use baton_core::{
     version::{Flavor, Version},
 };
 
-/// Longest set that is repeated in a command, in bytes.
+/// Maximum length of a GTID set that is included literally in a command, in bytes.
 const SET_MAX: usize = 1000;
 
-/// The instructions for `server`, in order. `extra`: what only it has; `saved`: where that was saved already.
+/// Returns the instructions for `server`, in order. `extra` is its set of errant transactions. `saved` is the location
+/// to which they were already exported, if any.
 #[must_use]
 pub fn instructions(
     version: Version,
@@ -50,13 +51,13 @@ pub fn instructions(
     steps
 }
 
-/// The program that reads binary logs, and its options that choose `extra`.
+/// Returns the name of the binlog reader program, and the options that select the transactions in `extra`.
 fn reader(version: Version, extra: &GtidSet) -> (&'static str, String) {
     let text = extra.to_string();
     match version.flavor {
         Flavor::MySql if text.len() <= SET_MAX => ("mysqlbinlog", format!("--include-gtids='{text}'")),
         Flavor::MySql => ("mysqlbinlog", "--include-gtids='SET' with the set of extra.set as SET,".to_owned()),
-        // Its reader chooses by server and by position, not by set.
+        // `mariadb-binlog` selects by server ID and position, not by GTID set.
         Flavor::MariaDb => {
             let servers: Vec<_> = text.split(',').filter_map(|part| part.split_once(':')?.0.split_once('-')).collect();
             let first = text.rsplit(':').next().and_then(|run| run.split('-').next()?.parse::<u64>().ok());

@@ -1,5 +1,5 @@
-//! The texts that begin and end a reign: fence, claim, epoch, unfence (safety.md, "Failing over", 6
-//! and 7).
+//! Statements that fence the old primary and promote the new one: `offline_mode`, `read_only`, the promotion lock, the
+//! epoch row and the final unfence (`docs/safety.md`, "Failing over", 6 and 7).
 
 use super::{quote, seconds, switch};
 use baton_core::{
@@ -8,55 +8,61 @@ use baton_core::{
     version::{Flavor, Version},
 };
 
-/// Refuses all clients but administrators; `None` where a server cannot.
+/// Builds `SET GLOBAL offline_mode`. Offline mode disconnects and rejects all clients except administrators. `None` if
+/// the version has no offline mode.
 #[must_use]
 pub fn offline(version: Version, on: bool) -> Option<String> {
     version.has_offline_mode().then(|| format!("SET GLOBAL offline_mode = {}", switch(on)))
 }
 
-/// Refuses writes, of administrators too where a server can.
+/// Builds the statement that makes a server read-only. It sets `super_read_only`, which also applies to administrators,
+/// or `read_only` on versions without that variable.
 #[must_use]
 pub fn read_only(version: Version) -> String {
     let name = if version.has_super_read_only() { "super_read_only" } else { "read_only" };
     format!("SET GLOBAL {name} = ON")
 }
 
-/// Statements that have been changing something for more than a second: refusing writes waits for them, and meanwhile
-/// nobody else can begin to write. `TIME` is the difference of two whole seconds: 1 may be a millisecond.
+/// Lists write statements that have been running for more than a second. Setting `read_only` waits for them, and blocks
+/// all new writes while it waits. The threshold is 2 because `TIME` is the difference of two whole-second timestamps,
+/// so a value of 1 can mean a millisecond.
 const LONG_WRITES: &str = "SELECT ID AS id, TIME AS seconds, 0 AS idle FROM information_schema.PROCESSLIST \
     WHERE COMMAND IN ('Query', 'Execute') AND TIME >= 2 AND ID <> CONNECTION_ID() \
     AND INFO IS NOT NULL AND INFO NOT REGEXP '^[[:space:]]*([(]|/[*]|SELECT|SHOW|DO|SET|KILL|EXPLAIN|DESC)' \
     ORDER BY TIME DESC LIMIT 3";
 
-/// The lock for which refusing writes waits, as the server shows it: whoever writes has it, and whoever said `LOCK TABLES`.
-/// Threads of the server itself have no user.
+/// Lists sessions that have held the global intention-exclusive metadata lock, which blocks setting `read_only`, for
+/// more than a second. Running write statements and `LOCK TABLES` hold this lock. The server's own threads have no user
+/// and are excluded.
 const LOCKS: &str = "SELECT t.PROCESSLIST_ID AS id, t.PROCESSLIST_TIME AS seconds, t.PROCESSLIST_COMMAND = 'Sleep' AS idle \
     FROM performance_schema.metadata_locks l JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID \
     WHERE l.OBJECT_TYPE = 'GLOBAL' AND l.LOCK_TYPE = 'INTENTION_EXCLUSIVE' AND l.LOCK_STATUS = 'GRANTED' \
     AND t.PROCESSLIST_TIME >= 2 AND t.PROCESSLIST_ID <> CONNECTION_ID() AND t.PROCESSLIST_USER IS NOT NULL \
     ORDER BY seconds DESC LIMIT 3";
 
-/// Transactions that would be rolled back: they have changed something and are still open. Clients have to try short ones
-/// again anyway. `trx_started` is in the time zone of the machine, whatever that of the session. What was prepared by a
-/// client that is gone (XA) has no connection, and stays.
+/// Lists transactions that have modified rows and have been open for at least 5 s. Making the server read-only would
+/// roll them back. Shorter transactions are ignored, because clients have to retry those anyway.
+///
+/// `trx_started` is in the system time zone, regardless of the session's time zone. Prepared XA transactions whose
+/// client has disconnected are not rolled back, and are excluded because they have no connection.
 pub const UNCOMMITTED: &str = "SELECT trx_mysql_thread_id AS id, \
     TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS seconds \
     FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0 AND trx_mysql_thread_id > 0 \
     HAVING seconds >= 5 ORDER BY seconds DESC LIMIT 3";
 
-/// Who would hold up a server that is to refuse writes, the longest first.
+/// Returns the query for the sessions that would block setting `read_only`, longest-running first.
 #[must_use]
 pub fn holders(version: Version, performance_schema: bool) -> &'static str {
     if performance_schema && version.shows_locks() { LOCKS } else { LONG_WRITES }
 }
 
-/// Gives up on a lock after a second, the least there is.
+/// Lowers the session's lock wait timeout to the minimum of one second.
 pub const LOCK_WAIT_SHORT: &str = "SET SESSION lock_wait_timeout = 1";
 
-/// Waits for locks as every session of Baton does.
+/// Restores the lock wait timeout that all of Baton's sessions use.
 pub const LOCK_WAIT_USUAL: &str = "SET SESSION lock_wait_timeout = 3";
 
-/// Lets administrators write and nobody else.
+/// Returns the statement that lets only administrators write: `read_only` on, `super_read_only` off.
 #[must_use]
 pub fn administrators_only(version: Version) -> &'static str {
     if version.has_super_read_only() {
@@ -66,10 +72,11 @@ pub fn administrators_only(version: Version) -> &'static str {
     }
 }
 
-/// Remembers the server's clock in the session, when the statement runs and not when it arrived.
+/// Stores the server's current time in the session, as the reference for the promotion or clone deadline. `SYSDATE`
+/// returns the time at which the statement executes, not the time at which it arrived.
 pub const MARK_NOW: &str = "SET @baton_now = SYSDATE(6)";
 
-/// Notes until when, counted from [`MARK_NOW`], [`unfence`] may take effect.
+/// Builds the statement that stores the deadline for [`unfence`] in the session: `valid_ms` after [`MARK_NOW`].
 #[must_use]
 pub fn note_deadline(valid_ms: u64) -> String {
     format!(
@@ -78,14 +85,17 @@ pub fn note_deadline(valid_ms: u64) -> String {
     )
 }
 
-/// The one statement that lets clients write. The server compares its clock with the deadline that
-/// this very session noted; without one, or too late, everything stays as it is (M8).
+/// Builds the one statement that makes a promoted server writable.
+///
+/// The server compares its own clock with the deadline stored in the same session. If the deadline is missing or has
+/// passed, the server stays read-only. An operator that was paused therefore cannot promote a server late (M8).
 #[must_use]
 pub fn unfence(version: Version) -> String {
     let in_time =
         if holds(Rule::ServerDeadline) { "SYSDATE(6) < CAST(@baton_deadline AS DATETIME(6))" } else { "TRUE" };
     if version.flavor == Flavor::MariaDb {
-        // Since 12.0.1 it takes words alone; those before take them too, and answer with numbers.
+        // MariaDB 12.0.1 and newer accept only words such as 'OFF' here. Older versions accept words too, but report
+        // the value as a number.
         let open = "CONCAT(@@global.read_only) IN ('0', 'OFF')";
         return format!("SET GLOBAL read_only = IF({in_time} OR {open}, 'OFF', 'ON')");
     }
@@ -94,15 +104,20 @@ pub fn unfence(version: Version) -> String {
     format!("SET {}", names.iter().map(set).collect::<Vec<_>>().join(", "))
 }
 
-/// Marks a session as one of a reign, for [`claimants`].
+/// Builds the statement that tags a session with an epoch, so that [`claimants`] finds it.
 #[must_use]
 pub fn mark(epoch: Epoch) -> String {
     format!("SET @baton_epoch = {epoch}")
 }
 
-/// Other sessions of some reign, and those that asked this before, as all do that are kept ready for actions: what one
-/// of them said while the server was out of reach would arrive there later. What a client says about itself when it
-/// connects, which is all that there is before 5.7 and in MariaDB, is lost with TLS: the driver announces it too late.
+/// Returns the query that lists the other sessions that are tagged with an epoch.
+///
+/// On MySQL 5.7 and newer the tag is the user variable `@baton_epoch`, and running this query tags an untagged session
+/// with epoch 0. Standby sessions for actions run it when they are created, so that a promotion kills them too.
+/// Otherwise a statement sent on such a session while the server was unreachable could arrive after the promotion.
+///
+/// MySQL 5.6 and MariaDB offer only the connection attribute `program_name`. That attribute is lost on TLS connections,
+/// because the driver announces it too late.
 #[must_use]
 pub fn claimants(version: Version) -> &'static str {
     if version.has_replication_tables() {
@@ -117,23 +132,24 @@ pub fn claimants(version: Version) -> &'static str {
     }
 }
 
-/// Takes the server's claim lock, waiting up to a second for a session that was ended; 1: taken.
+/// Takes the promotion lock, and returns 1 on success. It waits up to a second for a killed session to release the
+/// lock.
 pub const LOCK: &str = "SELECT GET_LOCK('baton.claim', 1) AS locked";
 
-/// Gives the claim lock back.
+/// Releases the promotion lock.
 pub const UNLOCK: &str = "DO RELEASE_LOCK('baton.claim')";
 
-/// Who holds the claim lock, and who asks.
+/// Selects the connection ID of the promotion lock's holder (`id`) and that of the current session (`me`).
 pub const LOCK_HOLDER: &str = "SELECT IS_USED_LOCK('baton.claim') AS id, CONNECTION_ID() AS me";
 
-/// Whether there is a table of epochs.
+/// Returns 1 if the table `baton.epoch` exists.
 pub const EPOCH_TABLE: &str =
     "SELECT COUNT(*) AS answer FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'epoch'";
 
-/// Lets one session at a time make the table; 1: this one may.
+/// Takes the lock that lets only one session create the epoch table. Returns 1 on success.
 pub const EPOCH_TABLE_LOCK: &str = "SELECT GET_LOCK('baton.epochs', 0) AS answer";
 
-/// The newest epoch written.
+/// Selects the highest epoch stored on the server.
 pub const EPOCH_NEWEST: &str = "SELECT MAX(epoch) AS answer FROM baton.epoch";
 
 /// Creates the epoch table.
@@ -149,7 +165,7 @@ pub fn epoch_table_make() -> [&'static str; 2] {
     ]
 }
 
-/// Writes the epoch of a reign; `server` is its primary's UUID.
+/// Builds the `INSERT` of the epoch row. `server` is the UUID of the new primary.
 #[must_use]
 pub fn epoch_write(epoch: Epoch, server: &str, old_primary: Option<&ServerAddr>) -> String {
     let old = old_primary.map(ToString::to_string).unwrap_or_default();
@@ -160,7 +176,7 @@ pub fn epoch_write(epoch: Epoch, server: &str, old_primary: Option<&ServerAddr>)
     )
 }
 
-/// Ends a connection.
+/// Builds the `KILL` statement for a connection.
 #[must_use]
 pub fn kill(id: u64) -> String {
     format!("KILL {id}")

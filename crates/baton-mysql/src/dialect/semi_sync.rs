@@ -1,12 +1,13 @@
-//! The texts of semi-sync, in the words of either generation of plugins.
+//! Statements that configure semi-sync, for both the source/replica and the master/slave plugins.
 
 use super::{SemiSyncWords, quote, switch};
 use baton_core::version::{Flavor, Version};
 
-/// A timeout that does not end, in milliseconds; the servers' largest.
+/// Largest semi-sync timeout that the servers accept, in milliseconds. It is effectively infinite.
 const TIMEOUT_MS: u64 = u64::MAX;
 
-/// Switches the source side of semi-sync; the number of acknowledgements goes first.
+/// Builds the statements that enable or disable semi-sync on the source side. The required number of ACKs is set before
+/// semi-sync is enabled.
 #[must_use]
 pub fn source(words: SemiSyncWords, on: bool, wait_count: Option<u32>) -> Vec<String> {
     let name = words.source();
@@ -14,20 +15,22 @@ pub fn source(words: SemiSyncWords, on: bool, wait_count: Option<u32>) -> Vec<St
     count.into_iter().chain([format!("SET GLOBAL {name}_enabled = {}", switch(on))]).collect()
 }
 
-/// Switches the replica side of semi-sync.
+/// Builds the statement that enables or disables semi-sync on the replica side.
 #[must_use]
 pub fn replica(words: SemiSyncWords, on: bool) -> String {
     format!("SET GLOBAL {}_enabled = {}", words.replica(), switch(on))
 }
 
-/// Keeps the source side from falling back while it waits, and from showing what no replica has.
+/// Builds the statements that make semi-sync lossless. `AFTER_SYNC` hides a commit until a replica has it, and the
+/// infinite timeout prevents a fallback to asynchronous replication.
 #[must_use]
 pub fn lasting(words: SemiSyncWords) -> [String; 2] {
     let name = words.source();
     [format!("SET GLOBAL {name}_wait_point = 'AFTER_SYNC'"), format!("SET GLOBAL {name}_timeout = {TIMEOUT_MS}")]
 }
 
-/// Makes commits wait however few replicas are connected. It may switch waiting on that had fallen back.
+/// Builds the statement that makes commits wait for ACKs even when too few replicas are connected. It can reactivate
+/// semi-sync on a source that had fallen back to asynchronous replication.
 #[must_use]
 pub fn wait_without_replicas(words: SemiSyncWords) -> String {
     let name = match words {
@@ -37,9 +40,12 @@ pub fn wait_without_replicas(words: SemiSyncWords) -> String {
     format!("SET GLOBAL {name} = ON")
 }
 
-/// A commit that changes nothing and is logged all the same, and that waits for no lock which another one of them holds:
-/// it reads the optimizer's cost constants again, and in MySQL 5.6 resets hourly limits of accounts. `None`: in MariaDB
-/// nothing can be logged any more once two commits wait (10.11).
+/// Returns a harmless statement that is written to the binary log, and so makes replicas send an ACK. It does not block
+/// on a lock held by an earlier instance of itself that is still waiting.
+///
+/// The statement reloads the optimizer's cost constants. On MySQL 5.6 it resets the accounts' hourly resource counters
+/// instead. Returns `None` for MariaDB, which cannot log anything more once two commits are waiting (observed on
+/// 10.11).
 #[must_use]
 pub fn empty_commit(version: Version) -> Option<&'static str> {
     let costs = version.series() >= (5, 7);
@@ -47,7 +53,7 @@ pub fn empty_commit(version: Version) -> Option<&'static str> {
     (version.flavor == Flavor::MySql).then_some(text)
 }
 
-/// Loads the plugin of the source side.
+/// Builds `INSTALL PLUGIN` for the semi-sync source plugin.
 #[must_use]
 pub fn load_source(words: SemiSyncWords) -> String {
     load(match words {
@@ -56,7 +62,7 @@ pub fn load_source(words: SemiSyncWords) -> String {
     })
 }
 
-/// Loads the plugin of the replica side.
+/// Builds `INSTALL PLUGIN` for the semi-sync replica plugin.
 #[must_use]
 pub fn load_replica(words: SemiSyncWords) -> String {
     load(match words {

@@ -3,7 +3,8 @@
 use super::quote;
 use baton_core::version::Version;
 
-/// Global variables. A server leaves out those that it does not have.
+/// Reads the global variables for TLS, the event scheduler, skipped errors and replication filters. A server omits
+/// those that it does not have.
 pub(crate) const VARIABLES: &str = "SHOW GLOBAL VARIABLES \
     WHERE Variable_name IN ('have_ssl', 'require_secure_transport', 'event_scheduler', 'replica_skip_errors', \
     'slave_skip_errors', 'replica_exec_mode', 'slave_exec_mode') OR Variable_name LIKE 'replicate_%'";
@@ -31,14 +32,15 @@ pub(crate) fn binlog_filters(version: Version) -> &'static str {
     if version.has_binary_log_words() { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
 }
 
-/// The number of connections, then its limit.
+/// Selects the current number of connections, then `max_connections`.
 pub(crate) const CONNECTIONS: &str = "SHOW GLOBAL STATUS LIKE 'Threads_connected'; SELECT @@max_connections AS Value";
 
-/// Ends the session that holds the owner lock soon after its operator has hung or lost its network.
+/// Shortens the idle timeout, so that the server releases the owner lock soon after the operator hangs or loses its
+/// network.
 pub(crate) const SHORT_IDLE: &str = "SET SESSION wait_timeout = 30";
 
-/// A named lock cannot be shared or carry a value. The owner therefore holds two in one session: `baton.owner`, and one whose
-/// name identifies the owner.
+/// Returns the quoted name of the lock that identifies an owner (its signature). A named lock cannot be shared or carry
+/// a value, so the owner holds two locks in one session: `baton.owner` and the signature.
 fn signature(owner: &str) -> String {
     quote(&format!("baton.owner.{owner}"))
 }

@@ -1,5 +1,4 @@
-//! Every text for every version that matters, as snapshots: a change of a statement is a change that
-//! somebody reads.
+//! Snapshot tests of the SQL for each relevant server version, so that a changed statement shows up in code review.
 
 use super::{
     MARK, SemiSyncWords, canary,
@@ -14,7 +13,7 @@ use baton_core::{
     version::{Flavor, Version},
 };
 
-/// Names and texts, one a line; the parts of a look are lines of their own.
+/// Renders the labeled statements for one version, with one statement per line.
 fn texts(version: Version) -> String {
     let mut lines = vec![("prepare", prepare(version)), ("in time", format!("{MARK}; {}", in_time(1250)))];
     let ask = Ask {

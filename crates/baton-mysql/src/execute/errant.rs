@@ -1,4 +1,5 @@
-//! What people have done about single transactions and binary logs, where they know what they do.
+//! Manual operations on a server: stopping replication, skipping or injecting transactions, resetting GTIDs and
+//! flushing binary logs.
 
 use super::{
     super::{
@@ -12,14 +13,15 @@ use baton_core::{
     observation::{Channel, GtidMode, Observation},
 };
 
-/// More binary logs are not begun at once.
+/// Maximum number of binary log rotations in one action.
 const FLUSHED_MAX: u32 = 100;
 
 impl Work<'_> {
-    /// The receiver goes first: an applier that holds a part of a transaction waits for the rest.
+    /// Stops replication. The receiver is stopped first and partial transactions are rolled back, because an applier in
+    /// the middle of a transaction would wait for the rest of it.
     pub(super) async fn stop_replication(&mut self) -> Result<(), Failed> {
         if self.is_mariadb() {
-            // It would discard what is not applied when it is started again.
+            // MariaDB would discard unapplied relay logs when replication starts again.
             let seen = self.quick_look().await?;
             return self.stop_drained(&seen).await;
         }
@@ -36,7 +38,8 @@ impl Work<'_> {
         let Some(channel) = seen.channels.iter().find(stopped).filter(|_| seen.channels.len() == 1) else {
             return Err(precondition("it does not have one channel whose applier stopped with an error"));
         };
-        // Before anything is skipped: the next start would leave something out, whoever does it.
+        // Check this before setting the skip counter. If the start were refused afterward, the counter would stay set,
+        // and a later start by any user would skip a transaction.
         self.keep_relay_logs(false).await?;
         if self.is_mariadb() || seen.settings.gtid_mode != GtidMode::On {
             if !seen.outside.channels.is_empty() {
@@ -52,7 +55,7 @@ impl Work<'_> {
         self.start_threads(Threads::Both).await
     }
 
-    /// The transaction at which the applier of `channel` stopped.
+    /// Returns the GTID of the transaction at which the applier of `channel` failed.
     async fn failed(&mut self, seen: &Observation, channel: &Channel) -> Result<GtidSet, Failed> {
         let version = self.version();
         let unknown = || precondition("which transaction it stopped at is not known");
@@ -62,7 +65,8 @@ impl Work<'_> {
             let [name] = &names[..] else { return Err(unknown()) };
             return name.parse().ok().filter(|set: &GtidSet| set.count() == 1).ok_or_else(unknown);
         }
-        // One thread applies in order, of one source by number.
+        // A single applier works in order. If all unapplied GTIDs have the same source UUID, the lowest one is the one
+        // that failed.
         let workers = self.ask("count appliers", errant::WORKERS).await?;
         let one =
             workers.first().and_then(|row| Named(row).number::<u32>(&["workers"])).is_some_and(|count| count <= 1);
@@ -75,7 +79,7 @@ impl Work<'_> {
         format!("{source}:{first}").parse().map_err(|_| unknown())
     }
 
-    /// Goes on in a new binary log: the next, or `to`.
+    /// Rotates the binary log once, or until the file named `to` is the current one.
     pub(super) async fn flush_binary_logs(&mut self, to: Option<&str>) -> Result<(), Failed> {
         let mut left = 1;
         if let Some(to) = to {
@@ -98,7 +102,8 @@ impl Work<'_> {
         injected
     }
 
-    /// A reset that nobody waits for any more may still be under way, and would undo what comes after this one: hence the lock.
+    /// Resets the GTID history under a named lock. An earlier reset that timed out may still be running, and would
+    /// otherwise undo whatever follows this one.
     pub(super) async fn reset_gtids(&mut self, from: &GtidSet, to: &GtidSet) -> Result<(), Failed> {
         if self.ids("lock for the reset", errant::RESET_LOCK).await? != [1] {
             return Err(precondition("another reset is under way"));

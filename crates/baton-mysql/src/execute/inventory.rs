@@ -1,4 +1,4 @@
-//! The knowledge about all servers of a cluster that an action on one of them needs.
+//! Cached information about all servers of a cluster, for actions that depend on servers other than their target.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -7,18 +7,19 @@ use tokio::time::Instant;
 use super::super::{account, definition::Definition, login::Trial, look::Beside, options::Account, survey::Survey};
 use baton_core::{id::ServerAddr, snapshot::scope::Scope};
 
-/// Most channel definitions that are remembered.
+/// Maximum number of cached channel definitions.
 const DEFINITIONS_MAX: usize = 4096;
 /// Time in which a new table is expected to reach every replica.
 const REPLICATION_GRACE: Duration = Duration::from_secs(10);
 
-/// The scope, and what the watches found out about each server.
+/// The cluster's scope, and the results of each server's background checks.
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     pub(crate) scope: Arc<Scope>,
     beside: BTreeMap<ServerAddr, Beside>,
-    /// The last working definition of each channel, by server and name. It outlives the channel and the server: a promoted replica
-    /// forgets its channel just before the old primary needs one like it, and a dead primary's feed has to be recreated.
+    /// The last working definition of each channel, by server and channel name. An entry outlives its channel and its
+    /// server. A promoted replica drops its channel just before the old primary needs a similar one, and a dead
+    /// primary's feed has to be recreated.
     definitions: BTreeMap<(ServerAddr, String), (Instant, Definition)>,
     /// When a server that lacked the epoch table was first seen with it.
     epoch_table_since: BTreeMap<ServerAddr, Instant>,
@@ -55,7 +56,7 @@ impl Inventory {
         self.beside.get(addr)?.survey.as_deref()
     }
 
-    /// An account that a replica replicates with, or did.
+    /// Returns an account that a replica currently uses for replication, or else one that a replica used earlier.
     pub(crate) fn shown_account(&self) -> Option<Arc<Account>> {
         account::best(self.beside.values().map(|beside| &beside.account))
     }
@@ -77,7 +78,8 @@ impl Inventory {
 
     /// The model for a new channel to `source`: the channel that `source` had as a replica, or else a sibling's.
     pub(super) fn template(&self, source: &ServerAddr) -> Option<Definition> {
-        // A former feed is not outside any more once its server has left the cluster.
+        // Consider current members only. Once a server has left the cluster, its feed is no longer classified as an
+        // outside channel.
         let members = self.inside().filter(|(addr, ..)| self.beside.contains_key(*addr));
         members.max_by_key(|(addr, at, _)| (*addr == source, *at)).map(|(.., channel)| channel.clone())
     }
@@ -88,8 +90,8 @@ impl Inventory {
         feeds.max_by_key(|(at, _)| *at).map(|(_, channel)| channel.clone())
     }
 
-    /// A stopped channel from `source`, for an operator that started after the feed was stopped. Channels that differ in their
-    /// filters leave open which of them was the feed.
+    /// Returns a stopped channel from `source`, for an operator that started after the feed was stopped. `None` if such
+    /// channels differ in their filters, because it is then unknown which one was the feed.
     pub(super) fn stopped_feed(&self, source: &ServerAddr) -> Option<Definition> {
         let channels = self.beside.keys().filter_map(|addr| self.survey(addr)).flat_map(|survey| &survey.channels);
         let mut copies = channels.filter(|channel| channel.source.as_ref() == Some(source));
@@ -103,7 +105,8 @@ impl Inventory {
         feeds.max_by_key(|(_, (at, _))| *at).map(|((addr, _), _)| addr.clone())
     }
 
-    /// A server with a channel that checks privileges, and would stop at a write of Baton's. An old primary inherits the option.
+    /// Returns a server whose channel has a `PRIVILEGE_CHECKS_USER`, and whose applier could therefore fail on one of
+    /// Baton's own writes. Former channels count too, because an old primary inherits the option when it rejoins.
     pub(super) fn restricted_applier(&self) -> Option<&ServerAddr> {
         let current = self.beside.keys().filter_map(|addr| Some((addr, self.survey(addr)?)));
         let mut current = current.filter(|(_, survey)| survey.channels.iter().any(Definition::is_restricted));
@@ -112,8 +115,9 @@ impl Inventory {
         current.next().map(|(addr, _)| addr).or_else(|| former.next().map(|(addr, ..)| addr))
     }
 
-    /// A server that lacks the epoch table of `writer`, for example after a restore of the application's schemas alone. It would stop
-    /// at the next row. A server with filters lacks the table because it drops the rows too.
+    /// Returns a server that lacks the epoch table although `writer` has it, for example after a restore of only the
+    /// application's schemas. Its applier would fail on the next epoch row. Servers with replication filters are
+    /// ignored, because a filter that dropped the table also drops its rows.
     pub(super) fn without_epoch_table(&self, writer: &ServerAddr) -> Option<&ServerAddr> {
         self.survey(writer).filter(|survey| survey.has_epoch_table)?;
         let expected = |survey: &Survey| {

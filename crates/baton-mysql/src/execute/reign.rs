@@ -1,6 +1,8 @@
-//! The actions that end one reign and begin the next: fence, claim, epoch, unfence.
+//! Actions that promote a server: take the promotion lock, write the epoch row, and make the server writable. The
+//! `fence` submodule fences the old primary.
 //!
-//! The order inside each is normative (safety.md, "Failing over" 6 to 8; measurements M1 to M9).
+//! The order of statements within each action is required for safety (`docs/safety.md`, "Failing over", 6 to 8; MySQL
+//! behaviors M1 to M9).
 
 mod fence;
 
@@ -30,26 +32,27 @@ use baton_core::{
     version::Flavor,
 };
 
-/// Client connections ended by one fence.
+/// Maximum number of client connections that are killed from one process list.
 const KILLS_MAX: usize = 10_000;
-/// Longest wait for a new primary to forget its source before clients are let in.
+/// Maximum time for `RESET REPLICA ALL` on the new primary before it is made writable.
 const FORGET_WAIT: Duration = Duration::from_millis(200);
-/// Longest wait for the appliers of a new primary to stop: they have nothing to do.
+/// Maximum wait for `STOP REPLICA` on the new primary. It is short because the appliers have nothing left to apply.
 const STOP_WAIT: Duration = Duration::from_millis(300);
-/// Time after which the epoch's commit is checked for a lock that it waits for.
+/// Interval at which a pending commit of the epoch row is checked for a lock wait.
 const LOCK_CHECK: Duration = Duration::from_millis(150);
-/// Connections ended with one text.
+/// Number of `KILL` statements per batch.
 const KILLS_AT_ONCE: usize = 100;
 
 impl Work<'_> {
-    /// Ends ordinary clients; the list by which it did.
+    /// Kills all ordinary client connections, and returns the process list that it used.
     async fn end_clients(&mut self) -> Result<Vec<Row>, Failed> {
         let rows = self.ask("list clients", PROCESSES).await?;
         let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
         let me = self.ready.session.id();
         let own = processes.iter().find(|process| process.id == me).map(|process| process.user.clone());
         let own = own.unwrap_or_else(|| self.options.operator.user.clone());
-        // MariaDB says the same of one whose statement alone was ended.
+        // On MySQL, a connection shown as `Killed` is already closing. MariaDB also shows `Killed` after `KILL QUERY`,
+        // so there the connection must still be killed.
         let mysql = self.version().flavor == Flavor::MySql;
         let open = |process: &&Process| process.is_client(&own) && !(mysql && process.command == "Killed");
         let clients: Vec<_> = processes.iter().filter(open).map(|process| process.id).collect();
@@ -59,8 +62,9 @@ impl Work<'_> {
         Ok(rows)
     }
 
-    /// Ends connections; one that is gone already is as good. One of an account that is above Baton's spares
-    /// no other.
+    /// Kills the given connections. A connection that no longer exists (error 1094) counts as killed. If Baton's
+    /// account may not kill one of them (error 1095), the others are still killed, and the error is returned at the
+    /// end.
     pub(super) async fn kill(&mut self, ids: &[u64]) -> Result<(), Failed> {
         let (mut open, mut denied) = (ids, None);
         while !open.is_empty() {
@@ -80,7 +84,8 @@ impl Work<'_> {
         denied.map_or(Ok(()), |error| Err(refused("end connections", error)))
     }
 
-    /// Makes this session the only one that may unfence, until a deadline on the server's clock.
+    /// Takes the promotion lock. This session is then the only one that may make the server writable, until a deadline
+    /// on the server's clock. Fails if the server has a higher epoch, either stored or in another session.
     pub(super) async fn claim(&mut self, epoch: Epoch, valid_ms: u64) -> Result<(), Failed> {
         if let Some(newest) = self.newest_epoch().await?.filter(|newest| *newest > epoch.0) {
             return Err(Failed::Precondition(format!("epoch {newest} is written on the server, above {epoch}")));
@@ -100,9 +105,10 @@ impl Work<'_> {
         self.note_deadline(valid_ms).await
     }
 
-    /// The validity began when the action did. The server's clock is marked first; whatever passed by
-    /// the time its answer is here is taken off, so that a server that hung meanwhile cannot make the
-    /// claim last longer than the leadership that it rests on.
+    /// Stores the promotion deadline in the session. `valid_ms` counts from the start of the action.
+    ///
+    /// The server's clock is read first. The time that has elapsed when its response arrives is then subtracted. A
+    /// server that hangs in between therefore cannot extend the deadline beyond the operator's own lease.
     async fn note_deadline(&mut self, valid_ms: u64) -> Result<(), Failed> {
         self.say("mark the server's clock", reign::MARK_NOW).await?;
         let valid = Duration::from_millis(valid_ms);
@@ -116,11 +122,12 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Sessions of lower reigns are ended, but for the one that is kept for writing; one of a higher reign ends us.
+    /// Tags this session with `epoch`, and kills the other sessions with the same or a lower epoch, except this
+    /// executor's writer session. Fails if a session has a higher epoch.
     async fn end_older_claims(&mut self, epoch: Epoch) -> Result<(), Failed> {
         self.say("mark the session", &reign::mark(epoch)).await?;
         let rows = match self.ask("list claims", reign::claimants(self.version())).await {
-            // Without performance_schema the lock alone has to do.
+            // Without access to `performance_schema`, rely on the promotion lock alone.
             Err(Failed::Refused(_, error)) if error.lacks_privilege() => return Ok(()),
             other => other?,
         };
@@ -137,8 +144,10 @@ impl Work<'_> {
         self.kill(&ids).await
     }
 
-    /// The newest epoch written on the server; 0: a table without any; `None`: no table. It is not just read: that would
-    /// wait for whoever makes it, and whose commit may wait for an acker.
+    /// Returns the highest epoch stored on the server: 0 if the table is empty, `None` if it does not exist.
+    ///
+    /// The table's existence is checked first. A direct `SELECT` would block behind a `CREATE TABLE` whose commit is
+    /// waiting for a semi-sync ACK.
     async fn newest_epoch(&mut self) -> Result<Option<u64>, Failed> {
         if !self.ready.epochs {
             let tables = self.ask("find the epoch table", reign::EPOCH_TABLE).await?;
@@ -151,8 +160,10 @@ impl Work<'_> {
         Ok(newest.first().and_then(|row| Named(row).number(&["answer"])).or(Some(0)))
     }
 
-    /// Ends replication, lets administrators write, writes the epoch, forgets the source. Under semi-sync the commit
-    /// waits for an acker: done means that there is one.
+    /// Stops replication, turns `super_read_only` off, inserts the epoch row, and removes the replication source.
+    /// `read_only` stays on, so clients still cannot write.
+    ///
+    /// With semi-sync the commit waits for an ACK, so its success proves that a semi-sync replica is connected.
     pub(super) async fn write_epoch(
         &mut self,
         epoch: Epoch,
@@ -169,7 +180,7 @@ impl Work<'_> {
         if newest.is_some_and(|newest| newest > epoch.0) {
             return Err(Failed::Precondition(format!("a higher epoch than {epoch} is written on the server")));
         }
-        // One that is opened again keeps what somebody gave it.
+        // A primary that is only being made writable again keeps any channels that a user configured on it.
         let forgets = old_primary != Some(self.addr);
         if newest == Some(epoch.0) && epoch.0 > 0 {
             return if forgets { self.forget_at_once(epoch).await } else { Ok(()) };
@@ -206,7 +217,7 @@ impl Work<'_> {
         if forgets { self.forget_at_once(epoch).await } else { Ok(()) }
     }
 
-    /// The reason why writing the epoch row could stop a replica.
+    /// Returns the reason why the epoch row could break replication on a replica, if there is one.
     fn epoch_would_not_replicate(&self) -> Option<String> {
         let inventory = self.inventory();
         let restricted =
@@ -218,8 +229,8 @@ impl Work<'_> {
         })
     }
 
-    /// Executes the epoch's statements, and cancels them if they wait for a backup's lock. Before MySQL 8.0 and on MariaDB such a lock
-    /// shows in no other way.
+    /// Executes the statements that write the epoch row, and kills them if they wait for a global read lock, such as a
+    /// backup holds. Before MySQL 8.0 and on MariaDB, such a lock cannot be detected in any other way.
     async fn write_unless_locked(
         &mut self,
         writer: &mut Session,
@@ -235,7 +246,8 @@ impl Work<'_> {
             let rows = self.ask("list connections", PROCESSES).await?;
             let waits =
                 rows.iter().filter_map(Process::read).find(|process| process.id == id).and_then(|it| it.waits_for());
-            // A table lock may be that of an earlier attempt, which waits for its semi-sync ACK.
+            // Waits for a table lock are tolerated. Its holder may be an earlier attempt that is waiting for a
+            // semi-sync ACK.
             if let Some(lock @ Lock::GlobalRead(_)) = waits {
                 self.kill(&[id]).await?;
                 return Err(Failed::Locked(self.ready.kept.lock().unwrap_or(lock)));
@@ -243,10 +255,14 @@ impl Work<'_> {
         }
     }
 
-    /// Stops the replication of a new primary. MySQL 9.7.4 waits a minute for the rest of a transaction of which it
-    /// received a part, now and then also when whoever applied that was ended. Nobody waits for it: the receivers are
-    /// stopped, so nothing comes. Ended while it waits, whoever hands out transactions mostly stops at once; else it goes
-    /// on by itself, in a session that nobody needs.
+    /// Runs `STOP REPLICA` on the new primary without letting it delay the promotion.
+    ///
+    /// MySQL 9.7.4 waits a minute for the rest of a partially received transaction, sometimes even after the worker
+    /// that was applying it has been killed. The rest cannot arrive, because the receivers are stopped.
+    ///
+    /// The statement therefore runs in the writer session with a short timeout. If it times out and all complete
+    /// transactions are applied, the applier coordinator is killed, which usually completes the stop at once. Otherwise
+    /// the statement finishes later in the abandoned session.
     async fn stop_for_good(&mut self, epoch: Epoch) -> Result<(), Failed> {
         let (what, text) = ("stop replication", self.stop_text(Threads::Both));
         if !self.version().tells_what_is_applied() {
@@ -272,21 +288,24 @@ impl Work<'_> {
                 let waiting = self.ids("find appliers", &change::coordinators(self.own_channels.as_deref())).await?;
                 self.kill(&waiting).await
             }
-            // It was gone, or has nothing to stop.
+            // The writer session was closed, or there is nothing to stop. Retry in the main session, which tolerates
+            // the latter.
             Err(_) => self.switch_threads(what, &text).await,
         }
     }
 
-    /// Forgets the source of a new primary, whose replication was stopped before this looks: started again, it would fetch
-    /// what only the old primary has, and acknowledge for it. Only what is received and applied as a whole may go, and
-    /// clients do not wait for long: what is left is [`Action::ForgetSource`]'s. In the session for writing, as the claim
-    /// must not depend on it.
+    /// Runs `RESET REPLICA ALL` on the new primary, after its replication has been stopped. If the server kept its
+    /// source and restarted, it would fetch the old primary's errant transactions and send semi-sync ACKs to it.
+    ///
+    /// This is best effort. It is skipped unless all fully received transactions are applied, and it has a short
+    /// timeout because clients are waiting. [`Action::ForgetSource`] removes any remaining channel later. The statement
+    /// runs in the writer session, so that a timeout does not lose the promotion lock.
     ///
     /// [`Action::ForgetSource`]: baton_core::step::Action::ForgetSource
     async fn forget_at_once(&mut self, epoch: Epoch) -> Result<(), Failed> {
         let until = self.until.min(Instant::now() + FORGET_WAIT);
         let Ok(seen) = self.quick_look().await else { return Ok(()) };
-        // While one still stops, whoever looks would wait behind this.
+        // Skip the reset while a thread is still stopping: the reset would block, and probes would block behind it.
         let stopped = |channel: &Channel| {
             channel.receiver == Receiver::Stopped && !channel.applier_running && channel.drained(&seen.executed)
         };
@@ -317,7 +336,8 @@ impl Work<'_> {
         Session::connect(self.addr, self.options, &self.slot.known, &program, budget_ms).await
     }
 
-    /// Whether the lock is still this session's: a later claim would have ended it.
+    /// Fails unless this session still holds the promotion lock and its deadline has not passed. A later promotion
+    /// attempt would have killed the session.
     async fn still_claimed(&mut self) -> Result<(), Failed> {
         let holder = self.ask("find the claim", reign::LOCK_HOLDER).await?;
         let holder = holder.first().map(Named);
@@ -327,8 +347,8 @@ impl Work<'_> {
         if mine && in_time { Ok(()) } else { Err(Failed::Precondition("the claim has ended".to_owned())) }
     }
 
-    /// Lets clients write unless the claim's deadline has passed on the server's clock, and then gives
-    /// the claim back.
+    /// Makes the server writable, and then releases the promotion lock. The server stays read-only if the promotion
+    /// deadline has passed on its clock.
     pub(super) async fn unfence(&mut self) -> Result<Box<Observation>, Failed> {
         self.still_claimed().await?;
         self.say("unfence", &reign::unfence(self.version())).await?;
@@ -338,7 +358,7 @@ impl Work<'_> {
         }
         self.ready.claim = None;
         self.slot.writer = None;
-        // The server is writable whatever comes of this; the session's end gives the lock back too.
+        // Ignore errors: the server is already writable, and the lock is also released when the session ends.
         drop(self.say("give the claim back", reign::UNLOCK).await);
         Ok(seen)
     }
@@ -347,7 +367,7 @@ impl Work<'_> {
 async fn write(writer: &mut Session, texts: &[String], until: Instant) -> Result<(), SessionError> {
     for text in texts {
         match writer.change("the epoch's commit", text, until).await {
-            // Written by an attempt whose answer was not awaited.
+            // Duplicate key: an earlier attempt wrote the row, but timed out before the response arrived.
             Err(error) if error.code == Some(1062) => {}
             other => other?,
         }
@@ -355,7 +375,8 @@ async fn write(writer: &mut Session, texts: &[String], until: Instant) -> Result
     Ok(())
 }
 
-/// Only a missing privilege means that the epoch cannot be written at all; anything else may pass.
+/// Classifies an error from writing the epoch row. Only a missing privilege is permanent. Any other error may be
+/// temporary.
 fn not_written(error: SessionError) -> Failed {
     if error.lacks_privilege() { Failed::Refused("write the epoch", error) } else { Failed::Writer(error) }
 }

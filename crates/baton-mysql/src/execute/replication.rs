@@ -1,7 +1,7 @@
-//! The actions that change where a server replicates from, and how.
+//! Actions that stop replication, remove its source or change its settings.
 //!
-//! None of them may cost a transaction that was received and not yet applied: each looks first and
-//! refuses when relay logs would be discarded (safety.md, "Failing over", 4).
+//! No action may lose a transaction that was received but not yet applied. Each one probes the server first, and fails
+//! if relay logs would be discarded (`docs/safety.md`, "Failing over", 4).
 
 use std::time::Duration;
 
@@ -17,18 +17,19 @@ use super::{
 };
 use baton_core::observation::{Channel, Observation, Receiver};
 
-/// How often, and how far apart, it is looked for an applier that holds a part of a transaction.
+/// Number of checks, and the pause between them, for an applier that holds a partial transaction.
 const HALF_LOOKS: u32 = 30;
 const HALF_PAUSE: Duration = Duration::from_millis(20);
-/// The same where nothing is left to be read: whoever was handed the last of it may not have begun.
+/// Number of consecutive checks, and the pause between them, that must show all appliers idle. One is not enough,
+/// because a worker may not have started on the last dispatched events yet.
 const IDLE_LOOKS: u32 = 2;
 const IDLE_PAUSE: Duration = Duration::from_millis(5);
 
-/// What stopping a receiver, changing it and starting it again may take on a busy machine, in milliseconds.
+/// Time needed to stop, reconfigure and restart a receiver on a busy machine, in milliseconds.
 const ENFORCE_MS: u64 = 1500;
 
 impl Work<'_> {
-    /// Forgets this cluster's channels. Fails while something received is not applied.
+    /// Removes this cluster's channels (`RESET REPLICA ALL`). Fails if a received transaction is not applied yet.
     pub(super) async fn forget_source(&mut self) -> Result<(), Failed> {
         let version = self.version();
         let seen = self.quick_look().await?;
@@ -39,8 +40,8 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Stops replication when everything received is applied; else refuses and leaves the threads as they
-    /// were `before`. The receiver goes first, so that the applier can finish.
+    /// Stops replication once all received transactions are applied. The receiver is stopped first, so that the applier
+    /// can catch up. If it does not catch up, this restores the thread states in `before` and fails.
     pub(super) async fn stop_drained(&mut self, before: &Observation) -> Result<(), Failed> {
         let (idle, working): (Vec<_>, Vec<_>) = before.channels.iter().partition(|channel| !channel.applier_running);
         idle.iter().try_for_each(|channel| drained(channel, before))?;
@@ -61,15 +62,17 @@ impl Work<'_> {
         self.stop_threads(Threads::Both).await
     }
 
-    /// Ends appliers that hold a part of a transaction whose rest will not come, which rolls it back: asked
-    /// to stop, MySQL 9.7.4 waits a minute for the rest. Only when the receivers are stopped and everything
-    /// that was received as a whole is applied; `seen` is how the server looks now.
+    /// Kills appliers that hold a partial transaction whose remainder will never arrive, which rolls that transaction
+    /// back. Otherwise `STOP REPLICA` waits a minute for the remainder (MySQL 9.7.4).
+    ///
+    /// This only acts when the receivers are stopped and all complete transactions are applied. `seen` must be a
+    /// current probe.
     pub(super) async fn end_half_applied(&mut self, seen: &Observation) -> Result<(), Failed> {
         if !self.version().tells_what_is_applied() {
             return Ok(());
         }
         match self.end_parts(seen).await {
-            // Then the server waits.
+            // Without the privilege, `STOP REPLICA` has to wait for the server's own timeout.
             Err(Failed::Refused(_, error)) if error.lacks_privilege() => Ok(()),
             other => other,
         }
@@ -78,8 +81,9 @@ impl Work<'_> {
     async fn end_parts(&mut self, seen: &Observation) -> Result<(), Failed> {
         let mut running = may_hold_a_part(seen);
         let mut idle_looks = 0;
-        // Whoever is to apply it may not have begun, and one that is ended while it begins goes on. Positions alone
-        // tell nothing: with several workers the one applied is as of the last checkpoint, 300 ms ago.
+        // Check repeatedly: a worker may not have started the transaction yet, and a worker that is killed while it
+        // starts keeps running. Log positions alone are not enough, because with several workers the applied position
+        // is that of the last checkpoint, up to 300 ms ago.
         for look in 0..HALF_LOOKS {
             let Some(appliers) = running else { break };
             let (idle, applying) = self.appliers().await?;
@@ -99,8 +103,8 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// How many appliers have handed out all that was received, and the connections of those that are in the middle of a
-    /// transaction.
+    /// Returns the number of coordinators that have dispatched their whole relay log, and the connection IDs of the
+    /// workers that are in the middle of a transaction.
     async fn appliers(&mut self) -> Result<(usize, Vec<u64>), Failed> {
         let rows = self.ask("find appliers", &change::appliers(self.own_channels.as_deref())).await?;
         let (applying, idle): (Vec<_>, Vec<_>) =
@@ -108,7 +112,8 @@ impl Work<'_> {
         Ok((idle.len(), applying.iter().filter_map(|row| row.number(&["id"])).collect()))
     }
 
-    /// Gives the applier up to half of what is left of the budget.
+    /// Waits for the appliers to apply all received transactions. Each channel gets up to half of the remaining time
+    /// budget.
     pub(super) async fn wait_drained(&mut self) -> Result<(), Failed> {
         let version = self.version();
         let seen = self.quick_look().await?;
@@ -121,15 +126,16 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Settings that make silence noticeable; they take effect with a new connection to the source.
-    /// Threads that did not run stay as they are.
+    /// Sets the heartbeat interval and `replica_net_timeout`, so that the replica notices an unresponsive source
+    /// quickly. The settings take effect on a new connection, so running receivers are restarted. Stopped threads stay
+    /// stopped.
     pub(super) async fn enforce(&mut self, heartbeat_ms: u64, net_timeout_s: u64) -> Result<(), Failed> {
         let version = self.version();
         self.check_restartable()?;
         self.say("set the net timeout", &change::net_timeout(version, net_timeout_s)).await?;
         let alone = version.can_change_receiver_alone();
         let before = self.quick_look().await?;
-        // Nobody would start again what is left stopped.
+        // If the time ran out after the stop, nothing would restart the receiver.
         if left_ms(self.until) < ENFORCE_MS {
             return Err(Failed::Precondition(
                 "too little time is left to stop its receiver and start it again".to_owned(),
@@ -154,8 +160,8 @@ impl Work<'_> {
         changed
     }
 
-    /// Has the appliers lag behind on purpose, and run. While the receivers run relay logs stay; where these have to be stopped,
-    /// too, everything must have been applied.
+    /// Sets `SOURCE_DELAY` and starts replication. The relay logs are preserved if the receivers can keep running.
+    /// Otherwise all received transactions must be applied first.
     pub(super) async fn delay(&mut self, seconds: u32) -> Result<(), Failed> {
         let version = self.version();
         let before = self.quick_look().await?;
@@ -173,8 +179,8 @@ impl Work<'_> {
         changed
     }
 
-    /// Stops the receivers of channels whose appliers run: then a change keeps the relay logs. With an
-    /// applier stopped too they must have been applied.
+    /// Stops only the receivers, because a channel keeps its relay logs through a reconfiguration while its applier
+    /// runs. Fails if a channel with a stopped applier has unapplied transactions.
     pub(super) async fn stop_receiver_alone(&mut self, before: &Observation) -> Result<(), Failed> {
         let mut idle = before.channels.iter().filter(|channel| !channel.applier_running);
         idle.try_for_each(|channel| drained(channel, before))?;
@@ -182,7 +188,8 @@ impl Work<'_> {
     }
 }
 
-/// How many appliers run, where one of them may hold a part of a transaction whose rest will not come.
+/// Returns the number of running appliers if one of them may hold a partial transaction whose remainder will never
+/// arrive.
 fn may_hold_a_part(seen: &Observation) -> Option<usize> {
     let settled = |channel: &Channel| channel.receiver == Receiver::Stopped && channel.drained(&seen.executed);
     let rest = |channel: &Channel| channel.applier_running && channel.read_position != channel.applied_position;
@@ -190,7 +197,7 @@ fn may_hold_a_part(seen: &Observation) -> Option<usize> {
     may.then(|| seen.channels.iter().filter(|channel| channel.applier_running).count())
 }
 
-/// Refuses when a channel has received something that is not applied.
+/// Fails if the channel has received transactions that are not applied yet.
 fn drained(channel: &Channel, seen: &Observation) -> Result<(), Failed> {
     if channel.drained(&seen.executed) {
         return Ok(());

@@ -29,8 +29,8 @@ const TRIAL_MS: u64 = 500;
 const ACCESS_DENIED: u32 = 1045;
 
 impl Work<'_> {
-    /// Replicates from `source`. An existing channel keeps its options; a new one gets those of its siblings. Fails if the server has
-    /// a transaction that is not in `within`.
+    /// Makes the server replicate from `source`. An existing channel keeps its options, and a new one copies those of
+    /// another replica. Fails if the server has a transaction that is not in `within`.
     pub(super) async fn repoint(
         &mut self,
         source: &ServerAddr,
@@ -64,7 +64,8 @@ impl Work<'_> {
         self.start_threads(if how.live { Threads::Receiver } else { Threads::Both }).await
     }
 
-    /// The account to store in the channel; `None` keeps its own. A working account is only replaced by one that `source` accepts.
+    /// Returns the account to store in the channel, or `None` to keep the current one. A working account is only
+    /// replaced by one that `source` accepts.
     async fn account_for(&self, source: &ServerAddr, had: Option<&Channel>) -> Result<Option<Account>, Failed> {
         let secret = self.options.replication.clone().filter(|account| login::fits(account, self.version()));
         let shown = self.inventory().shown_account().as_deref().cloned();
@@ -82,7 +83,8 @@ impl Work<'_> {
     }
 
     async fn accepts(&self, source: &ServerAddr, account: &Account, channel: Option<&Channel>) -> bool {
-        // The watch tries accounts with Baton's own TLS. Another user may require TLS where the channel has none.
+        // The watch tests accounts with Baton's own TLS settings. If the channel has no TLS and the user changes, test
+        // again in plaintext, because the new user may require TLS.
         let in_clear = channel.is_some_and(|it| {
             !it.tls && it.setup.user.as_ref().is_some_and(|user| !user.is_empty() && *user != account.user)
         });
@@ -119,7 +121,7 @@ impl Work<'_> {
                 source.host()
             )));
         }
-        // A replica that gets fewer heartbeats than its timeout needs reconnects all the time.
+        // Use at most half of `replica_net_timeout`. A replica that times out between heartbeats reconnects constantly.
         let often_ms = self.options.heartbeat_ms.min(seen.settings.net_timeout_s.max(1) * 500);
         let wanted_name = template.map(|template| template.name.as_str()).unwrap_or_default();
         Ok(Repoint {
@@ -166,7 +168,8 @@ impl Work<'_> {
         let mode = self.options.tls.mode;
         let verify = matches!(mode, TlsMode::VerifyCa | TlsMode::VerifyIdentity);
         let required = self.inventory().survey(source).is_some_and(|survey| survey.requires_tls);
-        // The CA of spec.tls is a file of the operator's; the server can only check with one of its own.
+        // The CA in `spec.tls` is only available to the operator. The replica has to verify its source with its own
+        // `ssl_ca` file.
         let ca = if verify { self.ask("read ssl_ca", dialect::SSL_CA).await? } else { Vec::new() };
         let ca = ca.first().and_then(|row| Named(row).text(&["ssl_ca"])).filter(|ca| !ca.is_empty());
         if verify && ca.is_none() {
@@ -187,7 +190,8 @@ impl Work<'_> {
     }
 }
 
-/// A pod's DNS name with as much of its domain as `model`, a sibling pod's name that is known to pass verification.
+/// Returns a pod's DNS name with the same domain suffix as `model`, which is another pod's name that is known to pass
+/// certificate verification.
 fn spell_like(name: &str, model: Option<&str>) -> String {
     let pod = name.split('.').next().unwrap_or(name);
     let spelled = model.and_then(|model| model.split_once('.')).map(|(_, domain)| format!("{pod}.{domain}"));

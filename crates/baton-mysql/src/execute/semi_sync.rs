@@ -1,4 +1,4 @@
-//! The actions on semi-sync: who waits, who acknowledges, and the plugins for it.
+//! Actions that configure semi-sync on the source and replica sides, and that load its plugins.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use super::{
 };
 use baton_core::observation::{Observation, Receiver};
 
-/// How long, and how often, it is looked for a receiver that connects.
+/// Timeout and polling interval of the wait for a receiver to connect.
 const CONNECTS: Duration = Duration::from_millis(1000);
 const CONNECTS_PAUSE: Duration = Duration::from_millis(10);
-/// Longest wait for a commit of our own.
+/// Maximum wait for Baton's empty commit.
 const EMPTY_COMMIT_WAIT: Duration = Duration::from_secs(1);
 
 impl Work<'_> {
@@ -47,7 +47,8 @@ impl Work<'_> {
         }
     }
 
-    /// The words of its plugins, also of one that was loaded a moment ago.
+    /// Returns the naming scheme of the semi-sync plugins. If none is cached, it probes again, because a plugin may
+    /// have just been loaded.
     async fn newest_words(&mut self) -> Result<Option<SemiSyncWords>, Failed> {
         if self.words().is_none() {
             self.look().await?;
@@ -55,12 +56,13 @@ impl Work<'_> {
         Ok(self.words())
     }
 
-    /// What keeps commits from passing unacknowledged comes first; `on`: enough ackers are attached for the
-    /// rest, which may make commits wait.
+    /// Configures lossless semi-sync. The wait point and the timeout are set first, so that no commit can complete
+    /// without an ACK once semi-sync is enabled. `on` means that enough semi-sync replicas are connected to enable it,
+    /// which can make commits wait.
     pub(super) async fn lossless_semi_sync(&mut self, acks: u32, on: bool) -> Result<(), Failed> {
         let Some(words) = self.newest_words().await? else { return self.semi_sync_source(true, acks).await };
         for text in semi_sync::lasting(words) {
-            // MySQL 5.6 has one wait point, and it is the other one.
+            // MySQL 5.6 has no wait point variable. It always waits after the commit.
             self.say_if_known("set how semi-sync waits", &text).await?;
         }
         if on {
@@ -70,8 +72,8 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Switches acknowledging and has the receiver connect anew, then waits a moment for it to be there
-    /// again. One that is stopped is started only in order to acknowledge.
+    /// Enables or disables semi-sync on a replica, restarts the receiver to apply the change, and waits briefly for it
+    /// to connect. A stopped receiver is started only when semi-sync is being enabled.
     pub(super) async fn acknowledge(&mut self, on: bool) -> Result<(), Failed> {
         self.check_restartable()?;
         self.semi_sync_replica(on).await?;
@@ -85,8 +87,10 @@ impl Work<'_> {
         self.wait_receiving().await
     }
 
-    /// Commits something that changes nothing, on a connection of its own: it may hang as those of clients do. One that
-    /// began after the newest replica had connected is as good, so that they do not become many.
+    /// Commits a harmless statement. The semi-sync ACK for it also releases all earlier commits that are waiting.
+    ///
+    /// The commit uses its own connection, because it can block like a client's commit. It is skipped if one is already
+    /// pending that started after the newest replica connected, so that blocked commits do not pile up.
     pub(super) async fn empty_commit(&mut self) -> Result<(), Failed> {
         let refuses = !self.quick_look().await?.settings.writable();
         let Some(text) = semi_sync::empty_commit(self.version()).filter(|_| !refuses) else {
@@ -111,7 +115,7 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Waits until the receivers are connected, for a moment at most.
+    /// Waits up to a second for the receivers to connect. A timeout is not an error.
     pub(super) async fn wait_receiving(&mut self) -> Result<(), Failed> {
         let until = self.until.min(Instant::now() + CONNECTS);
         let runs = |seen: &Observation| seen.channels.iter().all(|channel| channel.receiver == Receiver::Running);
@@ -121,8 +125,8 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Loads the plugins that are missing. A server that refuses everybody's writes refuses that too: it
-    /// takes administrators' for the moment.
+    /// Loads the missing semi-sync plugins. `super_read_only` rejects `INSTALL PLUGIN`, so it is turned off temporarily
+    /// while `read_only` stays on.
     pub(super) async fn load_semi_sync(&mut self) -> Result<(), Failed> {
         let seen = self.look().await?;
         let newest = self.version().has_semi_sync_source_words();

@@ -1,4 +1,5 @@
-//! Starts and stops replication threads: those of this cluster's channels only, and with an account where the channel has none.
+//! Starts and stops the replication threads of this cluster's channels. `START REPLICA` is given an account if the
+//! channel has no usable one.
 
 use super::{
     super::{
@@ -43,12 +44,12 @@ impl Work<'_> {
         if account.is_some() { started.map_err(Failed::without_secrets) } else { started }
     }
 
-    /// Executes a statement about replication threads. A server without a channel has nothing to do.
+    /// Executes a statement that starts or stops replication threads. It succeeds on a server without a channel.
     pub(super) async fn switch_threads(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
         match self.say(what, text).await {
             // Already running or stopped (MariaDB and old versions).
             Err(Failed::Refused(_, error)) if matches!(error.code, Some(1199 | 1254 | 1255)) => Ok(()),
-            // Servers have several numbers for "not configured".
+            // The error number for "replication is not configured" varies by version, so check for channels instead.
             Err(Failed::Refused(_, _)) if self.look().await?.channels.is_empty() => Ok(()),
             other => other,
         }
@@ -60,7 +61,8 @@ impl Work<'_> {
         channels.filter(|channel| !self.scope.is_outside(self.addr, &channel.name, channel.source.as_ref())).collect()
     }
 
-    /// The account for a receiver that cannot use a stored one: the Secret's if it works, else a sibling's, else the Secret's.
+    /// Returns the account for a receiver that cannot use a stored one. In order of preference: the Secret's account if
+    /// a server accepts it, an account read from another replica, or the Secret's account unverified.
     fn spare_account(&self) -> Option<Account> {
         let secret = self.options.replication.as_ref().filter(|account| login::fits(account, self.version()));
         let inventory = self.inventory();
@@ -82,7 +84,8 @@ impl Work<'_> {
         replaced && self.own_definitions().iter().any(|channel| outdated(channel) == Some(true))
     }
 
-    /// Whether `START REPLICA` is known to work without an account, or there is none to give it.
+    /// Returns whether `START REPLICA` should run without an account, either because the stored one is known to work or
+    /// because no other is available.
     fn starts_as_it_is(&self) -> bool {
         let own = self.own_definitions();
         let stored =
@@ -90,7 +93,8 @@ impl Work<'_> {
         self.is_mariadb() || stored && !self.stored_password_is_outdated() || self.spare_account().is_none()
     }
 
-    /// The account that `START REPLICA` needs. A stopped channel shows whether it has one of its own.
+    /// Returns the account to pass to `START REPLICA`, if one is needed. A stopped channel shows an empty user if it
+    /// has no stored account.
     async fn start_account(&mut self) -> Result<Option<Account>, Failed> {
         if self.starts_as_it_is() {
             return Ok(None);
@@ -124,8 +128,8 @@ impl Work<'_> {
         self.stop_threads(Threads::Receiver).await
     }
 
-    /// Restarts the receivers. Where possible both statements are sent at once, so that an operator that dies in between does not
-    /// leave them stopped. On MariaDB that could cost relay logs.
+    /// Restarts the receivers. On MySQL both statements are sent in one batch, so that an operator crash in between
+    /// cannot leave the receivers stopped. On MariaDB a single batch could discard relay logs.
     pub(super) async fn restart_receiver(&mut self) -> Result<(), Failed> {
         self.check_restartable()?;
         if self.is_mariadb() {
@@ -144,21 +148,23 @@ impl Work<'_> {
         let text = format!("{}; {start}", self.stop_text(Threads::Receiver));
         self.switch_threads("restart receiver", &text).await.map_err(Failed::without_secrets)?;
         if account.is_none() && self.start_account().await?.is_some() {
-            // The channel forgot its account when it stopped. The receiver that is failing for that reason may still be running.
+            // The channel lost its unstored account when it stopped. The receiver may still be running and failing to
+            // log in, so stop it before starting it with an account.
             self.stop_threads(Threads::Receiver).await?;
             self.start_threads(Threads::Receiver).await?;
         }
         Ok(())
     }
 
-    /// Starts threads, unless that would cost relay logs.
+    /// Starts replication threads, unless that would discard unapplied relay logs.
     pub(super) async fn start(&mut self, which: Threads) -> Result<(), Failed> {
         self.keep_relay_logs(false).await?;
         self.start_threads(which).await
     }
 
-    /// Fails if MariaDB would discard unapplied transactions, because a thread would start while both are stopped. `restart`: the
-    /// receivers will be stopped first, which leaves an applier stopped that met an error.
+    /// Fails if MariaDB would discard unapplied transactions, which happens when a thread starts while both are
+    /// stopped. `restart` means that the caller stops the receivers first. An applier that failed with an error stays
+    /// stopped in that case.
     pub(super) async fn keep_relay_logs(&mut self, restart: bool) -> Result<(), Failed> {
         if !self.is_mariadb() {
             return Ok(());

@@ -1,5 +1,4 @@
-//! One action under way on one session: what it may use, how it speaks, and the actions that are one
-//! statement or two.
+//! Context of one running action, helpers that execute its statements, and the dispatch of all actions.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -31,16 +30,16 @@ use baton_core::{
     version::{Flavor, Version},
 };
 
-/// Why an action came to nothing.
+/// Reason why an action failed.
 #[derive(Debug)]
 pub(super) enum Failed {
-    /// No answer, or none that can be used.
+    /// The main session got no response, or an unusable one. The outcome is unknown.
     Session(SessionError),
-    /// The same on the session for writing: the other one is still good.
+    /// A secondary session, such as the writer, failed. The main session is still usable.
     Writer(SessionError),
-    /// The server refused the named statement.
+    /// The server rejected the named statement.
     Refused(&'static str, SessionError),
-    /// Something did not hold; nothing was done.
+    /// A precondition did not hold, so the change was not made.
     Precondition(String),
     /// A write waited for another session's lock and was cancelled.
     Locked(Lock),
@@ -64,7 +63,7 @@ impl From<SessionError> for Failed {
     }
 }
 
-/// One action under way: the session, the server's words and what is left of the budget.
+/// Context of one running action: its session, its deadline and the cluster's configuration.
 pub(super) struct Work<'a> {
     pub(super) addr: &'a ServerAddr,
     pub(super) ready: &'a mut Ready,
@@ -75,7 +74,7 @@ pub(super) struct Work<'a> {
     /// Names of this cluster's channels at the last probe; `None` if the server has no others.
     pub(super) own_channels: Option<Vec<String>>,
     pub(super) until: Instant,
-    /// When the action was asked for.
+    /// Time at which the action was requested.
     pub(super) begun: Instant,
     pub(super) now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
@@ -151,7 +150,7 @@ impl Work<'_> {
                 self.enforce(*heartbeat_ms, *net_timeout_s).await?;
             }
         }
-        // Clients may be waiting, and what these change is in the shortest look.
+        // Clients may be waiting on these actions, and a quick probe shows everything that they change.
         let short = matches!(
             action,
             Action::BlockWrites | Action::WaitApplied { .. } | Action::Claim { .. } | Action::WriteEpoch { .. }
@@ -159,12 +158,13 @@ impl Work<'_> {
         Ok(if short { self.quick_look().await? } else { self.look().await? })
     }
 
-    /// A complete look in this session.
+    /// Takes a full probe in this session.
     pub(super) async fn look(&mut self) -> Result<Box<Observation>, SessionError> {
         self.glance(true).await
     }
 
-    /// A look within an action; what changes rarely is as it was.
+    /// Takes a quick probe, which reuses the cached values that change rarely. MySQL 5.6 gets a full probe, which is
+    /// needed to detect a partially received transaction.
     pub(super) async fn quick_look(&mut self) -> Result<Box<Observation>, SessionError> {
         let whole = self.version().names_half_received();
         self.glance(whole).await
@@ -181,8 +181,8 @@ impl Work<'_> {
         Ok(seen)
     }
 
-    /// Says something that changes something; a refusal names the statement, never its text. It happens within the
-    /// time or not at all ([`Session::change`]).
+    /// Executes a statement that changes the server. The statement has no effect if it reaches the server after the
+    /// action's deadline ([`Session::change`]). Errors identify it by the label `what`, not by its SQL.
     ///
     /// [`Session::change`]: super::super::session::Session::change
     pub(super) async fn say(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
@@ -190,28 +190,30 @@ impl Work<'_> {
         self.ready.session.change(what, text, self.until).await.map_err(|error| refused(what, error))
     }
 
-    /// The same for what is better done late than never.
+    /// Executes a statement that should still take effect if it reaches the server up to `late` after the action's
+    /// deadline.
     pub(super) async fn insist(&mut self, what: &'static str, text: &str, late: Duration) -> Result<(), Failed> {
         self.in_time(what)?;
         let latest = self.until + late;
         self.ready.session.insist(what, text, self.until, latest).await.map_err(|error| refused(what, error))
     }
 
-    /// Fails when the time is over: a statement is sent whether its answer is awaited or not, and a process
-    /// that was frozen must not say what it had to say to a server that somebody else works on by now.
+    /// Fails if the action's deadline has passed. A timeout alone is not enough, because the statement is sent even if
+    /// its response is not awaited. A process that resumes after a pause must not send stale statements to a server
+    /// that another executor now controls.
     pub(super) fn in_time(&self, what: &str) -> Result<(), SessionError> {
         let in_time = Instant::now() < self.until;
         in_time.then_some(()).ok_or_else(|| SessionError::new(FailureKind::Silent, &format!("too late to {what}")))
     }
 
-    /// Asks for rows.
+    /// Runs a query and returns its rows.
     pub(super) async fn ask(&mut self, what: &'static str, text: &str) -> Result<Vec<Row>, Failed> {
         self.in_time(what)?;
         let results = self.ready.session.query(what, text, 1, left_ms(self.until)).await;
         Ok(results.map_err(|error| refused(what, error))?.into_iter().flatten().collect())
     }
 
-    /// Says something that a server may not know.
+    /// Executes a `SET` statement, and ignores the error if the server does not have the variable (error 1193).
     pub(super) async fn say_if_known(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
         match self.say(what, text).await {
             Err(Failed::Refused(_, error)) if error.code == Some(1193) => Ok(()),
@@ -219,19 +221,20 @@ impl Work<'_> {
         }
     }
 
-    /// The words of the semi-sync plugins; `None`: there are none.
+    /// Returns the naming scheme of the semi-sync plugins, or `None` if no plugin is loaded.
     pub(super) fn words(&self) -> Option<SemiSyncWords> {
         self.ready.kept.words()
     }
 
-    /// Numbers in the column `id`.
+    /// Runs a query and returns the numbers in its `id` column.
     pub(super) async fn ids(&mut self, what: &'static str, text: &str) -> Result<Vec<u64>, Failed> {
         let rows = self.ask(what, text).await?;
         Ok(rows.iter().filter_map(|row| Named(row).number(&["id"])).collect())
     }
 }
 
-/// An answer of the server is a refusal; anything else leaves open what happened.
+/// Classifies a statement's error. A missed deadline is a failed precondition, and any other MySQL error is a refusal.
+/// Without a MySQL error, the outcome is unknown.
 pub(super) fn refused(what: &'static str, error: SessionError) -> Failed {
     if error.came_too_late() {
         return Failed::Precondition(format!("by its own clock it was too late to {what}"));

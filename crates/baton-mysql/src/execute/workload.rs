@@ -1,4 +1,5 @@
-//! Starts and stops the work that belongs on the primary alone: outside feeds and scheduled events.
+//! Starts and stops the work that must run only on the primary: scheduled events, and feeds (replication channels from
+//! a source outside the cluster).
 
 use std::{collections::BTreeSet, slice, time::Duration};
 
@@ -25,7 +26,7 @@ use baton_core::{
     snapshot::workload::feed,
 };
 
-/// Time that is kept for turning `super_read_only` on again.
+/// Part of the action's time budget that is reserved for turning `super_read_only` back on.
 const CLOSE_AGAIN: Duration = Duration::from_millis(500);
 /// Longest time that a fence or a switchover spends on events.
 const DEMOTE_EVENTS: Duration = Duration::from_millis(300);
@@ -41,7 +42,8 @@ impl Work<'_> {
         self.say("start the feed", &start).await
     }
 
-    /// The name of a prepared channel, unless it would import other data than the feed did.
+    /// Returns the name of an existing channel for the feed. Fails if that channel could import different data than the
+    /// original feed did.
     fn checked_feed(&self, source: &ServerAddr, prepared: &Channel) -> Result<String, Failed> {
         let model = self.inventory().feed(source);
 
@@ -165,8 +167,9 @@ impl Work<'_> {
         altered
     }
 
-    /// Disables the events of a primary that is being replaced, where only `read_only` would stand between them and the data. A
-    /// failure does not hold up the recovery: housekeeping tries again.
+    /// Disables the events of a primary that is being replaced, on versions without `super_read_only`. There,
+    /// `read_only` does not stop an event with a privileged definer. A failure does not block the recovery, because a
+    /// later reconcile pass tries again.
     pub(super) async fn demote_events(&mut self) {
         let survey = self.ready.kept.beside.survey.clone().filter(|_| self.scope.primary.as_ref() == Some(self.addr));
         let Some(survey) = survey.filter(|survey| survey.events.scheduler && !self.version().has_super_read_only())

@@ -1,4 +1,4 @@
-//! Replication channels as a look's rows show them.
+//! Parses the replication channels from the result of a probe.
 
 use mysql_async::Row;
 
@@ -14,7 +14,7 @@ use baton_core::{
 };
 
 impl Answer {
-    /// All of them; `None`: what the server says cannot be used.
+    /// Returns all channels, or `None` if a row cannot be parsed.
     pub(super) fn channels(&self, kept: &mut Kept) -> Option<Vec<Channel>> {
         let channel = |row| {
             let mut channel = self.channel(&Named(row), kept)?;
@@ -74,8 +74,11 @@ impl Answer {
         })
     }
 
-    /// How far MariaDB's appliers are: its binary log may end with what was written on the replica itself. Where that had
-    /// been the primary its receiver may begin behind its own transactions, which it did not receive.
+    /// Returns the applied position of a MariaDB replica, or `None` on MySQL.
+    ///
+    /// It uses `gtid_slave_pos`, because the binary log may end with transactions that were written on the replica
+    /// itself. The server's own GTIDs in the received position count as applied: the receiver of a former primary can
+    /// start after them without ever having received them.
     fn applied(&self, received: &str, kept: &mut Kept) -> Option<GtidSet> {
         let settings = self.rows(Part::Settings).first().map(Named);
         let settings = settings.filter(|_| self.version.flavor == Flavor::MariaDb)?;
@@ -85,9 +88,11 @@ impl Answer {
         Some(kept.sets.parse(applied)?.union(&kept.sets.parse(own)?))
     }
 
-    /// The transaction of which old versions received a part only, and which they name all the same: the
-    /// one that is left when the receiver is stopped and the one applier says that it has read everything.
-    /// What is executed was asked for after that.
+    /// Returns the GTID of a partially received transaction, which MySQL before 5.7.6 already lists in
+    /// `Retrieved_Gtid_Set`.
+    ///
+    /// It is the only unapplied GTID while the receiver is stopped and the single-threaded applier reports that it has
+    /// read the whole relay log. The comparison uses a `gtid_executed` that was read after the channel status.
     fn half_received(&self, row: &Named<'_>, channel: &Channel, kept: &mut Kept) -> Option<GtidSet> {
         let now = self.rows(Part::Executed).first().map(Named)?;
         let executed = kept.sets.parse(now.text(&["gtid_executed"])?)?;

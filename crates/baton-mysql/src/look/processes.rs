@@ -1,12 +1,14 @@
-//! The process list of servers without the threads table, read as it comes: asking for a part of it makes the server
-//! write a temporary table, and a disk that stalls must not hold up a look.
+//! Parses `SHOW PROCESSLIST`, for servers without `performance_schema.threads` and for killing clients.
+//!
+//! The list is filtered here and not in SQL. A filtered query makes the server write a temporary table, and a stalled
+//! disk must not block a probe.
 
 use mysql_async::Row;
 
 use super::super::rows::Named;
 use baton_core::observation::Lock;
 
-/// One connection.
+/// One row of the process list.
 #[derive(Debug)]
 pub(crate) struct Process {
     pub(crate) id: u64,
@@ -18,7 +20,8 @@ pub(crate) struct Process {
     info: String,
 }
 
-/// States of a statement in its commit; one that waits for an acknowledgement or a lock is in another.
+/// Thread states of a statement that is committing. A statement that waits for a semi-sync ACK or for a lock has
+/// another state.
 const IN_COMMIT: [&str; 4] = ["waiting for handler commit", "query end", "Commit", "Commit_implicit"];
 
 /// The lock that a thread in this state waits for.
@@ -31,12 +34,12 @@ pub(crate) fn waits_for(state: &str) -> Option<Lock> {
 }
 
 impl Process {
-    /// Whether it is a replication thread.
+    /// Returns whether this is a replication thread.
     pub(crate) fn is_system(&self) -> bool {
         self.user == "system user"
     }
 
-    /// The lock that it waits for.
+    /// Returns the lock that this thread waits for.
     pub(crate) fn waits_for(&self) -> Option<Lock> {
         waits_for(&self.state)
     }
@@ -56,24 +59,26 @@ impl Process {
         })
     }
 
-    /// A replica that reads the binary log.
+    /// Returns whether this is a binlog dump thread, which serves a replica or another binlog reader.
     pub(crate) fn dumps(&self) -> bool {
         self.command.starts_with("Binlog Dump")
     }
 
-    /// A statement with these words is under way, or ended with its client and still waits.
+    /// Returns whether the current statement contains `words`. The statement may still be waiting after its client has
+    /// disconnected.
     pub(crate) fn says(&self, words: &str) -> bool {
         self.info.contains(words)
     }
 
-    /// An ordinary client: no replication, no system thread, nobody of the account `own`.
+    /// Returns whether this is an ordinary client: not a replication or system thread, and not a session of the user
+    /// `own`.
     pub(crate) fn is_client(&self, own: &str) -> bool {
         let system = ["Daemon", "Connect", "Slave_IO", "Slave_SQL", "Slave_worker"];
         let nobody = ["system user", "event_scheduler", own];
         !self.dumps() && !system.contains(&self.command.as_str()) && !nobody.contains(&self.user.as_str())
     }
 
-    /// A statement of at least a second that is in its commit.
+    /// Returns whether the statement has run for at least a second and is committing.
     pub(crate) fn commits(&self) -> bool {
         let explicit = || {
             ["init", "starting"].contains(&self.state.as_str())

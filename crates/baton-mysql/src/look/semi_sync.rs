@@ -1,4 +1,4 @@
-//! Semi-synchronous replication as a server's variables, its status and its connections tell it.
+//! Derives a server's semi-sync state from its system variables, status variables and binlog dump threads.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ fn number<T: std::str::FromStr>(text: Option<String>) -> Option<T> {
     text?.parse().ok()
 }
 
-/// The names of the semi-sync variables once both plugins are there: until then one may still be loaded.
+/// Returns the names of the semi-sync variables if both plugins are loaded. Otherwise it returns none, so that probes
+/// keep searching by pattern and notice a plugin that is loaded later.
 pub(super) fn all_names(variables: &[(String, String)]) -> Vec<&str> {
     let has = |names: [&str; 2]| variables.iter().any(|(name, _)| names.contains(&name.as_str()));
     let both = has(["rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled"])
@@ -20,7 +21,7 @@ pub(super) fn all_names(variables: &[(String, String)]) -> Vec<&str> {
     variables.iter().filter(|_| both).map(|(name, _)| name.as_str()).collect()
 }
 
-/// The replicas behind `clients` connections that acknowledge, when each of them said who it is.
+/// Returns the UUIDs of the semi-sync replicas, or `None` unless all `clients` connections were listed with a UUID.
 fn acknowledging(kept: &Kept, clients: u32) -> Option<BTreeSet<String>> {
     let all = &kept.acknowledging;
     let complete =
@@ -50,7 +51,8 @@ pub(super) fn read(kept: &Kept) -> SemiSync {
             enabled: is_on(&enabled),
             active: on(status(source, "status")),
             clients,
-            // A connection that ended before they were listed is one that can acknowledge no more.
+            // Use the lower of the counts before and after the listing. A connection that closed in between can no
+            // longer send ACKs.
             replicas: acknowledging(kept, kept.clients_after.map_or(clients, |after| after.min(clients))),
             wait_count: counts.iter().find_map(|name| number(variable(source, name))).unwrap_or(1),
             after_sync: variable(source, "wait_point").is_some_and(|point| point.eq_ignore_ascii_case("AFTER_SYNC")),

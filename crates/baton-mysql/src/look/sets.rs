@@ -1,8 +1,9 @@
-//! GTID sets of the newest look by their texts: sets can be large, and most looks show the same again.
+//! Cache of parsed GTID sets, keyed by their text. A set can be large, and most probes return the same sets as the
+//! previous one.
 
 use baton_core::gtid::GtidSet;
 
-/// Sets that were read in this look and in the one before.
+/// The sets parsed in the current and the previous probe.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sets {
     now: Vec<(String, GtidSet)>,
@@ -10,12 +11,12 @@ pub(super) struct Sets {
 }
 
 impl Sets {
-    /// A new look begins.
+    /// Starts a new probe, and drops the sets that the last one did not use.
     pub(super) fn turn(&mut self) {
         self.before = std::mem::take(&mut self.now);
     }
 
-    /// Reads a set; `None`: the text is none.
+    /// Parses a GTID set, or takes it from the cache. Returns `None` if the text is invalid.
     pub(super) fn parse(&mut self, text: String) -> Option<GtidSet> {
         let known = self.now.iter().chain(&self.before).find(|(known, _)| *known == text);
         let set = match known {

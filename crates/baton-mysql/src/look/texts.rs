@@ -1,22 +1,22 @@
-//! The texts of looks on one connection, made once: few kinds of looks follow each other many times.
+//! Per-connection cache of the SQL of probes. A connection repeats the same few kinds of probe many times.
 
 use std::sync::Arc;
 
 use super::super::dialect::look::{Ask, LookText, look};
 
-/// What a text depends on besides the server: the parts left out only become more, and the names of semi-sync
-/// variables are all known or none.
+/// Cache key: the probe's flags, its sleep time and the number of denied parts. A count is enough because denied parts
+/// are only ever added. A flag is enough for the semi-sync variable names because either all or none are known.
 type Kind = ([bool; 5], Option<u64>, usize);
 
-/// Kinds that are kept; the oldest goes.
+/// Maximum number of cache entries. The oldest is evicted first.
 const KINDS_MAX: usize = 8;
 
-/// Texts that were asked for on this connection.
+/// The SQL of the probes that were sent on this connection.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Texts(Vec<(Kind, Arc<LookText>)>);
 
 impl Texts {
-    /// The text for `ask`; of one server only.
+    /// Returns the SQL for `ask`. The key omits the server version, so a cache must be used for one server only.
     pub(super) fn get(&mut self, ask: Ask<'_>) -> Arc<LookText> {
         let parts = [ask.slow, ask.replica_hosts, ask.commits, ask.holders, !ask.semi_sync.is_empty()];
         let kind = (parts, ask.pause_ms, ask.denied.len());

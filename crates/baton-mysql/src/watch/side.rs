@@ -1,5 +1,7 @@
-//! What goes on beside a standing watch, on connections of its own, because it may be slow: a new
-//! connection now and then, which notices a server that serves only old ones, and the user's queries.
+//! Background checks of a server that can be slow, and therefore run on connections separate from the probes.
+//!
+//! The task runs the user-defined queries. It also opens a new connection periodically, to detect a server that serves
+//! only its existing connections.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -34,20 +36,20 @@ const QUERIES_EVERY: Duration = Duration::from_secs(5);
 const QUERY_MS: u64 = 500;
 /// A query that timed out or returned an oversized row is not repeated for this long.
 const QUERY_BACKOFF: Duration = Duration::from_secs(60);
-/// A new connection is tried this often.
+/// Interval between test connections.
 const FRESH_EVERY: Duration = Duration::from_secs(10);
-/// The same after one was not taken.
+/// Interval between test connections after one has failed.
 const FRESH_RETRY: Duration = Duration::from_secs(1);
-/// New connections that must have failed in a row before it counts: one may be bad luck.
+/// Number of consecutive failed test connections before the failure is reported. A single one may be transient.
 const REFUSALS_MIN: u32 = 2;
 
-/// The task beside one watch.
+/// Task that runs the background checks of one server.
 #[derive(Clone)]
 pub(super) struct Side {
     pub(super) addr: ServerAddr,
     pub(super) options: watch::Receiver<Arc<Options>>,
     pub(super) pace: watch::Receiver<Pace>,
-    /// The standing connection works.
+    /// Whether the watch's probe connection is working.
     pub(super) connected: watch::Receiver<bool>,
     pub(super) known: Arc<Known>,
     pub(super) beside: watch::Sender<Beside>,
@@ -55,7 +57,7 @@ pub(super) struct Side {
     pub(super) now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
 
-/// The session for queries, and the queries in backoff with its end and its cause.
+/// The session for user-defined queries, and the end time and cause of each query's backoff.
 #[derive(Default)]
 struct Asking {
     session: Option<Session>,
@@ -63,8 +65,9 @@ struct Asking {
 }
 
 impl Side {
-    /// Runs until it is aborted with its watch. Rests while the watch fails or is in a hurry; but what queries tell decides
-    /// who may be promoted, so that the first time they are asked at once.
+    /// Runs until it is aborted with its watch. It pauses while probes fail or urgent probing is on. The first round
+    /// starts as soon as the watch connects, even during urgent probing, because query results decide which servers may
+    /// be promoted.
     pub(super) async fn run(mut self) {
         let (mut fresh_at, mut refusals) = (None::<Instant>, 0_u32);
         let (mut begun, mut asked_at) = (false, None::<Instant>);
@@ -97,7 +100,8 @@ impl Side {
         }
     }
 
-    /// Makes a new connection; `refusals` is how many were not taken in a row, and so is the answer.
+    /// Opens a test connection, runs the periodic check on it, and passes it to the action executor. Takes and returns
+    /// the number of consecutive failed attempts.
     async fn try_fresh(&self, options: &Options, refusals: u32) -> u32 {
         let (mut session, kept) = match self.new_session(options).await {
             Ok(made) => made,
@@ -105,7 +109,7 @@ impl Side {
                 let refusals = refusals.saturating_add(1);
                 if refusals >= REFUSALS_MIN {
                     let failure = error.failure((self.now)());
-                    // Whether a disk is still full cannot be asked.
+                    // Without a connection, it is unknown whether the disk is still full, so clear that finding.
                     self.learn(|beside| (beside.refuses_new, beside.checkup.full) = (Some(failure), false));
                 }
                 return refusals;
@@ -123,7 +127,7 @@ impl Side {
         }
         let silent = |error: SessionError| error.kind == FailureKind::Silent;
         let left = match &self.servers {
-            // An answer may still come, and whoever uses the session next would take it for theirs.
+            // Drop a session that timed out. Its next user would mistake the late response for its own.
             _ if found.is_err_and(silent) || rehearse(&mut session).await.is_err_and(silent) => None,
             Some(servers) => servers.adopt(&self.addr, session, kept),
             None => Some(session),
@@ -134,7 +138,7 @@ impl Side {
         refusals
     }
 
-    /// A new connection counts when it answers a look.
+    /// Connects and takes a full probe. A test connection only counts as successful if the probe succeeds.
     async fn new_session(&self, options: &Options) -> Result<(Session, Kept), SessionError> {
         let mut session = Session::connect(&self.addr, options, &self.known, "baton/act", options.connect_ms).await?;
         let mut kept = Kept::default();
@@ -166,7 +170,8 @@ impl Side {
             errors.remove(name);
             match self.value(options, asking, name, query.as_deref()).await {
                 Ok(value) => {
-                    // An unusable value is kept, so that a misspelt promotion rule does not exclude the server as a failed query would.
+                    // An invalid value is kept, so that a misspelled promotion rule does not exclude the server as a
+                    // failed query would.
                     *fact = value.map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty());
                     errors
                         .extend(fact.as_ref().and_then(|text| unusable(name, text)).map(|why| (name.to_owned(), why)));
@@ -178,7 +183,7 @@ impl Side {
         if self.pace.borrow().lag {
             let lag = self.value(options, asking, Facts::LAG, queries.lag.as_deref()).await.and_then(|text| {
                 let number = text.and_then(|text| trim(&text).parse::<f64>().ok()).filter(|number| number.is_finite());
-                // The primary need not have a lag.
+                // The lag query may return no value on the primary.
                 let expected = queries.lag.is_some() && !self.pace.borrow().held;
                 if expected && number.is_none() { Err("it returned no number".to_owned()) } else { Ok(number) }
             });
@@ -189,7 +194,8 @@ impl Side {
         self.learn(|beside| beside.facts = facts);
     }
 
-    /// What was found out is part of every look from now on, of those that actions end with too.
+    /// Updates the results of the background checks. All later probes include them, including the probes that end
+    /// actions.
     pub(super) fn learn(&self, change: impl FnOnce(&mut Beside)) {
         self.beside.send_modify(change);
         if let Some(servers) = &self.servers {
@@ -231,7 +237,7 @@ impl Side {
         }
     }
 
-    /// Ends a query that goes on without us: the server would run it to its end.
+    /// Kills the connection of an abandoned query, which the server would otherwise run to completion.
     async fn end(&self, options: &Options, id: u64) {
         let ended: Result<(), SessionError> = async {
             let mut session =
@@ -247,7 +253,8 @@ impl Side {
     }
 }
 
-/// Asks what a failover will ask: the first time, a server takes up to ten times as long, and then clients wait for it.
+/// Warms up the session by running the queries of a promotion. Their first execution takes up to ten times as long, and
+/// during a failover clients would wait for it.
 async fn rehearse(session: &mut Session) -> Result<(), SessionError> {
     if !session.version.has_replication_tables() {
         return Ok(());

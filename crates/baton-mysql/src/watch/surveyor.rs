@@ -1,7 +1,9 @@
-//! The task that surveys one server, tries the replication accounts on it, and holds its owner lock.
+//! The task that reads one server's configuration (the survey), tests the replication accounts on it, and holds its
+//! owner lock.
 //!
-//! The owner lock keeps two `MysqlCluster`s, even of separate installations, from failing the same servers over. It lives as long
-//! as this task's session. Every operator replica of the owner may hold it, and takes it when another one goes away.
+//! The owner lock keeps two `MysqlCluster`s, even in separate installations, from failing over the same servers. It is
+//! held as long as this task's session lasts. Any replica of the owning operator may hold it, and takes it over when
+//! another replica goes away.
 
 use std::{sync::Arc, time::Duration};
 
@@ -37,7 +39,8 @@ const SILENT_PAUSE: Duration = Duration::from_secs(10);
 const ACCEPTED_FOR: Duration = Duration::from_secs(10);
 /// First and longest time until a refused account is tried again. Failed logins fill the error log and can lock the account.
 const REFUSED_FOR: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(120));
-/// Time after which the two locks of an owner whose session is ending are both gone.
+/// Wait before the owner lock is checked again. A closing session releases its two locks one after the other, which can
+/// briefly appear as another owner.
 const LOCKS_END: Duration = Duration::from_millis(50);
 /// Budget of a statement on the owner lock, in milliseconds.
 const LOCK_MS: u64 = 1000;
@@ -46,7 +49,7 @@ const LOCK_MS: u64 = 1000;
 pub(super) struct Surveyor {
     side: Side,
     connection: Option<Connection>,
-    /// When each trial is repeated, and the pause before that.
+    /// Each account's last login test, the time of its next test, and its current backoff.
     retries: Vec<(Trial, Instant, Duration)>,
     next_survey: Instant,
     rounds: u64,
@@ -88,7 +91,7 @@ impl Surveyor {
         };
         let other_owner = self.keep_owner_lock(&mut connection).await?;
         self.side.learn(|beside| beside.other_owner = other_owner);
-        // During a failover the servers have enough to do.
+        // Skip the survey during a failover, to avoid extra load on the servers.
         let hurried = self.side.pace.borrow().hurry_ms.is_some() && self.rounds > 0;
         // The second survey follows at once, when the cluster's scope is known.
         let due = self.rounds < 2 || Instant::now() >= self.next_survey || !Arc::ptr_eq(&connection.options, &options);
@@ -128,7 +131,8 @@ impl Surveyor {
         Ok(Connection { session, options: Arc::clone(options), binlog_filters, holds_lock: false })
     }
 
-    /// Takes or releases the owner lock as the scope says. Returns the connection that holds it for another owner.
+    /// Takes or releases the owner lock, as the cluster's scope requires. Returns the ID of the connection that holds
+    /// it for another owner, if any.
     async fn keep_owner_lock(&self, connection: &mut Connection) -> Result<Option<u64>, SessionError> {
         let Connection { session, holds_lock, .. } = connection;
         let servers = self.side.servers.as_ref().filter(|_| session.version.has_several_locks());
@@ -153,7 +157,7 @@ impl Surveyor {
         Ok(holder.filter(|_| holder != ours))
     }
 
-    /// Tries the accounts, then makes all results part of the probes at once.
+    /// Tests the replication accounts, then publishes their results and the survey in one update.
     async fn publish(&mut self, session: &Session, options: &Options, survey: Survey) {
         let side = self.side.clone();
         if self.rounds > 0 {
@@ -214,7 +218,8 @@ impl Surveyor {
     }
 }
 
-/// Whether the session took the one connection beyond `max_connections`, which a fence or a person may need.
+/// Returns whether the session took the one reserved connection beyond `max_connections`, which fencing or an
+/// administrator may need.
 async fn is_over_limit(session: &mut Session) -> Result<bool, SessionError> {
     let rows = session.query("count the connections", texts::CONNECTIONS, 2, LOCK_MS).await?;
     let numbers: Vec<u64> = rows.iter().flatten().filter_map(|row| Named(row).number(&["Value"])).collect();

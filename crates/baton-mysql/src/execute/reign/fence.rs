@@ -1,4 +1,4 @@
-//! How a server is made to refuse writes: an old primary by force, a healthy one if nothing stands against it.
+//! Makes a primary stop accepting writes: by force in a failover (fencing), or gracefully in a switchover.
 
 use std::time::Duration;
 
@@ -18,25 +18,32 @@ use super::super::{
 };
 use baton_core::observation::FailureKind;
 
-/// A server that hung refuses its clients when it wakes up so much later, whoever leads by then.
+/// Time after the action's deadline during which `offline_mode = ON` still takes effect. A hung server that resumes
+/// within this time rejects its clients, even if the operator's leader has changed.
 const LATE_FENCE: Duration = Duration::from_secs(60);
-/// Longest wait for commits under way where offline mode is on already.
+/// Maximum time that setting `super_read_only` waits for in-flight commits when `offline_mode` is already on.
 const READ_ONLY_WAIT: Duration = Duration::from_millis(400);
-/// A server that has not refused writes by then waits for somebody.
+/// Time after which a pending `SET GLOBAL read_only` is checked for a lock wait.
 const HELD_UP: Duration = Duration::from_millis(50);
-/// What is kept of the time to switch semi-sync on again.
+/// Part of the action's time budget that is reserved for enabling semi-sync again.
 const UNDO: Duration = Duration::from_millis(100);
 
 impl Work<'_> {
-    /// `offline_mode` first, because it ends waiting commits without acknowledging them; then those that it spares; then
-    /// semi-sync off, which now releases nobody; then read only; then whoever has come back.
+    /// Fences the server. In any other order, a commit that no replica has could be confirmed to its client (M2, M3):
+    ///
+    /// 1. Turn `offline_mode` on. This disconnects clients whose commits wait for a semi-sync ACK, without confirming
+    ///    the commits.
+    /// 2. Kill the clients that `offline_mode` exempts.
+    /// 3. Disable semi-sync. This releases the waiting commits, whose clients are now gone.
+    /// 4. Make the server read-only.
+    /// 5. Kill the clients that have reconnected in the meantime.
     pub(in crate::execute) async fn fence(&mut self) -> Result<(), Failed> {
         match reign::offline(self.version(), true) {
-            // One that hangs does it when it wakes up, before clients are served.
+            // A hung server executes this statement when it resumes, before it serves clients.
             Some(text) => {
                 self.insist("offline mode", &text, LATE_FENCE).await?;
                 match self.end_clients().await {
-                    // While one that Baton may not end is there, the server must refuse writes all the same.
+                    // The server must become read-only even if Baton may not kill one of the clients.
                     Ok(_) | Err(Failed::Refused(..)) => {}
                     Err(error) => return Err(error),
                 }
@@ -56,16 +63,20 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Without `offline_mode` clients that are ended come back at once, so writes are refused first. While that waits
-    /// for commits under way nobody can begin to write: who is not in a list made then has nothing to commit. Those in
-    /// it are ended, and told nothing when semi-sync, for which their commits may wait, is switched off.
+    /// Blocks clients on a server without `offline_mode` (MySQL 5.6, MariaDB).
+    ///
+    /// Killed clients reconnect immediately there, so `read_only` is set first, in a second session. While that
+    /// statement waits for in-flight commits, no new write can start. A process list taken during the wait therefore
+    /// includes every client with a pending commit. Those clients are killed before semi-sync is disabled, so that
+    /// their commits are not confirmed.
     async fn shut_out(&mut self) -> Result<(), Failed> {
-        // A full server has room then.
+        // Free connection slots for the second session, in case the server is at `max_connections`.
         self.end_clients().await?;
         let waits = self.look().await?.semi_sync.source.is_some_and(|source| source.enabled);
         let budget_ms = left_ms(self.until).min(self.options.connect_ms);
         let second = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", budget_ms);
-        // Who lets nobody else in is fenced as far as one session can: clients may come back before it refuses writes.
+        // Without a second session, fence as far as one session can. Clients may then reconnect before the server is
+        // read-only.
         let Ok(mut second) = Box::pin(second).await else { return Ok(()) };
         let (id, text) = (second.id(), reign::read_only(self.version()));
         let until = self.until.checked_sub(UNDO).unwrap_or(self.until);
@@ -84,14 +95,18 @@ impl Work<'_> {
         }
         let done = refuses.await;
         if waits && done.is_err() {
-            // It still lets nobody write. When it gives that up, commits have to wait for replicas again.
+            // The pending `read_only` statement still blocks new writes. Once the server abandons it, commits must wait
+            // for semi-sync ACKs again.
             self.switch_source(true).await?;
         }
         done.map_err(not_refused)
     }
 
-    /// Refuses writes. That waits for commits under way; when they hang, offline mode has to do: whose commit
-    /// hangs is gone by now and is told nothing, and nobody gets in. The server stops waiting with the session.
+    /// Makes the server read-only. The statement waits for in-flight commits.
+    ///
+    /// If those commits hang and the server has `offline_mode`, that is a sufficient fence: their clients are already
+    /// disconnected without a confirmation, and new clients are rejected. The session is then replaced, which cancels
+    /// the pending statement.
     async fn refuse_writes(&mut self) -> Result<(), Failed> {
         let version = self.version();
         let patience = if version.has_offline_mode() { READ_ONLY_WAIT } else { Duration::MAX };
@@ -110,10 +125,14 @@ impl Work<'_> {
         }
     }
 
-    /// Has a healthy primary refuse writes. While that waits for a statement everybody else waits too: one that has
-    /// been at it for a while is not waited for, and the server itself gives up after a second.
+    /// Makes a healthy primary read-only for a switchover.
+    ///
+    /// While `SET GLOBAL read_only` waits for a running statement, it blocks all other writes. The action therefore
+    /// fails without changing anything if a long-running statement would block it, and it limits the lock wait to one
+    /// second.
     pub(in crate::execute) async fn block_writes(&mut self) -> Result<(), Failed> {
-        // Complete, while clients still write: afterwards the shortest has to do.
+        // Take the full probe while clients can still write. Once they are blocked, there is only time for quick
+        // probes.
         self.look().await?;
         let holders = reign::holders(self.version(), self.ready.session.performance_schema);
         let rows = self.ask("look for long statements", holders).await?;
@@ -123,16 +142,17 @@ impl Work<'_> {
         self.demote_events().await;
         self.say("limit the wait", reign::LOCK_WAIT_SHORT).await?;
         let refuses = self.say("refuse writes", &reign::read_only(self.version())).await;
-        // One that is closed has no use for it.
+        // Ignore errors: a closed session does not need its timeout restored.
         drop(self.say("lift the limit", reign::LOCK_WAIT_USUAL).await);
         if let Err(Failed::Refused(_, error)) = &refuses
             && self.quick_look().await?.settings.closed()
         {
-            // `read_only` and `super_read_only` take their locks one after the other: it is not as it was.
+            // `read_only` and `super_read_only` take their locks one after the other, so the failed statement may have
+            // made the server partly read-only. Report an unknown outcome instead of a refusal.
             return Err(Failed::Session(error.clone()));
         }
         refuses?;
-        // The server is read-only by now, so a failure here must not look as if nothing had changed.
+        // The server is already read-only, so a failure here must not be reported as if nothing had changed.
         self.stop_feeds().await.map_err(|failed| match failed {
             Failed::Refused(_, error) => Failed::Session(error),
             Failed::Precondition(reason) => Failed::Session(SessionError::new(FailureKind::Silent, &reason)),
@@ -141,12 +161,12 @@ impl Work<'_> {
     }
 }
 
-/// The session that was to refuse writes is none that others need.
+/// Classifies an error of the second session, which set `read_only`. Losing that session does not affect the main one.
 fn not_refused(error: SessionError) -> Failed {
     if error.code.is_some() { refused("set read only", error) } else { Failed::Writer(error) }
 }
 
-/// Whether a list of connections shows that one waits for a lock.
+/// Returns whether a process list row shows connection `id` waiting for a lock.
 fn waits_for_lock(row: &Row, id: u64) -> bool {
     let row = Named(row);
     row.number(&["Id"]) == Some(id) && row.text(&["State"]).is_some_and(|state| state.starts_with("Waiting for"))
