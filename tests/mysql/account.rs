@@ -1,4 +1,5 @@
-//! With which account a former primary follows where the Secret has none: with the one that a replica shows.
+//! Tests that a former primary replicates with an account read from a replica when the Secret has no replication
+//! account.
 
 use baton::{
     core::{
@@ -46,12 +47,12 @@ on_series! {
     a_replica_shows_its_account: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
 }
 
-/// Whether the watch says that it has asked for an account in vain.
+/// Returns a predicate that matches probes whose `no_account` flag equals `wanted`.
 fn in_vain(wanted: bool) -> impl Fn(&Look) -> bool {
     move |look| look.as_ref().is_ok_and(|seen| seen.no_account == wanted)
 }
 
-/// With the documented rights, and not in the clear.
+/// Baton can read the account only with the documented privilege, and only over TLS.
 #[tokio::test]
 async fn a_former_primary_follows_with_the_account_of_its_replica() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();

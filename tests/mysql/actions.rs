@@ -1,4 +1,4 @@
-//! A whole promotion by hand, action by action, on each series.
+//! Tests the individual actions, and a complete promotion built from them, on each release series.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ async fn topology(series: Series, acks: Option<u32>) -> Topology {
     topology
 }
 
-/// A look shows who replicates from whom, and heartbeats that count.
+/// A probe shows the replication topology and an increasing heartbeat count.
 async fn looks(series: Series) {
     let topology = topology(series, None).await;
     let acts = Acts::new(options());
@@ -43,7 +43,7 @@ async fn looks(series: Series) {
     assert_eq!(seen.identity.version.series(), series.version().series());
     assert_eq!(
         seen.downstream.iter().filter(|replica| replica.host == "127.0.0.1" && replica.port.is_none()).count(),
-        // Two replicas of one host differ where a connection tells its UUID.
+        // Two replicas on the same host are distinguished only if the server shows the UUID of each connection.
         if series.version().has_replication_tables() { 2 } else { 1 },
     );
     assert!(!seen.executed.is_empty());
@@ -89,7 +89,7 @@ async fn promotes_under_semi_sync(series: Series) {
     promoted(series, true).await;
 }
 
-/// From a dead primary to a writable replica that the other one follows.
+/// Kills the primary, promotes one replica, and checks that the other one replicates from it.
 async fn promoted(series: Series, semi_sync: bool) {
     let mut topology = topology(series, semi_sync.then_some(1)).await;
     let acts = Acts::new(options());
@@ -131,13 +131,13 @@ on_series! {
     promotes_under_semi_sync: Mysql57 Mysql80 Mysql84 Mysql97;
 }
 
-/// M8: the server refuses to unfence after its own deadline, and without a claim.
+/// The server stays read-only after the promotion deadline (M8), and for an executor without the promotion lock.
 async fn unfences_only_in_time(series: Series) {
     let topology = topology(series, None).await;
     let acts = Acts::new(options());
     let addr = topology.servers[1].addr();
     acts.act(addr, Action::StopReceiver).await;
-    // Long enough for the claim itself on a busy machine.
+    // The validity must be long enough to take the lock on a busy machine.
     acts.act(addr, Action::Claim { epoch: Epoch(1), valid_ms: 2000 }).await;
     tokio::time::sleep(Duration::from_millis(2200)).await;
     let late = acts.try_act(addr, Action::Unfence).await;
@@ -152,12 +152,13 @@ on_series! {
     unfences_only_in_time: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// M3: a commit that waits for an ack is ended, not acknowledged, and the server takes no more writes.
+/// Fencing disconnects a client whose commit waits for a semi-sync ACK, without confirming the commit (M3). The server
+/// then accepts no writes.
 async fn a_fence_acknowledges_nothing(series: Series) {
     let topology = topology(series, Some(1)).await;
     let acts = Acts::new(options());
     let addrs = topology.addresses();
-    // Offline mode spares it.
+    // This account is exempt from `offline_mode`, so fencing has to kill its session.
     for text in ["CREATE USER 'above'@'%' IDENTIFIED BY 'above'", "GRANT ALL PRIVILEGES ON *.* TO 'above'@'%'"] {
         topology.servers[0].query(text).await.unwrap();
     }
@@ -204,7 +205,8 @@ async fn settings_that_hide_silence_are_replaced() {
     }
 }
 
-/// What a replica had received before it connected it never acknowledges; the next commit releases all before it.
+/// A replica never sends an ACK for a transaction that it received before its current connection. The ACK for the next
+/// commit releases all earlier commits.
 #[tokio::test]
 async fn commits_that_nobody_will_acknowledge_are_released_by_an_empty_one() {
     let topology = topology(Series::Mysql97, Some(1)).await;
@@ -217,7 +219,8 @@ async fn commits_that_nobody_will_acknowledge_are_released_by_an_empty_one() {
     let stuck =
         tokio::spawn(async move { client.query_drop("INSERT INTO app.writes (writer, sequence) VALUES (9, 1)").await });
     tokio::time::sleep(Duration::from_millis(500)).await;
-    // Nobody acknowledges that either, and once one waits there a second one would be in vain.
+    // Without a semi-sync replica, the empty commit blocks too. Once one is pending, the action succeeds without
+    // starting another.
     let mut tries = 0;
     while acts.try_act(&addrs[0], Action::EmptyCommit).await.is_err() {
         tries += 1;
@@ -231,7 +234,7 @@ async fn commits_that_nobody_will_acknowledge_are_released_by_an_empty_one() {
     tokio::time::timeout(Duration::from_secs(3), stuck).await.unwrap().unwrap().unwrap();
 }
 
-/// Who is refused by a full server may get in then.
+/// The action raises `max_connections`, so that a saturated server accepts clients again.
 #[tokio::test]
 async fn more_connections_are_allowed() {
     for series in [Series::Mysql97, Series::MariaDb1011] {
@@ -244,7 +247,8 @@ async fn more_connections_are_allowed() {
     }
 }
 
-/// Its position then says more than that of its primary, of which a row waits in the relay log.
+/// Local writes move a MariaDB replica's GTID position past the primary's. A transaction that is still in the relay log
+/// must nevertheless count as unapplied.
 #[tokio::test]
 async fn what_a_replica_of_mariadb_wrote_itself_does_not_pass_for_what_it_received() {
     let topology = topology(Series::MariaDb1011, None).await;
@@ -265,14 +269,14 @@ async fn what_a_replica_of_mariadb_wrote_itself_does_not_pass_for_what_it_receiv
     assert!(matches!(refused, Err(ActionError::Precondition { .. })), "{refused:?}");
 }
 
-/// MariaDB throws its relay logs away when a thread starts while both are stopped.
+/// MariaDB discards its relay logs when a replication thread starts while both are stopped.
 #[tokio::test]
 async fn no_thread_is_started_that_would_cost_what_is_not_applied() {
     let topology = topology(Series::MariaDb1011, None).await;
     let acts = Acts::new(options());
     let (primary, replica) = (&topology.servers[0], &topology.servers[1]);
     topology.caught_up(replica, primary).await.unwrap();
-    // The replica has the row already, so its applier stops at the primary's.
+    // Insert the row on the replica first, so that its applier fails with a duplicate key.
     let row = "INSERT INTO app.writes (writer, sequence) VALUES (7, 1)";
     let mut session = replica.connect(Account::Baton).await.unwrap();
     session.query_drop("SET SESSION sql_log_bin = OFF").await.unwrap();

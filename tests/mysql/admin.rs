@@ -1,4 +1,4 @@
-//! A server without a connection left, watched through its port for administrators.
+//! Tests that a server at `max_connections` is still probed through its admin port.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ async fn saturated(series: Series, options_of: impl Fn(u16) -> Vec<String>, gran
     let (seen, took, _) = watched.until(full).await;
     assert!(seen.is_ok(), "it is looked at all the same");
     assert!(took < Duration::from_secs(20), "{took:?}");
-    // The port is known only to who was let in before.
+    // A new watch cannot use the admin port, because only an earlier successful connection reveals it.
     let stranger = Watched::start(server.addr(), reach(), pace(100)).next().await;
     assert_eq!(stranger.unwrap_err().kind, FailureKind::Saturated);
 }

@@ -1,4 +1,4 @@
-//! What people ask of one server: that it goes on in a new binary log, lags behind on purpose, or forgets GTIDs.
+//! Tests of manual operations on one server: flushing binary logs, delaying replication and resetting GTIDs.
 
 use baton::{
     core::{
@@ -15,7 +15,7 @@ use baton::{
 
 use super::setup::{Acts, options};
 
-/// Name and number of the binary log that a server writes.
+/// Returns the base name and the number of the server's current binary log.
 async fn newest(server: &Server) -> (String, u32) {
     let rows = server.query("SHOW BINARY LOGS").await.unwrap();
     let log: String = rows.last().unwrap().get(0).unwrap();

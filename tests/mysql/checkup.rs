@@ -1,4 +1,4 @@
-//! What servers say about their next start, full disks, and who is in the way when writes are to end.
+//! Tests the detection of unsafe startup settings, full disks, and sessions that would block setting `read_only`.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ async fn session(server: &Server, name: &str) -> Session {
     Session::connect(server.addr(), &reach, &Known::default(), "baton/act", 5000).await.unwrap()
 }
 
-/// A table in memory is as full as one on a full disk: error 1114.
+/// A full `MEMORY` table stands in for a full disk, because both give error 1114.
 async fn settings_for_the_next_start_and_full_tables_are_told(series: Series) {
     let topology = Topology::start(&Options { boots_read_only: false, ..Options::new(series, 0) }).await.unwrap();
     let server = &topology.servers[0];
@@ -61,14 +61,16 @@ async fn settings_for_the_next_start_and_full_tables_are_told(series: Series) {
     assert!(found().await.full, "{series:?}");
 }
 
-/// It started read-only and was opened, which says nothing about its next start.
+/// The server started read-only and was made writable at runtime, so its current `super_read_only` does not show the
+/// startup value.
 async fn a_server_that_started_closed_is_not_accused(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     let found = checkup::make(&mut session(&topology.servers[0], "baton").await, 5000).await.unwrap();
     assert_eq!(found.open_at_start, ["skip_replica_start"], "{series:?}");
 }
 
-/// Whoever is in the way of a server that is to refuse writes, as one look by the account `name` tells.
+/// Probes as the account `name`, and returns the sessions that would block setting `read_only` or would lose a
+/// transaction.
 async fn holders(server: &Server, name: &str) -> Vec<Holder> {
     let now = clock();
     let glance = Glance { holders: true, budget_ms: 5000, ..Glance::default() };
@@ -98,7 +100,7 @@ async fn whoever_writes_or_locks_for_long_is_found(series: Series) {
     }
 }
 
-/// A batch that rests between two statements keeps nobody waiting, and cannot commit any more.
+/// A transaction that is idle between two statements does not block `read_only`, but it cannot commit afterward.
 async fn whoever_has_not_committed_for_long_is_found(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     let server = &topology.servers[0];

@@ -1,5 +1,5 @@
-//! A server is overwritten with the data of another one, on real servers: what must hold, what it is like afterwards,
-//! and that it becomes a replica then.
+//! Tests of rebuilding a server with `CLONE INSTANCE`: the preconditions, the state afterward, and rejoining as a
+//! replica.
 
 use std::{collections::BTreeMap, collections::BTreeSet, time::Duration};
 
@@ -26,10 +26,11 @@ use baton::{
 use super::setup::{Acts, account, clock, options};
 
 const BUDGET_MS: u64 = 60_000;
-/// Until when this process leads.
+/// End of this process's leadership, which never expires in these tests.
 const LEADS: Mono = Mono(u64::MAX);
 
-/// An old primary, fenced, with three rows of its own, which was killed; the new one, and a replica of that.
+/// Returns three servers: an old primary with three errant transactions that was killed and restarted read-only, the
+/// new primary, and a replica of the new primary.
 async fn left_behind(more: &[&str]) -> Topology {
     let mut topology = parted(more).await;
     topology.servers[0].crash().unwrap();
@@ -37,7 +38,8 @@ async fn left_behind(more: &[&str]) -> Topology {
     topology
 }
 
-/// The same before the old primary has gone.
+/// Returns an old primary with three errant transactions that is still running, the new primary, and a replica of the
+/// new primary.
 async fn parted(more: &[&str]) -> Topology {
     let more = more.iter().chain(&["--plugin-load-add=mysql_clone.so"]).map(|option| (*option).to_owned()).collect();
     let topology =
@@ -61,7 +63,7 @@ async fn parted(more: &[&str]) -> Topology {
     topology
 }
 
-/// It is asked to stop, and started again.
+/// Shuts the server down cleanly and starts it again.
 async fn stop(server: &mut Server) {
     server.terminate().unwrap();
     let ended = async {
@@ -73,7 +75,7 @@ async fn stop(server: &mut Server) {
     server.restart().await.unwrap();
 }
 
-/// Looks at all servers; the new primary is the second one and is looked at last.
+/// Probes all servers. The new primary (index 1) is probed last.
 async fn looks(topology: &Topology, as_account: &str) -> BTreeMap<ServerAddr, Result<Seen, String>> {
     let (now, options) = (clock(), with(as_account));
     let mut all = BTreeMap::new();
@@ -143,8 +145,8 @@ async fn course_of(topology: &Topology, plan: &Plan) -> Course {
     course(&seen, copying.as_ref(), (new.addr(), &primary), Some(&plan.extra))
 }
 
-/// MySQL answers commits that wait when it is asked to stop, whether anybody else has them or not. What becomes of the server
-/// after that does not matter.
+/// On a clean shutdown, MySQL confirms waiting commits even if no replica has them (M1), so the errant transactions
+/// must not be discarded. Only the end of the process that wrote them counts, not later restarts.
 #[tokio::test]
 async fn one_that_was_asked_to_stop_keeps_what_it_has_alone() {
     let mut topology = left_behind(&["--skip-replica-start=ON"]).await;
@@ -179,7 +181,7 @@ async fn an_old_primary_gets_the_data_of_a_replica_and_follows_the_primary() {
     assert_eq!(old.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2");
     assert_eq!(course_of(&topology, &plan).await, Course::Join);
 
-    // The channel is the donor's, and stopped.
+    // The clone has copied the donor's channel, which is stopped.
     let acts = Acts::new(options());
     let seen =
         acts.act(old.addr(), Action::Repoint { source: topology.servers[1].addr().clone(), semi_sync: None }).await;
@@ -190,7 +192,7 @@ async fn an_old_primary_gets_the_data_of_a_replica_and_follows_the_primary() {
     let running = acts.act(old.addr(), Action::Look).await;
     assert_eq!(running.channels[0].receiver, Receiver::Running);
     assert_eq!(course_of(&topology, &plan).await, Course::Joined);
-    // Whoever comes late with the same plan does nothing.
+    // A late executor with the same plan is refused and changes nothing.
     let late = cloner(old).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
     assert!(matches!(late, Err(CloneError::Refused(_))), "{late:?}");
     assert_eq!(old.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2,3");
@@ -199,7 +201,7 @@ async fn an_old_primary_gets_the_data_of_a_replica_and_follows_the_primary() {
 const UNTOUCHED: &str = "SELECT CONCAT_WS('-', @@super_read_only, @@offline_mode, (SELECT VARIABLE_SOURCE FROM \
                          performance_schema.variables_info WHERE VARIABLE_NAME = 'super_read_only'))";
 
-/// What the server itself asks before it discards anything.
+/// Covers each condition that the recipient itself checks before it discards any data.
 #[tokio::test]
 async fn nothing_is_discarded_when_the_server_is_not_as_it_was() {
     let topology = left_behind(&[]).await;
@@ -209,7 +211,7 @@ async fn nothing_is_discarded_when_the_server_is_not_as_it_was() {
         let result = cloner(old).await.overwrite(plan, &options(), until, BUDGET_MS).await;
         assert!(matches!(result, Err(CloneError::Refused(_))), "{what}: {result:?}");
         assert_eq!(old.value("SELECT COUNT(*) FROM app.t WHERE id >= 100").await.unwrap(), "3", "{what}");
-        // Neither closed to clients nor opened to administrators, not for a moment.
+        // `offline_mode` is still off, and `super_read_only` was never changed at runtime.
         assert_eq!(old.value(UNTOUCHED).await.unwrap(), "1-0-COMMAND_LINE", "{what}");
     };
     let history = "UPDATE performance_schema.setup_consumers SET ENABLED = 'YES' WHERE NAME LIKE 'events_statements_%'";
@@ -229,19 +231,19 @@ async fn nothing_is_discarded_when_the_server_is_not_as_it_was() {
     let fewer = plan.extra.subtract(&plan.extra);
     let allowed = plan.allowed.subtract(&plan.extra);
     refused(&Plan { extra: fewer, allowed, ..plan.clone() }, LEADS, "it has become more").await;
-    // The address leads to the new primary by now: that one is not closed.
+    // If the address now belongs to the new primary, that server stays writable.
     let new = &topology.servers[1];
     let result = cloner(new).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
     assert!(matches!(result, Err(CloneError::Refused(_))), "{result:?}");
     let open = "SELECT CONCAT_WS('-', @@read_only, @@super_read_only, @@offline_mode)";
     assert_eq!(new.value(open).await.unwrap(), "0-0-0");
-    // A replica has it: that one goes on.
+    // If the address now belongs to a replica, that server keeps replicating.
     let replica = &topology.servers[2];
     let result = cloner(replica).await.overwrite(&plan, &options(), LEADS, BUDGET_MS).await;
     assert!(matches!(result, Err(CloneError::Refused(_))), "{result:?}");
     let running = "SELECT SERVICE_STATE FROM performance_schema.replication_connection_status";
     assert_eq!(replica.value(running).await.unwrap(), "ON");
-    // A person has opened it meanwhile, and closed it again.
+    // A user has turned `super_read_only` off in the meantime. The clone is refused even after it is turned on again.
     old.query("SET GLOBAL super_read_only = OFF").await.unwrap();
     for closed in ["OFF", "ON"] {
         old.query(&format!("SET GLOBAL super_read_only = {closed}")).await.unwrap();
@@ -258,7 +260,7 @@ async fn nothing_is_discarded_when_the_server_is_not_as_it_was() {
     assert!(told.contains("IS_USED_LOCK") && !told.contains("IDENTIFIED BY 'baton'"), "{told}");
 }
 
-/// The documented account cannot; with what it is told to be given, it can.
+/// The documented failover account cannot clone. After the grants that the error messages name, it can.
 #[tokio::test]
 async fn rights_that_are_missing_are_told_exactly() {
     let mut topology = left_behind(&[]).await;
@@ -275,7 +277,7 @@ async fn rights_that_are_missing_are_told_exactly() {
     topology.servers[0].query(&on_old(&created)).await.unwrap();
     topology.servers[0].crash().unwrap();
     topology.servers[0].restart().await.unwrap();
-    // Without the right nothing is discarded, and the server is closed again and lets clients in.
+    // Without the privilege, no data is discarded, `super_read_only` is on again and `offline_mode` is off.
     let (whole, least) = (planned(&topology, "baton").await.unwrap(), with("least"));
     let recipient = Cloner::connect(topology.servers[0].addr(), &least, &clock()).await.unwrap();
     let result = recipient.overwrite(&whole, &least, LEADS, BUDGET_MS).await;
@@ -310,7 +312,7 @@ async fn rights_that_are_missing_are_told_exactly() {
     let ended = async || Ok(topology.servers[0].query("SELECT 1").await.is_err());
     eventually("mysqld goes down", Duration::from_secs(20), ended).await.unwrap();
     topology.servers[0].restart().await.unwrap();
-    // Without skip_replica_start it goes on as the donor did.
+    // Without `skip_replica_start`, the rebuilt server starts replicating with the donor's channel.
     let joined = async || Ok(course_of(&topology, &plan).await == Course::Joined);
     eventually("it replicates", Duration::from_secs(20), joined).await.unwrap();
 }

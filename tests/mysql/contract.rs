@@ -1,6 +1,8 @@
-//! The simulated server against real ones: the same scripts of actions, writes, crashes and freezes are
-//! played on both, and what is answered and seen is compared line by line. What the simulation proves rests
-//! on this (docs/safety.md, "How it is shown"; the rules M1-M10 are what was measured on 9.7.4).
+//! Contract tests that compare the simulated server with real ones. The same scripts of actions, writes, crashes and
+//! freezes run on both, and the results are compared line by line.
+//!
+//! The simulation's results are only valid if the two agree (see `docs/safety.md`). M1 to M10 are behaviors that were
+//! measured on MySQL 9.7.4 (`docs/mysql-behavior.md`).
 #![allow(
     missing_docs,
     unreachable_pub,

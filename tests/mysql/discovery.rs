@@ -63,7 +63,8 @@ async fn discovered_beside_readers(series: Series, more: &[&str]) -> Vec<ServerA
     let file: String = logs.last().unwrap().get(0).unwrap();
     let request = BinlogStreamRequest::new(101).with_filename(file.as_bytes());
     let _stream = reader.get_binlog_stream(request).await.unwrap();
-    // mysqlbinlog does not register. That of the newest MySQL cannot log in to the old series.
+    // `mysqlbinlog` does not register as a replica. It runs only against MariaDB, because the newest MySQL's
+    // `mysqlbinlog` cannot log in to old MySQL versions.
     let folder = Folder::new().unwrap();
     let mysqlbinlog = (series == Series::MariaDb1011).then(|| {
         let args = format!(
@@ -83,7 +84,8 @@ async fn a_binlog_reader_is_not_probed(series: Series) {
     assert_eq!(discovered_beside_readers(series, &["--report-host=", "--report-port=0"]).await, []);
 }
 
-/// The reader cannot be told from a replica there, and `SHOW SLAVE HOSTS` would end the probe's connection.
+/// Without `performance_schema`, a binlog reader cannot be distinguished from a replica, and `SHOW SLAVE HOSTS` would
+/// break the probe's connection.
 async fn a_binlog_reader_does_not_break_probes_without_performance_schema(series: Series) {
     assert_eq!(discovered_beside_readers(series, &["--performance-schema=OFF"]).await.len(), 1);
 }

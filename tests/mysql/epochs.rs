@@ -1,4 +1,4 @@
-//! The table of epochs is created and read soon after a first attempt has failed.
+//! Tests that creating and reading the epoch table are retried soon after a failed attempt.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Transactions that only one server has, on real servers of each series: found, told apart, saved as a binary log
-//! that the series' own reader understands, and replayed from it.
+//! Tests the export of errant transactions from real servers. The transactions are detected, saved as a binary log,
+//! read with the server version's own `mysqlbinlog`, and replayed.
 
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
@@ -32,7 +32,8 @@ async fn look(server: &Server, now: &Arc<dyn Fn() -> Mono + Send + Sync>) -> Box
     take(&mut session, &mut Kept::default(), glance, move || now()).await.unwrap()
 }
 
-/// What `seen` has and `primary` has not, by looks in the right order.
+/// Returns the transactions that `seen` has and `primary` lacks. The primary is probed last, as the comparison
+/// requires.
 async fn alone(seen: &Server, primary: &Server) -> GtidSet {
     let now = clock();
     let mut looks = Vec::new();
@@ -64,26 +65,27 @@ fn read(series: Series, file: &Path, more: &[&str]) -> String {
     run(&series.binlog_reader().unwrap().to_string_lossy(), &args).unwrap()
 }
 
-/// Runs what the reader of binary logs makes of a file.
+/// Executes the output of `mysqlbinlog` on a server.
 async fn replay(text: &str, server: &Server) {
     let mut conn = server.connect(Account::Baton).await.unwrap();
     for statement in text.split("/*!*/;") {
         let lines = statement.lines().filter(|line| !line.starts_with('#') && !line.starts_with("DELIMITER"));
         let statement = lines.collect::<Vec<_>>().join("\n");
-        // A command of the client: which characters follow.
+        // Skip the character set command `\C`, which only the `mysql` client understands.
         if !statement.trim().is_empty() && !statement.contains("/*!\\C ") {
             conn.query_drop(&statement).await.unwrap_or_else(|error| panic!("{error}: {statement}"));
         }
     }
 }
 
-/// Ids of `app.t` from `from` on.
+/// Returns the IDs in `app.t` that are at least `from`.
 async fn ids(server: &Server, from: u32) -> BTreeSet<u32> {
     let rows = server.query(&format!("SELECT id FROM app.t WHERE id >= {from}")).await.unwrap();
     rows.into_iter().map(mysql_async::from_row::<u32>).collect()
 }
 
-/// An old primary and its replica go apart: each writes what the other never gets.
+/// Lets an old primary and its former replica diverge, then exports the old primary's errant transactions and replays
+/// them.
 async fn saved(series: Series, more: &[&str]) {
     let more = more.iter().map(|option| (*option).to_owned()).collect();
     let topology = Topology::start(&Options { durable: false, more, ..Options::new(series, 1) }).await.unwrap();
@@ -101,7 +103,7 @@ async fn saved(series: Series, more: &[&str]) {
     for id in 100..100 + rows {
         let text = if id == 110 { large.as_str() } else { "alone" };
         old.query(&format!("INSERT INTO app.t VALUES ({id}, '{text}')")).await.unwrap();
-        // Over several files.
+        // Spread the transactions over several binary logs.
         if id % 10 == 5 {
             old.query("FLUSH BINARY LOGS").await.unwrap();
         }
@@ -129,7 +131,7 @@ async fn saved(series: Series, more: &[&str]) {
     };
     assert_eq!(gtids.len() as u64, found.count(), "{gtids:?}");
 
-    // Again: nothing is read or written, and what was damaged is made anew.
+    // A second export reuses the existing files. A damaged file is recreated.
     let entries = || std::fs::read_dir(folder.path()).unwrap().count();
     assert_eq!((save(&wanted).await.unwrap(), entries()), (manifest.clone(), 2));
     std::fs::write(&file, b"damaged").unwrap();
@@ -138,11 +140,11 @@ async fn saved(series: Series, more: &[&str]) {
         serde_json::from_slice(&std::fs::read(folder.path().join("shop-db-1.json")).unwrap()).unwrap();
     assert_eq!((stored, entries()), (manifest, 2));
 
-    // The server that lacks them gets them back.
+    // Replay the export on the server that lacks the transactions.
     let skip: &[&str] = if series == Series::MariaDb1011 { &[] } else { &["--skip-gtids"] };
     let text = read(series, &file, skip);
     if series == Series::MariaDb1011 {
-        // Numbers of a history that it does not share.
+        // The exported sequence numbers come from a history that this server does not share.
         new.query("SET GLOBAL gtid_strict_mode = OFF").await.unwrap();
     }
     replay(&text, new).await;
@@ -153,11 +155,11 @@ async fn saved(series: Series, more: &[&str]) {
     purged_is_not_saved(old, &found).await;
 }
 
-/// What is purged cannot be saved, and nothing is left that could be taken for it.
+/// Exporting purged transactions fails, and leaves no file that could be mistaken for a complete export.
 async fn purged_is_not_saved(old: &Server, found: &GtidSet) {
     let last = old.query("SHOW BINARY LOGS").await.unwrap();
     let last: String = last.last().unwrap().get(0).unwrap();
-    // Not while somebody reads them, as the reader before may for a moment yet.
+    // Retry, because a log is not purged while it is being read, and the previous export's connection may linger.
     let purged = async || {
         old.query(&format!("PURGE BINARY LOGS TO '{last}'")).await?;
         Ok(old.query("SHOW BINARY LOGS").await?.len() == 1)
@@ -193,7 +195,7 @@ async fn what_an_old_primary_of_mariadb_has_alone_is_saved() {
     saved(Series::MariaDb1011, &[]).await;
 }
 
-/// Transactions of others between those that are wanted, and tags in their names.
+/// The errant transactions are interleaved with replicated ones, and some have tagged GTIDs.
 #[tokio::test]
 async fn errant_transactions_of_a_replica_are_picked_out() {
     let topology = Topology::start(&Options { durable: false, ..Options::new(Series::Mysql97, 1) }).await.unwrap();
@@ -227,7 +229,8 @@ async fn errant_transactions_of_a_replica_are_picked_out() {
     assert!((100..105).all(|id| text.contains(&format!("###   @1={id}\n"))), "{text}");
 }
 
-/// Whoever else reads binary logs may be a replica that Baton does not know.
+/// Baton's export connection is ignored. Any other binlog reader is reported, because it could be a replica that Baton
+/// does not know.
 #[tokio::test]
 async fn what_reads_binary_logs_for_baton_is_no_replica() {
     let topology = Topology::start(&Options { durable: false, ..Options::new(Series::Mysql97, 0) }).await.unwrap();

@@ -1,5 +1,5 @@
-//! What only one server has goes to object storage: the Job's own environment, the program as a process, a real
-//! server and a real storage.
+//! Tests the export of errant transactions to object storage. The `baton` binary runs as a process with the export
+//! Job's environment, against a real MySQL server and a real S3 service.
 
 use std::{collections::BTreeMap, path::Path, process::Stdio, time::Duration};
 
@@ -35,7 +35,7 @@ use tokio::{
 
 const BUCKET: &str = "saved";
 const PREFIX: &str = "env=test/mysql";
-/// More than one piece of an upload.
+/// Number of 1 MB rows, enough for an upload with several parts.
 const ROWS: usize = 20;
 
 struct Job {
@@ -45,7 +45,7 @@ struct Job {
 }
 
 impl Job {
-    /// As the operator makes it, with what a kubelet would put in.
+    /// Builds the Job's command as the operator does, and resolves its Secret references as the kubelet would.
     fn new(one: &Quarantined, storage: &Storage) -> Self {
         let endpoint = format!("https://127.0.0.1:{}", storage.port());
         let s3 = json!({ "bucket": BUCKET, "prefix": PREFIX, "endpoint": endpoint, "secretName": "storage" });
@@ -60,7 +60,7 @@ impl Job {
             (("server", "username"), "baton"),
             (("server", "password"), "baton"),
             (("storage", "access-key-id"), KEY_ID),
-            // As `kubectl create secret --from-file` often has it.
+            // A Secret created with `kubectl create secret --from-file` often has a trailing newline.
             (("storage", "secret-access-key"), concat!("storage-key", "\n")),
             (("storage", "ca.crt"), &certificate),
         ]);
@@ -88,7 +88,7 @@ impl Job {
         command
     }
 
-    /// Runs it in an empty folder, as each pod has one, and gives what it said.
+    /// Runs the Job in an empty folder, as a new pod would, and returns its output.
     async fn run(&self) -> Result<String, String> {
         let folder = Folder::new().unwrap();
         let output = timeout(Duration::from_secs(120), self.command(folder.path()).output()).await.unwrap().unwrap();
@@ -98,7 +98,8 @@ impl Job {
     }
 }
 
-/// Another port that leads to the storage until so many bytes were sent: then the way is stuck, and says so.
+/// Starts a proxy to the storage that stalls after forwarding `bytes` bytes. Returns its port, and a flag that is set
+/// when it stalls.
 async fn narrow(storage: &Storage, bytes: usize) -> (u16, watch::Receiver<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (port, storage) = (listener.local_addr().unwrap().port(), storage.port());
@@ -149,7 +150,7 @@ async fn what_an_old_primary_has_alone_is_saved_to_object_storage() {
     };
     let job = Job::new(&one, &storage);
 
-    // What a person has to put right is said, before the server is asked for anything.
+    // Storage misconfigurations are reported before the Job connects to MySQL.
     for (name, value, words) in [
         ("BATON_S3_SECRET_ACCESS_KEY", "wrong", "SignatureDoesNotMatch: "),
         ("BATON_S3_ACCESS_KEY_ID", "nobody", "XAdminUserNotFound: "),
@@ -160,7 +161,7 @@ async fn what_an_old_primary_has_alone_is_saved_to_object_storage() {
     }
     let bucket = storage.bucket(BUCKET).unwrap();
 
-    // It dies in the middle of the upload: nothing is there that could be taken for the whole.
+    // Killing the Job during the upload leaves no object that could be mistaken for a complete export.
     let (port, mut stuck) = narrow(&storage, 18_000_000).await;
     let folder = Folder::new().unwrap();
     let narrow = job.with("BATON_S3_ENDPOINT", &format!("https://127.0.0.1:{port}"));
@@ -181,7 +182,8 @@ async fn what_an_old_primary_has_alone_is_saved_to_object_storage() {
     let text = run(&reader.to_string_lossy(), &args).unwrap();
     assert_eq!(text.matches("### INSERT INTO `app`.`t`").count(), ROWS);
 
-    // What was damaged is noticed and made anew; what is whole needs no server any more.
+    // A damaged object is detected and uploaded again. If the export is complete, the Job succeeds without the MySQL
+    // server.
     let whole = std::fs::read(&file).unwrap();
     std::fs::write(&file, [&whole[..whole.len() - 1], b"?"].concat()).unwrap();
     job.run().await.unwrap();

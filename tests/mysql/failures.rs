@@ -1,4 +1,4 @@
-//! Every way a look fails has its kind, within its deadline.
+//! Tests that each kind of probe failure is classified correctly and reported within its deadline.
 
 use std::{sync::Arc, time::Duration};
 
@@ -78,7 +78,7 @@ async fn the_password_before_the_last_change_is_tried_once_more() {
     Acts::new(changed).act(topology.servers[0].addr(), Action::Look).await;
 }
 
-/// The next look that satisfies `wanted`, with the time it took to come.
+/// Waits for the next probe result that satisfies `wanted`, and returns how long that took.
 async fn wait_for(looks: &mut mpsc::Receiver<(ServerAddr, Look)>, wanted: impl Fn(&Look) -> bool) -> Duration {
     let started = Instant::now();
     loop {

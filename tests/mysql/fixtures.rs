@@ -1,4 +1,4 @@
-//! The fixtures themselves, on real servers: what other tests and the benchmarks build upon.
+//! Tests of the real-server fixtures on which other tests and the benchmarks depend.
 
 use std::time::{Duration, Instant};
 
@@ -25,7 +25,7 @@ async fn rows_reach_all_replicas(series: Series) {
     let writers = Writers::start(config.clone()).await.unwrap();
     assert!(writers.acknowledged(300, 20 * SECOND).await, "{:?}", writers.history().counts());
     let history = writers.stop().await;
-    // A busy machine may send writers round, but only the primary acknowledges.
+    // On a busy machine the writers may try other servers, but only the primary confirms commits.
     let took: Vec<_> = history.reigns().iter().map(|reign| &history.servers[usize::from(reign.server)]).collect();
     assert_eq!(took, [&topology.servers[0].addr().to_string()]);
     for server in &topology.servers {
@@ -43,7 +43,7 @@ on_series! {
     rows_reach_all_replicas: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
 }
 
-/// How a connect with login ends within half a second.
+/// Tries to connect and log in, with half a second for each step, and returns the outcome.
 async fn reached(server: &Server) -> &'static str {
     let addr = server.addr();
     let half = Duration::from_millis(500);
@@ -96,7 +96,7 @@ async fn a_cut_link_is_silent_in_the_cut_direction() {
     eventually("the port is closed", 5 * SECOND, async || Ok(reached(replica).await == "refused")).await.unwrap();
 }
 
-/// Makes the most advanced replica the primary: the few lines that need no thought when nothing else fails.
+/// Promotes the most advanced replica by hand. This minimal procedure assumes that nothing else fails.
 async fn promote(topology: &Topology, options: &Options) {
     let replicas = &topology.servers[1..];
     let mut counts = Vec::new();
@@ -133,7 +133,7 @@ async fn writers_survive(fault: Fault, options: &Options) {
     assert_eq!(report.changes, 1, "{report:?}");
     assert!(report.gap.gap_ms > 5.0 && report.gap.gap_ms < struck.elapsed().as_secs_f64() * 1000.0, "{report:?}");
     assert!(report.verdict.acknowledged > 200 && report.verdict.unexpected.is_empty(), "{report:?}");
-    // Asynchronous replicas may miss what was acknowledged last.
+    // Asynchronous replication may lose the last confirmed writes.
     assert!(options.semi_sync_acks.is_none() || report.verdict.lost.is_empty(), "{report:?}");
 }
 
@@ -158,7 +158,7 @@ async fn writers_move_away_from_a_mysql_97_that_was_cut_off() {
     writers_survive(Fault::Cut, &options).await;
 }
 
-/// Runs `baton-writers` with `args`; whether it succeeded, and what it printed.
+/// Runs `baton-writers` with `args`. Returns whether it succeeded, and its JSON output.
 fn writers_program(args: &[&str]) -> (bool, serde_json::Value) {
     let output = std::process::Command::new(env!("CARGO_BIN_EXE_baton-writers")).args(args).output().unwrap();
     (output.status.success(), serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}")))
@@ -181,7 +181,7 @@ async fn the_writers_program_finds_a_lost_row() {
     assert_eq!(verdict["lost"], serde_json::json!([{"writer": 3, "seq": 2}]));
 }
 
-/// Sends one request and gives status line and body.
+/// Sends one HTTP request, and returns the status line and the body.
 async fn http(port: u16, method: &str, path: &str, body: &str) -> (String, String) {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();

@@ -1,4 +1,5 @@
-//! The account that docs/mysql.md asks for can do everything that a failover does, and no more is asked for.
+//! Tests that the account documented in `docs/mysql.md` can perform every step of a failover, and that Baton reports no
+//! missing privilege for it.
 
 use baton::{
     core::{
@@ -23,7 +24,7 @@ use std::time::Duration;
 
 use super::setup::{Acts, account, options};
 
-/// The statements that the documentation gives for a series.
+/// Returns the documented statements that create the account on a release series.
 pub(super) fn statements(series: Series) -> Vec<String> {
     let version = series.version();
     let mark = match version.flavor {
@@ -34,7 +35,7 @@ pub(super) fn statements(series: Series) -> Vec<String> {
     block(mark)
 }
 
-/// The statements of the block that begins with `mark`.
+/// Returns the statements of the SQL block in `docs/mysql.md` that starts with `mark`.
 pub(super) fn block(mark: &str) -> Vec<String> {
     let page = include_str!("../../docs/mysql.md");
     let block = page.split("```sql\n").find(|block| block.starts_with(mark)).expect("a block for the series");
@@ -44,7 +45,7 @@ pub(super) fn block(mark: &str) -> Vec<String> {
     statements.filter(|statement| !statement.is_empty()).map(|text| text.replace("change-me", "least")).collect()
 }
 
-/// Everything that a failover from the first server to the second does, with the least account.
+/// Runs all actions of a failover from the first server to the second, with only the documented privileges.
 async fn the_documented_account_fails_over(series: Series) {
     let semi_sync_acks = series.version().has_semi_sync_count().then_some(1);
     let topology = Topology::start(&Options { semi_sync_acks, ..Options::new(series, 2) }).await.unwrap();

@@ -1,4 +1,4 @@
-//! Something is said to a server that hangs, and reaches it when it is back.
+//! Helper that sends a statement to a frozen server, which receives it when it resumes.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::setup::options;
 
-/// The time that it has.
+/// Time budget of the statement.
 pub(crate) const BUDGET: Duration = Duration::from_millis(1500);
 
 /// Whether every thread has stopped. On a busy machine a thread can still answer after `SIGSTOP` was sent.
@@ -20,7 +20,8 @@ fn has_stopped(pid: u32) -> bool {
     threads.all(|thread| std::fs::read_to_string(thread.path().join("status")).is_ok_and(|it| it.contains("State:\tT")))
 }
 
-/// Says something to a server that hangs for `asleep`: whether the server did it, and why who said it gave up.
+/// Sends `SET GLOBAL read_only = 1` to a server that stays frozen for `asleep`. Returns whether the statement took
+/// effect, and the kind of error that the sender got, if any.
 pub(crate) async fn did(topology: &mut Topology, asleep: Duration) -> (bool, Option<FailureKind>) {
     let server = &mut topology.servers[0];
     server.query("SET GLOBAL read_only = 0").await.unwrap();

@@ -1,5 +1,5 @@
-//! What was said to a server that hung reaches it when it is back: too late, it does nothing. `make mutations` sees that
-//! this is noticed where the rule is off.
+//! Tests that a statement has no effect if a frozen server receives it after its deadline. `make mutations` checks that
+//! the effect is detected when the deadline guard is disabled.
 
 use baton::{
     core::observation::FailureKind,

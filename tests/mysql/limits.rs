@@ -1,4 +1,4 @@
-//! Results past the limits of docs/limits.md fail with the limit named.
+//! Tests that a result beyond a limit in `docs/limits.md` fails with an error that names the limit.
 
 use std::time::Duration;
 

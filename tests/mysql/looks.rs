@@ -1,5 +1,5 @@
-//! What a watch reports besides plain looks: facts, refused connections, what an account may not see,
-//! and texts that are up to no good.
+//! Tests of the watch: user-defined queries, rejected connections, missing privileges, TLS, and strings with special
+//! characters.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -33,7 +33,7 @@ use super::setup::{Acts, account, clock, options};
 
 const HOSTILE: &str = "a'b\"c\\\n$(id)`;--<b>";
 
-/// A running watch and what it says.
+/// A running watch, with its inputs and its probe results.
 pub(crate) struct Watched {
     reach: watch::Sender<Arc<Reach>>,
     pace: watch::Sender<Pace>,
@@ -57,7 +57,8 @@ impl Watched {
         timeout(Duration::from_secs(10), self.looks.recv()).await.unwrap().unwrap().1
     }
 
-    /// The first look that satisfies `wanted`, with how long it took and the longest gap between looks.
+    /// Returns the first probe result that satisfies `wanted`, the time until it arrived, and the longest gap between
+    /// results.
     pub(crate) async fn until(&mut self, wanted: impl Fn(&Look) -> bool) -> (Look, Duration, Duration) {
         let started = Instant::now();
         let (mut last, mut gap) = (started, Duration::ZERO);
@@ -87,7 +88,7 @@ fn query(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
 
-/// The user's queries give facts, never changes, and a slow one holds up nobody.
+/// User-defined queries return values but cannot change anything. A slow query does not delay the probes.
 async fn facts(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     let server = &topology.servers[0];
@@ -113,7 +114,7 @@ async fn facts(series: Series) {
     let (look, _, gap) = watched.until(known).await;
     assert!(gap < Duration::from_secs(2), "{series:?}: looks went on: {gap:?}");
     let facts = look.unwrap().facts;
-    // The choice of a new primary rests on what actions end with.
+    // The probe that ends an action must include the query results, because a failover chooses the new primary from it.
     let acted = watched.servers.act(server.addr(), Action::StopReceiver, 5000).await.unwrap();
     assert_eq!(acted.facts, facts, "{series:?}");
     let name = facts.cluster_name.unwrap();
@@ -134,7 +135,8 @@ on_series! {
     facts: Mysql57 Mysql97 MariaDb1011;
 }
 
-/// A full server that serves the standing connection is alive, and its refusals are told apart.
+/// A server at `max_connections` that still answers on the probe connection is alive. Its rejection of new connections
+/// is reported separately.
 #[tokio::test]
 async fn a_full_server_is_alive() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
@@ -150,14 +152,14 @@ async fn a_full_server_is_alive() {
     assert_eq!(seen.unwrap().refuses_new.unwrap().kind, FailureKind::Saturated, "the standing connection is served");
     let new = Watched::start(server.addr(), Reach { operator: account("plain"), ..options() }, pace(100)).next().await;
     assert_eq!(new.unwrap_err().kind, FailureKind::Saturated);
-    // The place that is kept for administrators is free only between two attempts of the watcher.
+    // Retry, because the connection reserved for administrators is only free between the watch's connection attempts.
     let wider = async || Ok(server.query("SET GLOBAL max_connections = 50").await.is_ok());
     eventually("an administrator gets in", Duration::from_secs(10), wider).await.unwrap();
     let (served, ..) = plain.until(|look| look.as_ref().is_ok_and(|seen| seen.refuses_new.is_none())).await;
     assert!(served.is_ok());
 }
 
-/// An account that may not see a part gets the rest of the look.
+/// A probe succeeds without the parts that the account lacks the privileges for.
 async fn few_privileges(series: Series) {
     let topology = Topology::start(&Options { heartbeat_ms: Some(300), ..Options::new(series, 1) }).await.unwrap();
     topology.servers[0].query("CREATE USER 'few'@'%' IDENTIFIED BY 'few'").await.unwrap();
@@ -178,13 +180,13 @@ on_series! {
     few_privileges: Mysql57 Mysql97 MariaDb1011;
 }
 
-/// Every field that a server can fill is filled.
+/// A probe fills in every field that the server version supports.
 async fn complete(series: Series) {
     let more = [format!("--report-host={HOSTILE}").replace('\n', " ")].to_vec();
     let topology =
         Topology::start(&Options { more, heartbeat_ms: Some(300), ..Options::new(series, 1) }).await.unwrap();
     let acts = Acts::new(options());
-    // The applier has just been started and reads up to where the receiver is.
+    // The applier has just started, so wait until it reaches the receiver's position.
     let even = |channel: &Channel| channel.read_position.1 > 0 && channel.read_position == channel.applied_position;
     let level = async || Ok(acts.act(topology.servers[1].addr(), Action::Look).await.channels.iter().all(even));
     eventually("the applier is where the receiver is", Duration::from_secs(10), level).await.unwrap();
@@ -212,7 +214,7 @@ on_series! {
     complete: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// A standing connection notices a crash while it waits, and urgency ends the wait.
+/// A crash is noticed while the server is in `DO SLEEP`, and urgent probing interrupts the sleep.
 #[tokio::test]
 async fn a_long_wait_is_no_blind_one() {
     let mut topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
@@ -238,7 +240,7 @@ async fn a_long_wait_is_no_blind_one() {
     assert!(took < Duration::from_secs(4), "{took:?}");
 }
 
-/// A changed Secret is used at once.
+/// The watch reconnects with new credentials as soon as they change.
 #[tokio::test]
 async fn a_changed_secret_is_used_at_once() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
@@ -257,7 +259,7 @@ fn tls(mode: TlsMode, ca: Option<Pem>, client: Option<(Pem, Pem)>) -> Tls {
     Tls::new(mode, ca, client, std::collections::BTreeMap::new())
 }
 
-/// An authority, and a certificate by it for 127.0.0.1; all PEM files in `folder`.
+/// Creates two CAs, and a certificate for 127.0.0.1 that the first one signs, as PEM files in `folder`.
 fn certificates(folder: &Path) {
     let file = |name: &str| folder.join(name).to_string_lossy().into_owned();
     let openssl = |args: &str| {
@@ -276,7 +278,7 @@ fn certificates(folder: &Path) {
     );
 }
 
-/// Every mode of TLS does what it says.
+/// Each TLS mode encrypts and verifies as specified.
 #[tokio::test]
 async fn tls_is_what_was_asked_for() {
     let folder = Folder::new().unwrap();
@@ -322,13 +324,13 @@ async fn tls_is_what_was_asked_for() {
     let with = Reach { tls: tls(TlsMode::Required, None, client), ..without };
     Acts::new(with).act(server.addr(), Action::Look).await;
 
-    // This one has no certificate.
+    // The MariaDB fixture has no certificate.
     let plain = Topology::start(&Options::new(Series::MariaDb1011, 0)).await.unwrap();
     assert_eq!(kind(reach(TlsMode::Required, None), plain.servers[0].addr()).await, FailureKind::Tls);
     Acts::new(reach(TlsMode::Preferred, None)).act(plain.servers[0].addr(), Action::Look).await;
 }
 
-/// TLS of replication is stated for a new channel as its owner wants it, and survives every move.
+/// A new channel gets the TLS options that the spec requires, and keeps them when it is repointed.
 #[tokio::test]
 async fn replication_keeps_its_tls() {
     let folder = Folder::new().unwrap();
@@ -353,7 +355,7 @@ async fn replication_keeps_its_tls() {
     assert!(acts.act(&addrs[1], Action::Look).await.channels[0].tls);
 }
 
-/// The primary names the replicas that acknowledge, so that a connection that lingers counts for nobody.
+/// The primary lists its semi-sync replicas by UUID, so that a stale connection is not counted as another replica.
 #[tokio::test]
 async fn who_acknowledges_is_known_by_name() {
     let options = Options { semi_sync_acks: Some(1), ..Options::new(Series::Mysql97, 2) };

@@ -1,4 +1,4 @@
-//! The MySQL shell on real servers of each series: looks, actions, and every way a look fails.
+//! Tests of the MySQL adapter against real servers of each release series: probes, actions and failure classification.
 #![allow(clippy::print_stdout, reason = "how long things took is printed")]
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 

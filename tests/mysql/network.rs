@@ -1,4 +1,4 @@
-//! The network fixture limits the rate of a host. Needs root.
+//! Tests that the network fixture limits a host's bandwidth. Requires root.
 
 use std::{
     io::Read,
@@ -11,7 +11,7 @@ use baton::testing::{
     process::run,
 };
 
-/// How long `host` takes to send us 20 kB.
+/// Returns how long `host` takes to send 20 kB to the test process.
 fn sends(network: &Network, host: &Host) -> Duration {
     let listener = TcpListener::bind((network.outside(), 0)).unwrap();
     let to = format!("/dev/tcp/{}/{}", network.outside(), listener.local_addr().unwrap().port());

@@ -1,4 +1,4 @@
-//! Claims, epochs, fences: who may make a server writable, and how a server stops being so.
+//! Tests of the promotion lock, the epoch row and fencing.
 
 use std::{
     sync::{
@@ -40,7 +40,8 @@ fn epoch(epoch: u64, wait_ms: u64) -> Action {
     Action::WriteEpoch { epoch: Epoch(epoch), old_primary: None, wait_ms }
 }
 
-/// A later reign ends the session of an earlier one; an earlier one cannot come back.
+/// A promotion with a higher epoch kills the session of a lower one. The lower epoch cannot take the promotion lock
+/// again.
 async fn later_reigns_win(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let addr = topology.servers[1].addr();
@@ -63,7 +64,7 @@ async fn later_reigns_win(series: Series) {
 
     let stale = old.try_act(addr, claim(4)).await;
     assert!(matches!(stale, Err(ActionError::Precondition { .. })), "{series:?}: {stale:?}");
-    // The same reign again, for instance by whoever took over its record, finds its own epoch.
+    // An executor that resumes the same recovery finds its epoch row already written, and succeeds.
     let heir = Acts::new(options());
     heir.act(addr, claim(5)).await;
     heir.act(addr, epoch(5, 2000)).await;
@@ -76,8 +77,8 @@ on_series! {
     later_reigns_win: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// Where an acker is missing the epoch waits, nobody can write, and the claim is still there when the
-/// acker comes.
+/// Without a semi-sync replica, the commit of the epoch row waits and the server stays read-only. The promotion
+/// completes once a replica connects.
 #[tokio::test]
 async fn an_epoch_waits_for_an_acker() {
     let topology =
@@ -97,7 +98,7 @@ async fn an_epoch_waits_for_an_acker() {
         assert!(started.elapsed() < 2 * SECOND, "{:?}", started.elapsed());
     }
     assert!(!acts.act(&addrs[1], Action::Look).await.settings.writable());
-    // As a recovery does: begin again with the claim.
+    // Start again by taking the promotion lock, as a recovery does.
     acts.act(&addrs[1], claim(3)).await;
     acts.act(&addrs[2], Action::Repoint { source: addrs[1].clone(), semi_sync: Some(true) }).await;
     acts.act(&addrs[1], epoch(3, 4000)).await;
@@ -108,7 +109,7 @@ async fn an_epoch_waits_for_an_acker() {
     assert_eq!(topology.servers[2].value("SELECT COUNT(*) FROM baton.epoch").await.unwrap(), "1");
 }
 
-/// A server that hangs while it is claimed does not give the claim more time.
+/// A server that hangs while the promotion lock is being taken does not extend the promotion deadline.
 #[tokio::test]
 async fn a_hung_server_does_not_lengthen_a_claim() {
     let mut topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
@@ -129,7 +130,8 @@ async fn a_hung_server_does_not_lengthen_a_claim() {
     assert!(!acts.act(&addr, Action::Look).await.settings.writable());
 }
 
-/// A fence ends ordinary clients wherever it cannot shut them out, and takes no write afterwards.
+/// Fencing disconnects ordinary clients on every version, with or without `offline_mode`, and leaves the server
+/// read-only.
 async fn a_fence_ends_clients(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let acts = Acts::new(options());
@@ -140,7 +142,7 @@ async fn a_fence_ends_clients(series: Series) {
     assert!(!fenced.settings.writable(), "{series:?}");
     let ended = timeout(3 * SECOND, client.query_drop("SELECT 1")).await.unwrap();
     assert!(ended.is_err(), "{series:?}: the session is gone");
-    // Again is fine, and replication goes on where the server allows it.
+    // Fencing is idempotent. `SetReadOnly` then turns `offline_mode` off, so that clients can read again.
     acts.act(server.addr(), Action::Fence).await;
     let open = acts.act(server.addr(), Action::SetReadOnly).await;
     assert!(open.settings.read_only && !open.settings.offline_mode, "{series:?}");
@@ -153,8 +155,8 @@ on_series! {
     a_fence_ends_clients: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// Without offline mode clients whose commits wait are cut off before semi-sync is switched off, and come back at once:
-/// they are never told that a write is safe.
+/// Without `offline_mode`, clients whose commits are waiting must be killed before semi-sync is disabled. No write may
+/// be confirmed, although the clients reconnect immediately.
 #[tokio::test]
 async fn a_fence_without_offline_mode_acknowledges_nothing() {
     let more =
@@ -195,7 +197,8 @@ async fn a_fence_without_offline_mode_acknowledges_nothing() {
     assert_eq!(told.load(Ordering::SeqCst), 0, "nobody is told that a write is safe");
 }
 
-/// It takes two locks. Who gets the first alone refuses most writes already, and must not be taken for open.
+/// Setting `super_read_only` takes two locks. A server that got only the first is already `read_only`, so the failure
+/// must not be reported as "nothing changed".
 #[tokio::test]
 async fn a_server_that_refuses_writes_by_half_is_not_as_it_was() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
@@ -212,7 +215,7 @@ async fn a_server_that_refuses_writes_by_half_is_not_as_it_was() {
     }
 }
 
-/// A winner that was offline is opened with the same statement.
+/// The statement that makes a promoted server writable also turns `offline_mode` off.
 #[tokio::test]
 async fn unfencing_ends_offline_mode() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
@@ -225,7 +228,7 @@ async fn unfencing_ends_offline_mode() {
     assert!(open.settings.writable() && !open.settings.offline_mode);
 }
 
-/// The source side on a replica stalls its applier (M10); switching it off releases it.
+/// Enabling the semi-sync source side on a replica stalls its applier (M10). Disabling it releases the applier.
 #[tokio::test]
 async fn a_stalled_applier_goes_on_without_the_source_side() {
     let topology =
@@ -249,7 +252,7 @@ async fn a_stalled_applier_goes_on_without_the_source_side() {
     assert!(!acts.act(&addrs[1], Action::Look).await.semi_sync.replica_active);
 }
 
-/// MariaDB has semi-sync built in, for one acknowledgement; 5.6 here has none.
+/// MariaDB has semi-sync built in, but can wait for only one ACK. The MySQL 5.6 fixture has no semi-sync plugins.
 #[tokio::test]
 async fn semi_sync_where_it_is_different() {
     let topology = Topology::start(&Options::new(Series::MariaDb1011, 1)).await.unwrap();
@@ -274,7 +277,7 @@ async fn semi_sync_where_it_is_different() {
     }
 }
 
-/// Nobody has written an epoch yet: the sessions alone tell that a higher reign is at work here.
+/// No epoch row exists yet, so only the tag on its session shows that a promotion with a higher epoch is in progress.
 async fn a_claim_of_a_higher_reign_stands(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let addr = topology.servers[1].addr();
@@ -291,14 +294,14 @@ on_series! {
     a_claim_of_a_higher_reign_stands: Mysql57 Mysql80 Mysql97;
 }
 
-/// What one of them said while the server was out of reach, a fence for instance, would arrive after it was opened
-/// again.
+/// A statement sent on a standby session while the server was unreachable, such as a fence, could otherwise arrive
+/// after the server is writable again.
 #[tokio::test]
 async fn a_claim_ends_sessions_that_were_ready_for_actions() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
     let addr = topology.servers[1].addr();
     let mut ready = Session::connect(addr, &options(), &Known::default(), "baton/act", 5000).await.unwrap();
-    // As each does before it is kept.
+    // Every standby session runs this query before it is stored, which tags it with epoch 0.
     ready.query("rehearse a claim", claimants(ready.version), 1, 5000).await.unwrap();
     ready.query("a question", "SELECT 1", 1, 5000).await.unwrap();
     Acts::new(options()).act(addr, claim(1)).await;

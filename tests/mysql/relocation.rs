@@ -1,5 +1,5 @@
-//! Chains of real servers whose middle dies: the replicas below follow another source within seconds and
-//! lose nothing.
+//! Tests the failure of an intermediate source in a replication chain. Its replicas switch to another source within
+//! seconds and lose no transactions.
 #![allow(clippy::print_stdout, reason = "how long it took is printed")]
 
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use baton::{
 
 use super::whole::Whole;
 
-/// `p <- m <- {a, b}`, and more replicas of `p` if there are more servers.
+/// Starts the chain `primary <- middle <- {a, b}`. Any further servers replicate from the primary.
 async fn chain(series: Series, replicas: u32) -> (Options, Topology) {
     let options = Options {
         heartbeat_ms: Some(500),
@@ -69,7 +69,8 @@ async fn the_middle_of_a_chain_dies(series: Series) {
         .unwrap_or_else(|error| panic!("{error}: {:#?}", whole.view.borrow()));
         println!("{series:?}: {} has it {} ms after the death", replica.addr(), died.elapsed().as_millis());
     }
-    // Near each other and nobody else near them: one of them follows the primary, the other follows it.
+    // The two orphaned replicas have no other server close to them, so one replicates from the primary and the other
+    // from that replica.
     whole
         .until("regrouped", |view| {
             follow(view, &addrs[2..3], &addrs[0]) && follow(view, &addrs[3..], &addrs[2])
@@ -87,7 +88,7 @@ async fn the_middle_of_a_chain_dies(series: Series) {
     assert_eq!((record.record.as_str(), record.phase, record.epoch.0), ("shop-relocation-1", Phase::Succeeded, 7));
     assert_eq!((&record.old_primary, record.message.as_str()), (&addrs[1], ""));
     println!("{series:?}: {:?}", record.timings);
-    // The dead one is back: it stays below the primary, and nobody moves again.
+    // When the failed server returns, it still replicates from the primary, and no further relocation starts.
     topology.servers[1].restart().await.unwrap();
     whole.until("back", |view| view.replicating.value == Some(true)).await;
     assert_eq!(whole.world.records.lock().unwrap().len(), 1);

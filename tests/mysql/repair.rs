@@ -1,4 +1,4 @@
-//! Real replicas in disorder, and an owner who wants them repaired.
+//! Tests automatic repair of real replicas that are stopped, writable or broken.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ async fn replicas_of_mysql_97_are_repaired_and_one_with_an_error_is_told() {
     whole.until("well", |view| view.replicating.value == Some(true)).await;
 
     stopped.query("STOP REPLICA").await.unwrap();
-    // A row that is not in the binary log is in the way of the primary's.
+    // Insert an unlogged row on the replica, which conflicts with the primary's next insert.
     let conn = async |statements: &[&str]| {
         use mysql_async::prelude::Queryable;
         let mut conn = broken.connect(baton::testing::servers::Account::Baton).await.unwrap();

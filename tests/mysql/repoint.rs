@@ -1,4 +1,5 @@
-//! Where a server replicates from: what a change keeps, what it refuses to lose, and its thread states.
+//! Tests of changing a replica's source: the settings and relay logs that are preserved, and the states of the
+//! replication threads.
 
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ fn repoint(source: &ServerAddr) -> Action {
     Action::Repoint { source: source.clone(), semi_sync: None }
 }
 
-/// A sibling moved under another replica keeps its account and settings; an old primary joins.
+/// A replica that is repointed to another replica keeps its account and settings. An old primary can become a replica.
 async fn moves(series: Series) {
     let topology = pair(series).await;
     let addrs = topology.addresses();
@@ -52,7 +53,7 @@ async fn moves(series: Series) {
     let refused = without_account.try_act(&addrs[0], repoint(&addrs[1])).await;
     assert!(matches!(refused, Err(ActionError::Precondition { .. })), "{series:?}: {refused:?}");
 
-    // The old primary becomes a replica of what was its replica.
+    // Make the old primary replicate from its former replica.
     topology.servers[0].query("INSERT INTO app.t VALUES (1)").await.unwrap_err();
     topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
     topology.caught_up(&topology.servers[1], &topology.servers[0]).await.unwrap();
@@ -77,7 +78,7 @@ on_series! {
     moves: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
 }
 
-/// What is received and not applied is not discarded by any action.
+/// No action discards transactions that are received but not applied.
 async fn keeps_relay_logs(series: Series) {
     let topology = pair(series).await;
     let addrs = topology.addresses();
@@ -114,7 +115,8 @@ on_series! {
     keeps_relay_logs: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// It would take an hour to apply what it has received, and somebody waits for its acknowledgements.
+/// A delayed replica is repointed without waiting for its applier. Applying the relay logs would take an hour, and the
+/// new source may need its semi-sync ACKs.
 #[tokio::test]
 async fn a_delayed_replica_takes_its_relay_logs_along() {
     let topology = pair(Series::Mysql97).await;
@@ -146,7 +148,8 @@ async fn a_delayed_replica_takes_its_relay_logs_along() {
     eventually("nothing is lost", Duration::from_secs(10), rows).await.unwrap();
 }
 
-/// Receivers stop while they connect, start, and start anew; a primary has none and that is fine.
+/// Receivers can be stopped, started and restarted, and can be stopped while they are connecting. The actions also
+/// succeed on a primary, which has no channel.
 async fn threads(series: Series) {
     let mut topology = pair(series).await;
     let addrs = topology.addresses();
@@ -160,7 +163,7 @@ async fn threads(series: Series) {
     let before = topology.servers[0].value(threads).await.unwrap();
     acts.act(&addrs[1], Action::RestartReceiver).await;
     topology.replicating(&topology.servers[1]).await.unwrap();
-    // It says that it is connected before it asks for the first event.
+    // The receiver reports that it is connected before it requests the first event, so wait for the new dump thread.
     let anew = async || Ok(topology.servers[0].value(threads).await? != before);
     eventually("it connected anew", Duration::from_secs(5), anew).await.unwrap();
     assert!(acts.act(&addrs[0], Action::StopReceiver).await.channels.is_empty());
@@ -169,7 +172,7 @@ async fn threads(series: Series) {
     topology.servers[0].crash().unwrap();
     let mut seen = acts.act(&addrs[2], Action::Look).await;
     for _ in 0..100 {
-        // It says why only when the first attempt has ended.
+        // The receiver reports an error only after its first connection attempt has failed.
         if seen.channels[0].receiver == Receiver::Connecting && seen.channels[0].receiver_error.is_some() {
             break;
         }
@@ -185,8 +188,8 @@ on_series! {
     threads: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// A transaction of which a part was received when the source died is not applied, and is in nobody's way
-/// when another source follows.
+/// A transaction that was only partly received when the source died is not applied, and does not block replication from
+/// a new source.
 async fn half_a_transaction_is_left_behind(series: Series) {
     let mut topology = pair(series).await;
     let addrs = topology.addresses();
@@ -225,7 +228,7 @@ async fn half_a_transaction_is_left_behind(series: Series) {
     topology.servers[1].query("SET GLOBAL read_only = OFF").await.unwrap();
     topology.servers[1].query("INSERT INTO app.big (x) VALUES ('new')").await.unwrap();
     topology.caught_up(&topology.servers[2], &topology.servers[1]).await.unwrap();
-    // Older servers name a transaction executed a moment before they show what it wrote.
+    // Older versions add a GTID to `gtid_executed` shortly before its rows are visible.
     let mut shown = String::new();
     for _ in 0..50 {
         shown = topology.servers[2].value("SELECT GROUP_CONCAT(x) FROM app.big").await.unwrap();
@@ -242,7 +245,7 @@ on_series! {
     half_a_transaction_is_left_behind: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
 }
 
-/// A receiver that connects into nothing stops long before its own time-out.
+/// A receiver whose source is unreachable stops well before its own connection timeout.
 #[tokio::test]
 async fn receivers_stop_while_their_source_is_cut_off() {
     if !enter_own_namespace("repoint::receivers_stop_while_their_source_is_cut_off").unwrap() {
@@ -267,14 +270,14 @@ async fn receivers_stop_while_their_source_is_cut_off() {
             let started = Instant::now();
             let stopped = acts.act(addr, Action::StopReceiver).await;
             assert_eq!(stopped.channels[0].receiver, Receiver::Stopped, "{series:?}");
-            // Newer servers tell a connecting receiver again every two seconds, and it hears the second time (9.7). An attempt that
-            // nothing ends takes 4 s.
+            // Newer versions signal a connecting receiver every two seconds, and on 9.7 it reacts to the second signal.
+            // An uninterrupted connection attempt takes 4 s.
             assert!(started.elapsed() < Duration::from_millis(3500), "{series:?}: {:?}", started.elapsed());
         }
     }
 }
 
-/// Named channels keep their names, and two of them are left alone.
+/// A named channel keeps its name. A server with two channels is not repointed.
 async fn named_channels(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let addrs = topology.addresses();
@@ -314,7 +317,8 @@ on_series! {
     named_channels: Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// Quotes, backslashes and the like in a password are part of it, and never in an error.
+/// Quotes, backslashes and other special characters in a password are preserved, and the password never appears in an
+/// error.
 async fn hostile_passwords_are_only_passwords(series: Series) {
     let password = r#"a'b"c\ ''$(id)`;-- "#;
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();

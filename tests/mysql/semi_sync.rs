@@ -1,4 +1,5 @@
-//! Semi-sync on real servers: loading, switching on in the one safe order, mending, strays.
+//! Tests of managed semi-sync on real servers: loading the plugins, enabling it in a safe order, correcting changed
+//! settings, and disabling it on unexpected replicas.
 
 use std::{
     collections::BTreeSet,
@@ -27,7 +28,7 @@ use tokio::time::sleep;
 
 use super::setup::{Acts, options};
 
-/// The servers, looked at and acted upon as the engine does, one thing after the other.
+/// Test driver that probes the servers and runs the planned semi-sync actions one at a time, as the engine does.
 struct Keeper {
     topology: Topology,
     acts: Acts,
@@ -62,7 +63,7 @@ impl Keeper {
         }
     }
 
-    /// Does what is due until nothing is, or the same thing is refused twice.
+    /// Runs planned actions until none remain. Stops at the second failed action and returns its error.
     async fn settle(&mut self) -> Option<ActionError> {
         let mut refused = None;
         for _ in 0..60 {
@@ -84,7 +85,7 @@ impl Keeper {
                 Err(error) if refused.is_some() => return Some(error),
                 Err(error) => refused = Some(error),
             }
-            // A source counts its replicas a little later.
+            // The source updates its count of semi-sync replicas with a short delay.
             sleep(Duration::from_millis(30)).await;
         }
         panic!("never at rest: {:?}", self.done);
@@ -111,7 +112,8 @@ impl Keeper {
 
 const KEPT: (Option<bool>, &str) = (Some(true), "SemiSync");
 
-/// Switched on from nothing, mended after each thing that somebody may do, and a stray is turned away.
+/// Baton enables semi-sync from scratch, reverts each manual change, and disables semi-sync on a replica that it did
+/// not select.
 async fn semi_sync_is_set_and_kept(series: Series) {
     let [source, replica] = ["rpl_semi_sync_source", "rpl_semi_sync_replica"].map(|name| series.words(name));
     let [stop, start] = ["STOP REPLICA IO_THREAD", "START REPLICA IO_THREAD"].map(|text| series.words(text));
@@ -140,7 +142,7 @@ async fn semi_sync_is_set_and_kept(series: Series) {
         assert_eq!(keeper.state(), KEPT, "{change}");
     }
     keeper.writes(2).await;
-    // Server 3 is not among the two that acknowledge.
+    // Server 3 is not one of the two selected semi-sync replicas.
     keeper.say(3, &format!("SET GLOBAL {replica}_enabled = ON")).await;
     keeper.say(3, &stop).await;
     keeper.say(3, &start).await;
@@ -151,7 +153,7 @@ async fn semi_sync_is_set_and_kept(series: Series) {
     assert_eq!(keeper.settle().await, None);
     assert_eq!(keeper.done, ["Acknowledge 3"]);
     keeper.writes(3).await;
-    // Both ackers stop: one is started again because commits would wait.
+    // Stop the receivers of both semi-sync replicas. Baton restarts one, because commits would otherwise block.
     for index in [1, 2] {
         keeper.say(index, &stop).await;
     }
@@ -160,7 +162,7 @@ async fn semi_sync_is_set_and_kept(series: Series) {
     keeper.writes(4).await;
     assert_eq!(keeper.settle().await, None);
     assert_eq!(keeper.state(), KEPT, "{:?}", keeper.done);
-    // The other one was stopped by somebody and is not missed.
+    // The other replica stays as the user stopped it, because commits do not need it.
     let [primary, acker, ..] = keeper.topology.servers.as_slice() else { unreachable!() };
     keeper.topology.caught_up(acker, primary).await.unwrap();
 }
@@ -169,7 +171,7 @@ on_series! {
     semi_sync_is_set_and_kept: Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// The server here has no such plugin: nothing is done, and it is said what is missing.
+/// The MySQL 5.6 fixture has no semi-sync plugin. Baton changes no setting and reports the missing plugin.
 #[tokio::test]
 async fn a_missing_plugin_is_reported_on_mysql_56() {
     let mut keeper = Keeper::new(Series::Mysql56, 1, 1).await;
@@ -194,7 +196,8 @@ async fn a_server_that_refuses_all_writes_loads_plugins_and_refuses_them_again()
     acts.act(&replica, Action::LoadSemiSync).await;
 }
 
-/// What was found before was that there is none. Switched on without the rest it would fall back after ten seconds.
+/// The cached probe shows no plugin. If the action only enabled semi-sync and skipped the other settings, the source
+/// would fall back to asynchronous replication after ten seconds.
 #[tokio::test]
 async fn a_plugin_that_was_loaded_a_moment_ago_is_set_as_a_whole() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
@@ -206,7 +209,7 @@ async fn a_plugin_that_was_loaded_a_moment_ago_is_set_as_a_whole() {
     assert!(source.enabled && source.lossless(), "{source:?}");
 }
 
-/// A primary is not made to wait for an acker that is not there.
+/// Semi-sync is not enabled on the primary while it has fewer replicas than a commit would wait for.
 #[tokio::test]
 async fn a_primary_is_not_switched_to_wait_for_too_few() {
     let mut keeper = Keeper::new(Series::Mysql97, 1, 2).await;

@@ -1,4 +1,4 @@
-//! What the tests share: options for the fixture's accounts, a clock, sessions for actions.
+//! Shared test helpers: options for the fixture's accounts, a clock, and an action executor.
 
 use std::{sync::Arc, time::Instant};
 
@@ -62,7 +62,7 @@ impl Acts {
     }
 }
 
-/// A port of the loopback address that nobody used a moment ago.
+/// Returns a loopback port that was free at the time of the call.
 pub(crate) fn free_port() -> u16 {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }

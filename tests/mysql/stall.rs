@@ -1,4 +1,4 @@
-//! A primary whose disk stalls: it answers, it reads, and its commits hang.
+//! Tests of a primary with a stalled disk: it still responds and serves reads, but its commits hang.
 
 use std::{
     sync::{
@@ -32,7 +32,7 @@ use super::{
     setup::{clock, free_port, options},
 };
 
-/// A writable server on a disk of its own.
+/// Starts a writable server on a dedicated disk.
 async fn server(series: Series, disk: &Disk, port: u16) -> Server {
     let addr = ServerAddr::new("127.0.0.1", port).unwrap();
     let mut server = Server::prepare(series, 1, addr, disk.path(), None).unwrap();
@@ -42,7 +42,7 @@ async fn server(series: Series, disk: &Disk, port: u16) -> Server {
     server
 }
 
-/// Inserts until an error; how many were acknowledged.
+/// Starts a client that inserts rows until it gets an error. Returns its count of confirmed commits, and its task.
 async fn writer(server: &Server) -> (Arc<AtomicU64>, JoinHandle<()>) {
     let acknowledged = Arc::new(AtomicU64::new(0));
     let mut session = server.connect(Account::App).await.unwrap();
@@ -63,8 +63,8 @@ fn hang(look: &Look) -> bool {
     commits(look).is_some_and(|commits| commits.waiting > 0)
 }
 
-/// Looks show that commits hang and nothing is written; the fence takes hold at once, and what hung is told to
-/// nobody, also when the disk goes on.
+/// Probes show hanging commits and no binary log writes. With `offline_mode`, fencing takes effect immediately, and the
+/// hanging commit is never confirmed, even after the disk recovers.
 async fn a_disk_stalls(series: Series) {
     let disk = Disk::new(400).unwrap();
     let server = server(series, &disk, free_port()).await;
@@ -79,7 +79,7 @@ async fn a_disk_stalls(series: Series) {
     let (next, ..) =
         watched.until(|look| look.as_ref().is_ok_and(|seen| seen.at.0 > first.as_ref().unwrap().at.0)).await;
     assert_eq!(commits(&next).unwrap().binlog_writes, commits(&first).unwrap().binlog_writes, "{series:?}");
-    // Before 8.0 a commit looks like a rollback.
+    // Before MySQL 8.0 and on MariaDB, a commit cannot be distinguished from a rollback, so no write count is reported.
     let counts = [Series::Mysql80, Series::Mysql97].contains(&series);
     assert_eq!(commits(&next).unwrap().binlog_writes.is_some(), counts, "{series:?}");
 
@@ -114,7 +114,8 @@ on_series! {
     a_disk_stalls: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
-/// Nobody writes, and the canary still shows it. A second canary does not write beside one that hangs.
+/// The write canary reveals a stall when no client is writing. A second canary does not write while the first one's
+/// commit hangs.
 #[tokio::test]
 async fn a_canary_shows_a_stall_without_clients() {
     let disk = Disk::new(400).unwrap();
@@ -130,7 +131,7 @@ async fn a_canary_shows_a_stall_without_clients() {
     let frozen = disk.freeze().unwrap();
     let mut watched = Watched::start(server.addr(), options(), pace(100));
     drop(watched.until(hang).await);
-    // Its process is gone, its commit still hangs.
+    // The first canary's task ends, but its commit still hangs on the server.
     first.abort();
     let second = sing();
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -141,7 +142,7 @@ async fn a_canary_shows_a_stall_without_clients() {
     let before = beats().await;
     eventually("it sings again", Duration::from_secs(10), async || Ok(beats().await > before)).await.unwrap();
     second.abort();
-    // Where nobody may write, it does not either.
+    // The canary does not write to a read-only server.
     server.query("SET GLOBAL read_only = ON").await.unwrap();
     let third = sing();
     tokio::time::sleep(Duration::from_secs(3)).await;

@@ -1,4 +1,5 @@
-//! A whole task of the engine over real servers: looks and actions are real, the records are kept here.
+//! Harness that runs the engine's cluster task against real servers. Probes and actions are real, and recovery records
+//! are kept in memory.
 
 use std::{
     sync::{Arc, Mutex},
@@ -36,7 +37,7 @@ use tokio::{
 
 use super::setup::{clock, options};
 
-/// The outside of the task.
+/// Test implementation of the engine's ports.
 pub(crate) struct World {
     servers: Arc<MysqlServers>,
     now: Arc<dyn Fn() -> Mono + Send + Sync>,
@@ -103,7 +104,7 @@ impl Journal for World {
     }
 }
 
-/// A running task.
+/// A running cluster task.
 pub(crate) struct Whole {
     pub(crate) world: Arc<World>,
     pub(crate) view: watch::Receiver<Option<ClusterView>>,
@@ -114,7 +115,7 @@ pub(crate) struct Whole {
 }
 
 impl Whole {
-    /// Serves the servers that `policy` names; `primary` is recorded.
+    /// Starts a task for the servers in `policy`, with `primary` as the recorded primary.
     pub(crate) fn start(policy: Policy, primary: &ServerAddr, epoch: u64) -> Self {
         let (options_sender, options) = watch::channel(Arc::new(options()));
         let now = clock();
@@ -144,7 +145,7 @@ impl Whole {
         Self { world, view, _desired: desired, _history: history, _options: options_sender, _tasks: tasks }
     }
 
-    /// Waits until what is shown satisfies `holds`, and tells how long it took.
+    /// Waits until the cluster's status satisfies `holds`, and returns how long that took.
     pub(crate) async fn until(&self, what: &str, holds: impl Fn(&ClusterView) -> bool) -> Duration {
         let started = Instant::now();
         while !self.view.borrow().as_ref().is_some_and(&holds) {
@@ -156,7 +157,7 @@ impl Whole {
     }
 }
 
-/// One watch for each server, at the pace that is asked for.
+/// Runs one watch per server, with the probe schedule that the engine requests.
 async fn watches(
     mut watching: watch::Receiver<Watching>,
     options: watch::Receiver<Arc<Options>>,

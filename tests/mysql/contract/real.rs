@@ -1,4 +1,4 @@
-//! The bench of real servers.
+//! Runs contract scripts on real servers.
 
 use std::{
     sync::Arc,
@@ -31,7 +31,7 @@ use super::{
     simulated::BUDGET_MS,
 };
 
-/// Longest wait for a client, a look.
+/// Timeout of a client's write.
 const WAIT: Duration = Duration::from_secs(60);
 
 pub struct Real {
@@ -42,7 +42,7 @@ pub struct Real {
     before: Vec<u64>,
     rows: u64,
     client: Option<JoinHandle<Result<(), Error>>>,
-    /// What the newest client was told.
+    /// Outcome of the latest client's write, once it has finished.
     ended: Option<String>,
 }
 
@@ -91,7 +91,7 @@ impl Real {
             ended: None,
         };
         for server in 0..real.before.len() {
-            // A machine that is busy with other things is waited for.
+            // Retry until the probe succeeds, because it can time out on a busy machine.
             real.before[server] = loop {
                 if let Some((seen, _)) = real.look(server).await {
                     break seen.executed.count();

@@ -1,4 +1,4 @@
-//! A script, how it is played, and what is compared.
+//! The script format of the contract tests, its interpreter, and the state that is compared.
 
 use std::time::Duration;
 
@@ -9,26 +9,27 @@ use baton::core::{
 };
 use tokio::time::{Instant, sleep};
 
-/// Longest wait for a real server to show what the simulated one does.
+/// Maximum wait for a real server to reach the state of the simulated one.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// What is shown has to stay like this for so long.
+/// Time for which an observed state must stay unchanged.
 const STAYS: Duration = Duration::from_millis(300);
 
-/// How servers are set up: the first is the primary, the others are its replicas and acknowledge.
+/// Topology of a script. Server 0 is the primary, and the others are its replicas. With semi-sync, all replicas send
+/// ACKs.
 #[derive(Debug, Clone, Copy)]
 pub struct Setup {
     pub replicas: usize,
-    /// Acknowledgements that a commit needs; 0: asynchronous.
+    /// Number of semi-sync ACKs that a commit waits for. 0 means asynchronous replication.
     pub acks: u32,
     pub relay_log_recovery: bool,
 }
 
-/// What happens to a process.
+/// Event that is applied to a server process.
 #[derive(Debug, Clone, Copy)]
 pub enum Fate {
     /// SIGKILL.
     Crash,
-    /// It starts again, fenced, without replicating.
+    /// Restart, read-only and with replication stopped.
     Boot,
     Freeze,
     Thaw,
@@ -36,22 +37,22 @@ pub enum Fate {
 
 pub type Ask = fn(&[ServerAddr]) -> Action;
 
-/// One line.
+/// One step of a script. The number is the index of a server.
 #[derive(Debug, Clone, Copy)]
 pub enum Line {
-    /// An action on a server, and how it ends.
+    /// Runs an action on a server and records its result.
     Act(usize, Ask),
-    /// The same by another executor.
+    /// Runs an action as a second executor and records its result.
     Other(usize, Ask),
-    /// A client begins to write on a server.
+    /// Starts a client write on a server.
     Write(usize),
-    /// What that client was told.
+    /// Records the outcome of the latest client write.
     Told,
-    /// What a server shows.
+    /// Probes a server and records its state.
     Look(usize),
-    /// Whom a server lets write.
+    /// Records whether a server is writable, read-only or in offline mode.
     Access(usize),
-    /// Whether a server has a source, and how much of it is to be applied.
+    /// Records whether a server has a source, and how many received transactions are unapplied.
     Follows(usize),
     StopApplier(usize),
     Process(usize, Fate),
@@ -62,15 +63,16 @@ pub trait Bench {
     fn addresses(&self) -> Vec<ServerAddr>;
     async fn act(&mut self, executor: usize, server: usize, action: Action) -> Result<(), ActionError>;
     async fn write(&mut self, server: usize);
-    /// `waits`, `told`, `refused` or `cut off`.
+    /// Returns the outcome of the latest write: `waits`, `told` (the commit was confirmed), `refused` or `cut off`.
     async fn told(&mut self) -> String;
-    /// A look, and how many transactions were executed before the script began.
+    /// Returns a probe of the server, and the number of transactions that it had executed before the script started.
     async fn look(&mut self, server: usize) -> Option<(Box<Observation>, u64)>;
     async fn stop_applier(&mut self, server: usize);
     async fn process(&mut self, server: usize, fate: Fate);
 }
 
-/// Plays a script; where it is known what is to be seen, that is waited for.
+/// Runs a script and returns one result line per step. If `wanted` has the expected lines, each read waits for its
+/// expected value.
 pub async fn play(bench: &mut impl Bench, script: &[Line], wanted: Option<&[String]>) -> Vec<String> {
     let addresses = bench.addresses();
     let mut seen = Vec::new();
@@ -109,7 +111,7 @@ pub async fn play(bench: &mut impl Bench, script: &[Line], wanted: Option<&[Stri
 
 async fn read(bench: &mut impl Bench, line: Line, wanted: Option<&str>) -> String {
     if wanted.is_none() {
-        // The clock is simulated, too: whatever is under way has ended by then.
+        // This run uses a simulated clock, so the sleep costs no time and lets all pending work finish.
         sleep(PATIENCE).await;
     }
     let began = Instant::now();
@@ -145,7 +147,7 @@ fn ended(result: &Result<(), ActionError>) -> String {
     }
 }
 
-/// What is compared of a look.
+/// Formats the parts of a probe that are compared.
 fn shown(seen: &Observation, before: u64) -> String {
     let mut words = vec![access(seen).to_owned(), format!("executed {}", seen.executed.count().saturating_sub(before))];
     for channel in &seen.channels {

@@ -1,4 +1,4 @@
-//! The scripts.
+//! The scripts of the contract tests.
 
 use baton::{
     core::{id::Epoch, step::Action},
@@ -33,14 +33,14 @@ const NO_ACKS: Ask = |_| Action::Acknowledge { on: false };
 const EMPTY_COMMIT: Ask = |_| Action::EmptyCommit;
 const TO_SECOND: Ask = |all| Action::Repoint { source: all[2].clone(), semi_sync: None };
 
-/// Plays a script on both and compares.
+/// Runs a script on the simulated and on the real servers, and asserts that the results are equal.
 fn same(series: Series, setup: Setup, script: &[Line]) {
     let paused = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     let simulated = paused.block_on(async {
         let mut bench = Simulated::start(setup);
         play(&mut bench, script, None).await
     });
-    // Before 5.7 and on MariaDB there is one kind of read only.
+    // MySQL 5.6 and MariaDB have no `super_read_only`.
     let both = series.version().has_super_read_only();
     let plain = |line: String| if both { line } else { line.replace("super_read_only", "read_only") };
     let simulated: Vec<_> = simulated.into_iter().map(plain).collect();
@@ -59,13 +59,14 @@ fn a_commit_waits_for_an_acker() {
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
 
-/// M2.
+/// Disabling semi-sync confirms the commits that are waiting for an ACK (M2).
 #[test]
 fn semi_sync_that_is_switched_off_tells_whoever_waits() {
     same(Series::Mysql97, SEMI_SYNC, &[Act(1, STOP), Act(2, STOP), Write(0), Told, Act(0, SOURCE_OFF), Told, Look(0)]);
 }
 
-/// M3: nobody is told, what waited is there, replicas are cut off and come back.
+/// Fencing does not confirm a waiting commit, although the transaction stays on the server (M3). Replicas cannot
+/// connect until `offline_mode` is off again.
 #[test]
 fn a_fence_tells_nobody() {
     let script = [
@@ -88,13 +89,13 @@ fn a_fence_tells_nobody() {
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
 
-/// M4.
+/// Setting `super_read_only` blocks while a commit waits for a semi-sync ACK (M4).
 #[test]
 fn a_commit_that_waits_keeps_a_server_from_becoming_read_only() {
     same(Series::Mysql97, SEMI_SYNC, &[Act(1, STOP), Act(2, STOP), Write(0), Told, Look(0), Act(0, READ_ONLY), Told]);
 }
 
-/// M5.
+/// A frozen primary that resumes confirms no commit while no semi-sync replica is connected (M5).
 #[test]
 fn a_primary_that_wakes_up_tells_nobody_while_no_acker_follows_it() {
     let script = [
@@ -110,7 +111,7 @@ fn a_primary_that_wakes_up_tells_nobody_while_no_acker_follows_it() {
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
 
-/// M6.
+/// Crash recovery commits transactions that never got a semi-sync ACK (M6).
 #[test]
 fn a_crash_brings_back_what_nobody_acknowledged() {
     let script = [
@@ -129,7 +130,7 @@ fn a_crash_brings_back_what_nobody_acknowledged() {
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
 
-/// M7.
+/// Crashes a replica with an unapplied transaction, which survives unless `relay_log_recovery` is on (M7).
 fn crashes_behind(series: Series, setup: Setup) {
     let script = [
         StopApplier(1),
@@ -171,7 +172,7 @@ fn a_relay_log_of_mysql_80_survives_a_crash() {
     crashes_behind(Series::Mysql80, SEMI_SYNC);
 }
 
-/// M8.
+/// The server stays read-only if the unfence statement comes after the promotion deadline (M8).
 #[test]
 fn the_server_refuses_clients_after_the_deadline() {
     let late = [Act(1, STOP), Act(1, SHORT_CLAIM), Act(1, EPOCH_4), Pause(2000), Act(1, UNFENCE), Access(1)];
@@ -180,20 +181,20 @@ fn the_server_refuses_clients_after_the_deadline() {
     same(Series::Mysql97, ASYNC, &in_time);
 }
 
-/// M9.
+/// A promotion with a higher epoch kills the session of a lower one (M9).
 #[test]
 fn a_later_claim_ends_an_earlier_one() {
     let script = [Act(1, STOP), Act(1, CLAIM_4), Other(1, CLAIM_5), Act(1, UNFENCE), Access(1)];
     same(Series::Mysql97, ASYNC, &script);
 }
 
-/// M10.
+/// Enabling the semi-sync source side on a replica stalls its applier (M10).
 #[test]
 fn the_source_side_on_a_replica_stalls_its_applier() {
     same(Series::Mysql97, SEMI_SYNC, &[Act(1, SOURCE_ON), Write(0), Told, Look(1), Act(1, SOURCE_OFF), Look(1)]);
 }
 
-/// What is received and not applied keeps a replica where it is; with a running applier it moves.
+/// A replica with a stopped applier and unapplied transactions cannot be repointed. It can once the applier runs.
 fn moves(series: Series) {
     let script = [
         StopApplier(1),
@@ -222,7 +223,7 @@ fn a_replica_of_mysql_56_moves_once_it_has_applied() {
     moves(Series::Mysql56);
 }
 
-/// A receiver that cannot connect is stopped like any other, and connects again when it is started.
+/// A receiver that cannot connect can be stopped like any other, and tries to connect again when it is started.
 fn connects(series: Series) {
     let script = [
         Process(0, Fate::Crash),
@@ -254,7 +255,7 @@ fn a_receiver_of_mariadb_that_cannot_connect_is_stopped() {
     connects(Series::MariaDb1011);
 }
 
-/// The source is forgotten with the epoch when all that was received is applied, and else kept.
+/// Writing the epoch row also removes the source, but only if all received transactions are applied.
 fn forgets(series: Series) {
     same(series, ASYNC, &[Act(1, STOP), Act(1, CLAIM_4), Act(1, EPOCH_4), Act(1, UNFENCE), Follows(1)]);
     let behind = [
@@ -285,7 +286,8 @@ fn a_new_primary_of_mysql_56_forgets_its_source_with_its_epoch() {
     forgets(Series::Mysql56);
 }
 
-/// What a replica had received before it connected it never acknowledges; the next commit does for all before it.
+/// A replica never sends an ACK for a transaction that it received before its current connection. The ACK for the next
+/// commit releases all earlier commits.
 #[test]
 fn what_was_received_before_is_acknowledged_with_the_next_commit() {
     let script = [
@@ -304,7 +306,7 @@ fn what_was_received_before_is_acknowledged_with_the_next_commit() {
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
 
-/// Two acknowledgements are two servers; one that is not to acknowledge replicates and does not count.
+/// Two ACKs must come from two replicas. A replica with semi-sync disabled still replicates, but does not count.
 #[test]
 fn a_commit_waits_for_two_ackers() {
     let both = Setup { acks: 2, ..SEMI_SYNC };

@@ -1,4 +1,4 @@
-//! The bench of simulated servers.
+//! Runs contract scripts on simulated servers.
 
 use std::sync::{Arc, Mutex};
 
@@ -28,19 +28,19 @@ use super::{
     },
 };
 
-/// Longest time of an action, in milliseconds.
+/// Time budget of an action, in milliseconds.
 pub const BUDGET_MS: u64 = 5000;
 
 pub struct Simulated {
     sim: Arc<Sim>,
     executors: Vec<Ports>,
     servers: usize,
-    /// The newest client's server and transaction; `None`: it was refused.
+    /// Server and GTID of the latest client write. `None` if the write was rejected.
     client: Option<(usize, GtidSet)>,
 }
 
 impl Simulated {
-    /// Inside a runtime whose clock is paused.
+    /// Starts the simulation. Must be called in a Tokio runtime with a paused clock.
     pub fn start(setup: Setup) -> Self {
         let config = Config {
             boots_fenced: true,
