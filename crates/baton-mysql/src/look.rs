@@ -278,7 +278,7 @@ impl Answer {
         let registered = |row: &Row| {
             let row = Named(row);
             let uuid = row.text(&["Replica_UUID", "Slave_UUID"]);
-            // A replica without report_host registers its port alone.
+            // A replica without `report_host` registers only its port, so take the host from its dump thread.
             let connected_from =
                 || self.dumps().filter_map(dump).find(|it| uuid.is_some() && it.uuid == uuid).map(|it| it.host);
             Some(Downstream {

@@ -154,8 +154,8 @@ pub const EPOCH_NEWEST: &str = "SELECT MAX(epoch) AS answer FROM baton.epoch";
 
 /// Creates the epoch table.
 ///
-/// `binlog-do-db` and `replicate-do-db` judge a statement by the session's default schema, and let one without a default schema
-/// through. `USE` makes them treat the table as they treat `CREATE DATABASE`: replicas get both or neither.
+/// `binlog-do-db` and `replicate-do-db` filter a statement by the session's default schema, and pass it if there is
+/// none. With `USE`, they filter `CREATE TABLE` like `CREATE DATABASE`, so a replica gets both statements or neither.
 #[must_use]
 pub fn epoch_table_make() -> [&'static str; 2] {
     [

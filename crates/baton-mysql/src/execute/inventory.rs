@@ -76,7 +76,8 @@ impl Inventory {
         all.filter(|(addr, _, channel)| !self.scope.is_outside(addr, &channel.name, channel.source.as_ref()))
     }
 
-    /// The model for a new channel to `source`: the channel that `source` had as a replica, or else a sibling's.
+    /// Returns the template for a new channel to `source`: the channel that `source` had as a replica, or else that of
+    /// another replica.
     pub(super) fn template(&self, source: &ServerAddr) -> Option<Definition> {
         // Consider current members only. Once a server has left the cluster, its feed is no longer classified as an
         // outside channel.

@@ -205,7 +205,7 @@ impl Work<'_> {
             Some(writer) => writer,
             None => self.connect_writer(epoch).await.map_err(Failed::Writer)?,
         };
-        // A session that had been idle may be gone; a fresh one tells whether the server is.
+        // The idle writer session may have been closed. Retry on a new one, which fails if the server is down.
         match self.write_unless_locked(&mut writer, &texts, until).await {
             Err(Failed::Writer(error)) if error.kind == FailureKind::Refused => {
                 writer = self.connect_writer(epoch).await.map_err(Failed::Writer)?;

@@ -160,7 +160,8 @@ impl Work<'_> {
         Ok((definition::tls(row), definition::source(row)))
     }
 
-    /// TLS for a new channel: a sibling's if that uses TLS, else what `spec.tls` or the source demands.
+    /// Returns the TLS options for a new channel: those of the template channel if it uses TLS, or else those that
+    /// `spec.tls` or the source requires.
     async fn new_tls(&mut self, source: &ServerAddr, template: Option<&Definition>) -> Result<ChannelTls, Failed> {
         if let Some(template) = template.filter(|template| template.tls.on) {
             return Ok(template.tls.clone());

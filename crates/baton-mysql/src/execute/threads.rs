@@ -134,7 +134,8 @@ impl Work<'_> {
         self.check_restartable()?;
         if self.is_mariadb() {
             self.stop_receiver().await?;
-            // MariaDB may fetch unapplied transactions again, and the source may be gone by then.
+            // Apply the relay logs first. MariaDB may fetch unapplied transactions again when the receiver starts, and
+            // the source may be gone by then.
             self.wait_drained().await?;
             return self.start(Threads::Receiver).await;
         }

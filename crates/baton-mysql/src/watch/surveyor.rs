@@ -29,7 +29,7 @@ use super::{
 };
 use baton_core::observation::{FailureKind, Filters};
 
-/// Time between two rounds.
+/// Interval between checks of the owner lock.
 const ROUND: Duration = Duration::from_secs(1);
 /// Time between two surveys.
 const SURVEY_EVERY: Duration = Duration::from_secs(3);
@@ -82,7 +82,7 @@ impl Surveyor {
         }
     }
 
-    /// One round. The connection is kept only if it succeeds.
+    /// Checks the owner lock, and runs the survey if it is due. The connection is dropped after an error.
     async fn round(&mut self) -> Result<(), SessionError> {
         let options = self.side.options.borrow().clone();
         let mut connection = match self.connection.take() {
@@ -106,7 +106,7 @@ impl Surveyor {
             connection.options = options;
         }
         if regranted {
-            // A session keeps the global privileges that it logged in with.
+            // Reconnect after the grants changed, because a session keeps the global privileges from its login.
             self.next_survey = Instant::now();
             connection.session.close().await;
         } else {
