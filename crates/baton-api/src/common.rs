@@ -1,38 +1,39 @@
-//! Types that several kinds share: durations as people write them, conditions, references.
+//! Types shared by several kinds: durations and the status of a condition.
 
 use std::{borrow::Cow, convert::Infallible, fmt, str::FromStr};
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// Pattern of a [`Duration`]; everything that matches can be read.
+/// Schema pattern of a [`Duration`]. Every matching string can be parsed.
 pub const DURATION_PATTERN: &str = r"^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$";
-/// The pattern as a CEL rule. The API server reports a mismatch with `pattern` as a bare regular expression; a rule has a message.
+/// The duration pattern as a CEL rule. A rule can have a readable message, whereas the API server reports a `pattern`
+/// mismatch by quoting the regular expression.
 const DURATION_RULE: &str = "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')";
 /// Message of [`DURATION_RULE`].
 const DURATION_MESSAGE: &str = "must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is 24h";
-/// Longest text of a [`Duration`].
+/// Maximum length of a [`Duration`] string.
 const DURATION_LEN_MAX: u32 = 20;
 
-/// A length of time as Kubernetes users write it: `500ms`, `10s`, `1h30m`. Never negative.
+/// A non-negative duration in Kubernetes notation, such as `500ms`, `10s` or `1h30m`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Duration {
     ms: u64,
 }
 
-/// A text that is no duration.
+/// Error for a string that is not a valid duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a duration like 500ms, 10s or 1h30m (the units are ms, s, m and h; a day is 24h): {0:?}")]
 pub struct DurationError(String);
 
 impl Duration {
-    /// From milliseconds.
+    /// Creates a duration from milliseconds.
     #[must_use]
     pub const fn from_ms(ms: u64) -> Self {
         Self { ms }
     }
 
-    /// In milliseconds.
+    /// Returns the duration in milliseconds.
     #[must_use]
     pub const fn as_ms(self) -> u64 {
         self.ms
@@ -42,7 +43,7 @@ impl Duration {
 impl FromStr for Duration {
     type Err = DurationError;
 
-    /// Sums the parts; a value beyond `u64` milliseconds becomes the largest there is.
+    /// Parses and sums the components. The total saturates at `u64::MAX` milliseconds.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let error = || DurationError(text.chars().take(64).collect());
         let mut rest = text;
@@ -59,13 +60,13 @@ impl FromStr for Duration {
         if text.is_empty() {
             return Err(error());
         }
-        // A float cast saturates.
+        // A cast from float to integer saturates.
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         Ok(Self { ms: total_ms.round() as u64 })
     }
 }
 
-/// Milliseconds of the unit that `text` starts with, and what follows it.
+/// Strips the unit at the start of `text`. Returns the unit's length in milliseconds and the remaining text.
 fn unit(text: &str) -> Option<(f64, &str)> {
     let units = [("ms", 1.0), ("s", 1000.0), ("m", 60_000.0), ("h", 3_600_000.0)];
     units.iter().find_map(|(name, ms)| text.strip_prefix(name).map(|tail| (*ms, tail)))
@@ -121,16 +122,16 @@ impl JsonSchema for Duration {
 /// Status of a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Truth {
-    /// It holds.
+    /// The condition holds.
     True,
-    /// It does not hold.
+    /// The condition does not hold.
     False,
-    /// Not known.
+    /// The state of the condition is unknown.
     Unknown,
 }
 
 impl Truth {
-    /// As Kubernetes writes it.
+    /// Returns the string used in a Kubernetes condition's `status` field.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

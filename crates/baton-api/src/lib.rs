@@ -1,10 +1,12 @@
-//! The custom resources: what people write and read with `kubectl`, and nothing else.
+//! Baton's Kubernetes API: the custom resource types, one module per kind.
 //!
-//! One file per kind. Doc comments of fields are the text of `kubectl explain`, so they speak to the
-//! owner of a cluster. What one object alone can decide is decided here by schema and CEL rules, so
-//! that `kubectl apply` refuses it with the reason; the rest is decided by `k8s::controller`.
-// The schema derive repeats each struct inside a function, where `pub` is unreachable; columns of one
-// type are not duplicates.
+//! Doc comments on fields become the descriptions that `kubectl explain` shows, so they are written for the DBA who
+//! runs the cluster. Comments on enum variants do not reach the CRD, so a field's comment must explain its values.
+//!
+//! Checks that need only the object itself are schema constraints and CEL rules, so `kubectl apply` rejects an invalid
+//! object with the reason. `k8s::controller` does the remaining validation.
+// The schema derive redeclares each struct inside a function, which triggers `unreachable_pub`. Clippy mistakes
+// `printcolumn` attributes with the same type for duplicates.
 #![allow(unreachable_pub, clippy::duplicated_attributes)]
 
 pub mod common;
@@ -28,25 +30,26 @@ pub use mysql_switchover::{MysqlSwitchover, MysqlSwitchoverSpec, MysqlSwitchover
 pub const GROUP: &str = "mysql.baton.dev";
 /// API version of every kind.
 pub const VERSION: &str = "v1alpha1";
-/// The one field manager of everything Baton applies.
+/// Field manager for all objects that the operator applies.
 pub const FIELD_MANAGER: &str = "baton";
 /// Finalizer on a `MysqlCluster` and a `MysqlFailover` while a recovery runs.
 pub const FINALIZER_RECOVERY: &str = "mysql.baton.dev/recovery";
 /// Label: name of the `MysqlCluster` that a managed object belongs to.
 pub const LABEL_CLUSTER: &str = "mysql.baton.dev/cluster";
-/// Label: what a Service or EndpointSlice leads to, `primary` or `replica`.
+/// Label on a Service or EndpointSlice: the role of the servers behind it, `primary` or `replica`.
 pub const LABEL_ROLE: &str = "mysql.baton.dev/role";
 /// Label: name of the `MysqlFailover` that a managed object belongs to.
 pub const LABEL_RECORD: &str = "mysql.baton.dev/record";
 /// Label: name of the hook that a Job runs.
 pub const LABEL_HOOK: &str = "mysql.baton.dev/hook";
-/// Label: name of the `MysqlFleet` that a `MysqlCluster` was made for.
+/// Label: name of the `MysqlFleet` that manages a `MysqlCluster`.
 pub const LABEL_FLEET: &str = "mysql.baton.dev/fleet";
-/// Label on the pod of a server, by its owner: `SwitchOver` has a primary hand over before it is deleted.
+/// Label that the user sets on MySQL pods. With the value `SwitchOver`, Baton starts a switchover when the primary's
+/// pod is being deleted.
 pub const LABEL_ON_DELETION: &str = "mysql.baton.dev/on-deletion";
-/// Annotation on a `MysqlFailover`: who has taken note of it.
+/// Annotation on a `MysqlFailover`: the user who acknowledged it. A non-empty value ends its failover cooldown.
 pub const ANNOTATION_ACKNOWLEDGED_BY: &str = "mysql.baton.dev/acknowledged-by";
-/// Annotation on a `MysqlFailover`: what they said about it.
+/// Annotation on a `MysqlFailover`: the comment given with the acknowledgment.
 pub const ANNOTATION_ACKNOWLEDGED_COMMENT: &str = "mysql.baton.dev/acknowledged-comment";
-/// Annotation on a `MysqlCluster`: who paused or resumed it last, when and why, as a sentence for people.
+/// Annotation on a `MysqlCluster`: free text with the user, time and reason of the latest pause or resume.
 pub const ANNOTATION_PAUSE: &str = "mysql.baton.dev/pause";

@@ -1,6 +1,6 @@
-//! `MysqlCluster`: the desired behaviour of one replication cluster and what is known of it.
+//! `MysqlCluster`: the configuration and observed state of one replication cluster.
 //!
-//! Failover never changes `spec`: what Baton decides is in `status` only, so that GitOps stays quiet.
+//! A failover changes only `status`, never `spec`, so GitOps tools see no drift.
 
 pub mod export;
 pub mod failover;
@@ -30,14 +30,14 @@ pub use status::{
     MysqlClusterStatus, QuarantineStatus, RebuildState, RebuildStatus, SemiSyncStatus, ServerStatus, WorkloadStatus,
 };
 
-/// Port of MySQL servers that name none.
+/// Default MySQL port.
 pub const MYSQL_PORT: u16 = 3306;
 
 pub(crate) fn mysql_port() -> u16 {
     MYSQL_PORT
 }
 
-/// The desired behaviour of one MySQL replication cluster.
+/// Configuration of one MySQL replication cluster.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "mysql.baton.dev",
@@ -67,108 +67,116 @@ pub(crate) fn mysql_port() -> u16 {
 #[x_kube(validation = ("!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)", "promotion.maxLag needs promotion.lagQuery"))]
 #[x_kube(validation = ("!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)", "routing.dns needs a name, or the cluster a domain"))]
 pub struct MysqlClusterSpec {
-    /// Name that people and the compatible API use for the cluster. Unique among all clusters the operator serves; of two
-    /// clusters with the same name only the older one is served. Defaults to metadata.name.
+    /// Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
+    /// second MysqlCluster with the same name is not managed and reports DuplicateClusterName. Default: the result of
+    /// queries.clusterName, or else metadata.name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     #[x_kube(validation = ("self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')", "clusterName must consist of letters, digits, dots, underscores and dashes, and start and end with a letter or digit"))]
     pub cluster_name: Option<String>,
 
-    /// Name by which clients reach the writable server, for hooks and people. Baton does not resolve it.
+    /// DNS name that applications use to reach the primary, for example shop.db.example. Baton passes it to hooks and
+    /// uses it as the default for routing.dns.name, but does not connect to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?([.][A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?)*[.]?$')", "domain must be a DNS name"))]
     pub domain: Option<String>,
 
-    /// Existing servers by address. One is enough: discovery finds the rest.
+    /// Addresses of existing MySQL servers. One is enough if discovery can find the rest. Set either servers or
+    /// podSelector.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["host".into(), "port".into()]))]
     pub servers: Vec<Server>,
 
-    /// Instead of servers: pods of this namespace, whoever owns them. Each is one server at its pod IP; zone and region
-    /// come from its node.
+    /// Selects the MySQL pods in this namespace, as an alternative to servers. Each pod is one server, reached at its
+    /// pod IP. Zone and region come from the topology.kubernetes.io labels of its node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_selector: Option<LabelSelector>,
 
-    /// Port of MySQL in the selected pods, of discovered servers that do not tell theirs, and of the Services.
+    /// MySQL port of the selected pods, of discovered servers that report no port, and of the Services that Baton
+    /// creates. Does not apply to entries of servers, which have their own port. Default: 3306.
     #[serde(default = "mysql_port")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: u16,
 
-    /// How servers beyond the given ones are found.
+    /// Discovery of servers that are not listed in servers or selected by podSelector.
     #[serde(default)]
     pub discovery: Discovery,
 
-    /// The MySQL account that Baton uses.
+    /// MySQL accounts for Baton's connections and for replication.
     pub credentials: Credentials,
 
-    /// TLS of Baton's sessions and of replication.
+    /// TLS settings for Baton's connections to MySQL and for the replication channels that it creates.
     #[serde(default)]
     pub tls: Tls,
 
-    /// Who may become primary.
+    /// Rules and limits for choosing a new primary.
     #[serde(default)]
     pub promotion: Promotion,
 
-    /// Queries that read facts about the cluster from the servers themselves. Each returns one row with one column.
+    /// SQL queries that read metadata, such as a server's zone, from the servers. Each must return one row with one
+    /// column. Values set in the spec take precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queries: Option<Queries>,
 
-    /// What is guaranteed about acknowledged transactions.
+    /// Semi-synchronous replication settings, which decide whether a confirmed commit survives the loss of the primary.
     #[serde(default)]
     pub durability: Durability,
 
-    /// How quickly silence counts as failure.
+    /// Failure detection settings: probe intervals, timeouts and replication heartbeats.
     #[serde(default)]
     pub detection: Detection,
 
-    /// What is done about failures.
+    /// Failover policy: which failures Baton recovers from automatically, and how it handles the old primary.
     #[serde(default)]
     pub failover: Failover,
 
-    /// What is repaired besides failures.
+    /// Automatic repair of replication problems that need no failover.
     #[serde(default)]
     pub repair: Repair,
 
-    /// Programs and requests that run when something happens to the cluster.
+    /// Hooks that run as Kubernetes Jobs before or after a failover or switchover. Requires jobs.enabled in the Helm
+    /// chart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub hooks: Vec<Hook>,
 
-    /// Where clients are sent.
+    /// Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routing: Option<Routing>,
 
-    /// No automatic action at all for this cluster. Observation goes on.
+    /// If true, Baton keeps monitoring the cluster but starts no automatic action, including failover. A recovery in
+    /// progress finishes, and requested switchovers, forced failovers and operations still run. Default: false.
     #[serde(default)]
     pub paused: bool,
 
-    /// Servers that Baton must leave alone for a while. Entries expire by themselves.
+    /// Maintenance windows. Baton does not promote, repair or automatically fail over a server under maintenance. An
+    /// entry has no effect after its end time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub maintenance: Vec<Maintenance>,
 }
 
-/// Servers under maintenance until a point in time.
+/// A maintenance window for one or more servers.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("self.until < timestamp('9999-01-01T00:00:00Z')", "maintenance must end before the year 9999"))]
 pub struct Maintenance {
-    /// Servers as host:port, or as a host alone, which means every port of it.
+    /// Servers under maintenance, as host:port. A host without a port means all servers on that host.
     #[schemars(length(min = 1, max = 128), inner(length(min = 1, max = 262)))]
     #[x_kube(validation = (r"self.all(s, s.matches('^([A-Za-z0-9][A-Za-z0-9._-]*(:[0-9]{1,5})?|\\[[0-9A-Fa-f:.]+\\](:[0-9]{1,5})?|[0-9A-Fa-f:.]+)$'))", "maintenance servers must be given as host or host:port, IPv6 addresses with a port as [address]:port"))]
     pub servers: Vec<String>,
 
-    /// When the maintenance ends by itself.
+    /// End time of the maintenance, in RFC 3339 format.
     pub until: Time,
 
-    /// Why, for people.
+    /// Reason for the maintenance. Free text.
     #[schemars(length(min = 1, max = 256))]
     pub reason: String,
 
-    /// Who, for people.
+    /// Person or team responsible for the maintenance. Free text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub owner: Option<String>,

@@ -1,5 +1,5 @@
-//! `MysqlFailover`: one recovery. Baton makes it before it acts and keeps it as the journal of what it
-//! does; a person makes one to force a failover.
+//! `MysqlFailover`: the record of one recovery. Baton creates it before it changes any server, and records each step in
+//! its status. A user creates one to force a failover.
 
 pub mod status;
 
@@ -12,12 +12,12 @@ pub use status::MysqlFailoverStatus;
 
 use super::ANNOTATION_ACKNOWLEDGED_BY;
 
-/// `spec.cause.analysis` of a failover that a person forces.
+/// Value of `spec.cause.analysis` for a failover that a user forces.
 pub const FORCED: &str = "Forced";
-/// The same of the record of a switchover.
+/// Value of `spec.cause.analysis` for the record of a switchover.
 pub const SWITCHOVER: &str = "Switchover";
 
-/// What is to be replaced and why. Immutable.
+/// Cluster, cause and options of the failover. Immutable.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "mysql.baton.dev",
@@ -60,15 +60,17 @@ pub struct MysqlFailoverSpec {
     #[schemars(length(min = 1, max = 52), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
     pub cluster_name: String,
 
-    /// Why.
+    /// Cause of the failover. To force a failover, set analysis to Forced and give a reason.
     pub cause: FailoverCause,
 
-    /// What was lost. Primary: another server becomes the primary. IntermediatePrimary: a server that others replicated
-    /// from; they are given another source, the primary and the epoch stay.
+    /// Role of the failed server. Primary (default): Baton promotes another server. IntermediatePrimary: the server was
+    /// a replica with replicas of its own. Baton moves those to another source, and the primary and the epoch do not
+    /// change.
     #[serde(default)]
     pub role: LostRole,
 
-    /// The server to promote, as host:port, when a person forces a failover. It must still be able to become primary.
+    /// Server to promote in a forced failover, as host:port. The failover is refused if this server is not eligible.
+    /// Default: Baton chooses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 3, max = 262),
@@ -76,13 +78,13 @@ pub struct MysqlFailoverSpec {
     )]
     pub candidate: Option<String>,
 
-    /// No hook runs for this failover.
+    /// If true, no hooks run for this failover. Default: false.
     #[serde(default)]
     pub skip_hooks: bool,
 
-    /// Servers, as host:port, that are gone for good, as you vouch when you force a failover: they will never acknowledge a
-    /// transaction again, so nobody waits for them. What they alone had acknowledged is lost. The old primary may be among
-    /// them: it counts as dead. If one of them answers, the failover is refused.
+    /// Servers that you declare permanently lost in a forced failover, as host:port. Baton assumes that they will never
+    /// send a semi-sync ACK again, and does not wait for them. Confirmed commits that only they had are lost. If the
+    /// old primary is listed, it counts as dead. The failover is refused if a listed server responds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 64),
@@ -95,50 +97,51 @@ pub struct MysqlFailoverSpec {
 }
 
 impl MysqlFailover {
-    /// When it began.
+    /// Returns `status.startedAt`, or the creation time if that is not set.
     #[must_use]
     pub fn began(&self) -> Option<Timestamp> {
         let started = self.status.as_ref().and_then(|status| status.started_at.as_ref());
         started.map(|time| time.0).or(self.metadata.creation_timestamp.as_ref().map(|time| time.0))
     }
 
-    /// Who has taken note of it by annotation.
+    /// Returns the user named in the `acknowledged-by` annotation, unless it is absent or empty.
     #[must_use]
     pub fn acknowledger(&self) -> Option<&str> {
         let annotations = self.metadata.annotations.as_ref()?;
         annotations.get(ANNOTATION_ACKNOWLEDGED_BY).map(String::as_str).filter(|name| !name.is_empty())
     }
 
-    /// Whether somebody has taken note of it.
+    /// Checks whether this recovery is acknowledged, in its status or by annotation.
     #[must_use]
     pub fn acknowledged(&self) -> bool {
-        // Who asked for a switchover knows of it.
+        // A switchover always counts as acknowledged, because a user requested it.
         let known = self.spec.cause.analysis == SWITCHOVER;
         known || self.status.as_ref().is_some_and(|status| status.acknowledged) || self.acknowledger().is_some()
     }
 }
 
-/// The part that the lost server played.
+/// Role of the failed server.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum LostRole {
-    /// Clients wrote to it.
+    /// The cluster's primary.
     #[default]
     Primary,
-    /// Other replicas followed it.
+    /// A replica with replicas of its own.
     IntermediatePrimary,
 }
 
-/// Why a failover is done.
+/// Cause of a failover.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("self.analysis != 'Forced' || (has(self.reason) && self.reason != '')", "cause.reason must be given when a failover is forced"))]
 #[x_kube(validation = ("self.analysis == 'Forced' || has(self.server)", "cause.server must be given unless the failover is forced"))]
 pub struct FailoverCause {
-    /// Code of the analysis, or Forced.
+    /// Code of the detected problem, for example DeadPrimary, or Switchover for the record of a switchover. In an
+    /// object that you create, it must be Forced.
     #[schemars(length(min = 1, max = 64), regex(pattern = r"^[A-Z][A-Za-z]*$"))]
     pub analysis: String,
 
-    /// Address of the lost server as host:port. When forced: defaults to the primary there is.
+    /// Address of the failed server, as host:port. In a forced failover, the default is the current primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 3, max = 262),
@@ -146,7 +149,7 @@ pub struct FailoverCause {
     )]
     pub server: Option<String>,
 
-    /// Why, for people.
+    /// Reason for the failover. Free text, required in a forced failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub reason: Option<String>,

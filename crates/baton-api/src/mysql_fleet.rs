@@ -1,4 +1,4 @@
-//! `MysqlFleet`: an inventory of clusters, and what each of them has in common.
+//! `MysqlFleet`: an external inventory of clusters, and a template from which Baton creates a `MysqlCluster` for each.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
@@ -8,10 +8,10 @@ use serde_json::{Map, Value};
 
 use super::common::Duration;
 
-/// Time between two looks at an inventory where nobody says.
+/// Default time between two reads of the inventory.
 pub const INTERVAL: Duration = Duration::from_ms(60_000);
 
-/// Where the inventory is, and what becomes of its clusters.
+/// Source of the inventory, and the template for the MysqlCluster objects created from it.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "mysql.baton.dev",
@@ -43,18 +43,21 @@ pub const INTERVAL: Duration = Duration::from_ms(60_000);
 )]
 #[serde(rename_all = "camelCase")]
 pub struct MysqlFleetSpec {
-    /// Where the clusters are listed.
+    /// Source of the inventory: exactly one of sql, http and seeds. Each row is one server, with the columns name (of
+    /// its cluster) and host. Optional columns are port and domain, and for sql and http also zone, region and
+    /// promotion, as in spec.servers of a MysqlCluster.
     pub source: Source,
 
-    /// Time between two looks at it; 10s at least.
+    /// Time between two reads of the inventory. Values below 10s count as 10s. Default: 1m.
     #[serde(default = "interval")]
     pub interval: Duration,
 
-    /// Spec of each MysqlCluster, but for clusterName, domain and servers, which the inventory tells.
+    /// Spec of each MysqlCluster. Omit clusterName, domain and servers, which come from the inventory.
     #[schemars(schema_with = "anything")]
     pub template: Map<String, Value>,
 
-    /// When objects go whose cluster is not listed any more.
+    /// Policy for deleting MysqlCluster objects whose cluster is no longer in the inventory. Nothing is deleted while
+    /// the inventory is empty, partial or unreadable, or has errors.
     #[serde(default)]
     pub prune: Prune,
 }
@@ -63,73 +66,76 @@ fn interval() -> Duration {
     INTERVAL
 }
 
-/// The API server checks it with each `MysqlCluster`: twice the same schema would be twice the size.
+/// Returns a schema that accepts any object. The API server validates the template as part of each generated
+/// `MysqlCluster`, so repeating that large schema here would only double the size of the CRDs.
 fn anything(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
 
-/// One line for each server, with these values: name (of the cluster), host, and if known port, domain, zone, region and
-/// promotion (as in servers of a MysqlCluster).
+/// Source of an inventory. Each row is one server, with the columns `name` (of its cluster) and `host`, and optionally
+/// `port`, `domain`, `zone`, `region` and `promotion`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.sql), has(self.http), has(self.seeds)].filter(x, x).size() == 1", "exactly one of sql, http and seeds must be given"))]
 pub struct Source {
-    /// A query on a database that speaks MySQL's protocol.
+    /// Reads the rows with an SQL query from a MySQL-compatible database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<SqlSource>,
 
-    /// JSON that a web server answers with.
+    /// Reads the rows from an HTTP endpoint, as a JSON array of objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpSource>,
 
-    /// The lines themselves.
+    /// Lists the rows inline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub seeds: Option<Vec<Seed>>,
 }
 
-/// A query.
+/// An inventory in a MySQL-compatible database.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct SqlSource {
-    /// Secret in this namespace with the keys host, port, username, password and database; ca.crt to check the server.
+    /// Name of a Secret in this namespace with the keys host, port, username, password and database. With the optional
+    /// key ca.crt, TLS is required and verified.
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 
-    /// The query; its columns have the names of the values.
+    /// SQL query that returns one row per server, for example SELECT cluster AS name, ip AS host FROM servers.
     #[schemars(length(min = 1, max = 16384))]
     pub query: String,
 }
 
-/// A request.
+/// An inventory served as JSON over HTTP.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpSource {
-    /// What is asked for, with GET.
+    /// URL to fetch with GET.
     #[schemars(length(min = 1, max = 2048), regex(pattern = r"^https?://"))]
     pub url: String,
 
-    /// Where the array of lines is in the answer, as a JSON pointer like /data/servers. Default: the answer itself.
+    /// JSON pointer to the array of rows in the response, for example /data/servers. Default: the whole response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256), regex(pattern = r"^(/[^/]*)+$"))]
     pub pointer: Option<String>,
 
-    /// Reads only this URL and takes it for the complete inventory, even if the response announces further pages or rows. By default
-    /// Baton follows links to the next page within the same scheme, host and port.
+    /// If true, Baton reads only this URL and treats it as the complete inventory, even if the response announces more
+    /// pages or rows. By default, Baton follows next-page links with the same scheme, host and port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub single_page: Option<bool>,
 
-    /// Secret in this namespace whose keys are sent as headers; ca.crt: the only authority that is trusted.
+    /// Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
+    /// only CA to trust.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
 }
 
-/// One server of one cluster.
+/// An inventory row: one server of one cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Seed {
-    /// Name of the cluster.
+    /// Name of the cluster. Rows with the same name form one cluster.
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
 
@@ -137,31 +143,33 @@ pub struct Seed {
     #[schemars(length(min = 1, max = 253))]
     pub host: String,
 
-    /// Its port.
+    /// MySQL port. Default: 3306.
     #[serde(default = "super::mysql_cluster::mysql_port")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: u16,
 
-    /// Domain of the cluster.
+    /// DNS name that applications use to reach the cluster's primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub domain: Option<String>,
 }
 
-/// When objects go whose cluster is not listed any more. None does while the inventory is empty, has mistakes or cannot
-/// be read.
+/// Policy for deleting `MysqlCluster` objects whose cluster is no longer in the inventory. Nothing is deleted while the
+/// inventory is empty, partial or unreadable, or has errors.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Prune {
-    /// So long after it vanished. Default: never.
+    /// Time for which a cluster must be missing from the inventory before its MysqlCluster is deleted, for example 24h.
+    /// Default: never delete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Duration>,
 
-    /// Keep those whose cluster is not Ready.
+    /// If true, a MysqlCluster that is not Ready is not deleted. Default: false.
     #[serde(default)]
     pub keep_when_down: bool,
 
-    /// None goes while more than this part of all is missing, in percent.
+    /// Safety limit in percent. Nothing is deleted while more than this share of the fleet's MysqlCluster objects is
+    /// missing from the inventory. Default: 10.
     #[serde(default = "max_share")]
     #[schemars(range(min = 0, max = 100))]
     pub max_share: u32,
@@ -177,23 +185,23 @@ fn max_share() -> u32 {
     10
 }
 
-/// How the inventory and the objects compare.
+/// Result of synchronizing the MysqlCluster objects with the inventory.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct MysqlFleetStatus {
-    /// The generation of the object that this status is about.
+    /// Value of metadata.generation that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Clusters that the inventory lists.
+    /// Number of clusters in the inventory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clusters: Option<i64>,
 
-    /// Objects whose cluster it does not list.
+    /// Number of this fleet's MysqlCluster objects whose cluster is not in the inventory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<i64>,
 
-    /// Errors in the inventory, and MysqlClusters that could not be made to match it; at most 20 entries.
+    /// Errors in the inventory, and MysqlCluster objects that could not be created or updated; at most 20 entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
 
@@ -201,8 +209,8 @@ pub struct MysqlFleetStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 
-    /// Ready (every cluster of the inventory has its object), Reconciling (the inventory is still to be read) and Stalled (something
-    /// has to be corrected, see the message).
+    /// Ready (every cluster in the inventory has its MysqlCluster), Reconciling (the inventory has yet to be read) and
+    /// Stalled (an error needs your attention; see the message).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -1,4 +1,4 @@
-//! `MysqlOperation`: a person has something done to the replication of a server. One object is one operation, done once.
+//! `MysqlOperation`: a user's request for one replication operation on one server. Each object is executed once.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{common::Duration, mysql_failover::status::StepStatus};
 
-/// What is done, and to which server. Immutable.
+/// The requested operation and its target server. Immutable.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "mysql.baton.dev",
@@ -38,17 +38,33 @@ pub struct MysqlOperationSpec {
     #[schemars(length(min = 1, max = 52), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
     pub cluster_name: String,
 
-    /// What is to be done.
+    /// Operation to run on server.
+    /// Relocate: repoint it to source.
+    /// RelocateReplicas: repoint all its replicas to source.
+    /// Regroup: make its most advanced replica the source of its other replicas.
+    /// MakeCoPrimary: make the primary replicate from it too; it stays read-only.
+    /// Detach: apply its relay log, then stop replication and remove its source.
+    /// StartReplica, StopReplica, RestartReplica: start, stop or restart replication.
+    /// SetReadOnly: make it read-only.
+    /// SetWritable: make a read-only primary writable, if no other server can have transactions that it lacks.
+    /// EnableSemiSyncSource, DisableSemiSyncSource: set whether commits on the primary wait for semi-sync ACKs.
+    /// EnableSemiSyncReplica, DisableSemiSyncReplica: set whether it sends semi-sync ACKs.
+    /// SkipTransaction: skip the transaction at which its applier stopped.
+    /// InjectEmpty: commit an empty transaction on the primary for each of its errant GTIDs.
+    /// ResetErrant: remove its errant GTIDs and all its binary logs; the rows remain.
+    /// PurgeBinaryLogs: delete its binary logs before binaryLog.
+    /// FlushBinaryLogs: rotate its binary log.
+    /// DelayReplication: set its SOURCE_DELAY to delay.
     pub action: OperationAction,
 
-    /// The server that it is done to, as host:port.
+    /// Server to operate on, as host:port.
     #[schemars(
         length(min = 3, max = 262),
         regex(pattern = r"^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
     )]
     pub server: String,
 
-    /// The server to replicate from, as host:port. Default: the primary.
+    /// New replication source for Relocate and RelocateReplicas, as host:port. Default: the primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 3, max = 262),
@@ -56,120 +72,123 @@ pub struct MysqlOperationSpec {
     )]
     pub source: Option<String>,
 
-    /// The oldest binary log that stays, or the one to go on to; by default that is the next.
+    /// Name of a binary log, for example binlog.000042. For PurgeBinaryLogs (required): the oldest file to keep. For
+    /// FlushBinaryLogs: the file to rotate to, by default the next one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 255), regex(pattern = r"^[A-Za-z0-9._-]+\.[0-9]+$"))]
     pub binary_log: Option<String>,
 
-    /// How far it is to lag behind, in whole seconds; 0s: not on purpose.
+    /// Replication delay for DelayReplication, for example 1h. Rounded up to whole seconds. 0s removes the delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Duration>,
 
-    /// Why, for people.
+    /// Reason for the operation. Free text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub reason: Option<String>,
 
-    /// Name of the requester. Free text, which the audit marks as unverified.
+    /// Name of the requester. Free text, which the audit log marks as unverified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub requested_by: Option<String>,
 }
 
-/// Something that can be done to the replication of a server.
+/// A replication operation on one server.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperationAction {
-    /// It replicates from `source`.
+    /// Repoints the server to `source`.
     Relocate,
-    /// All its replicas do.
+    /// Repoints all replicas of the server to `source`.
     RelocateReplicas,
-    /// Its most advanced replica gets the others.
+    /// Makes the server's most advanced replica the source of its other replicas.
     Regroup,
-    /// The primary replicates from it too.
+    /// Makes the primary replicate from the server too. The server stays read-only.
     MakeCoPrimary,
-    /// It stops, and forgets its source.
+    /// Stops replication and removes the server's source.
     Detach,
-    /// It replicates again.
+    /// Starts replication.
     StartReplica,
-    /// It stops, and keeps its source.
+    /// Stops replication and keeps the source configured.
     StopReplica,
-    /// It connects to its source anew.
+    /// Restarts replication, so that the receiver reconnects to its source.
     RestartReplica,
-    /// It refuses writes.
+    /// Makes the server read-only.
     SetReadOnly,
-    /// The primary, which refuses writes, accepts them again, once nobody can have more than it.
+    /// Makes a read-only primary writable, if no other server can have transactions that it lacks.
     SetWritable,
-    /// Commits on the primary wait for acknowledgements (semi-sync).
+    /// Makes commits on the primary wait for semi-sync ACKs.
     EnableSemiSyncSource,
-    /// They do not.
+    /// Stops commits on the primary from waiting for semi-sync ACKs.
     DisableSemiSyncSource,
-    /// It acknowledges what it receives (semi-sync).
+    /// Makes the replica send semi-sync ACKs.
     EnableSemiSyncReplica,
-    /// It does not.
+    /// Stops the replica from sending semi-sync ACKs.
     DisableSemiSyncReplica,
-    /// It goes on without the transaction at which it stopped.
+    /// Skips the transaction at which the applier stopped.
     SkipTransaction,
-    /// The primary gets empty transactions in place of those that only this server has.
+    /// Commits an empty transaction on the primary for each errant GTID of the server.
     InjectEmpty,
-    /// It forgets the GTIDs that only it has, and all its binary logs.
+    /// Removes the server's errant GTIDs and all its binary logs.
     ResetErrant,
-    /// Its binary logs before `binaryLog` are removed.
+    /// Deletes the server's binary logs before `binaryLog`.
     PurgeBinaryLogs,
-    /// It goes on in a new binary log.
+    /// Rotates the server's binary log.
     FlushBinaryLogs,
-    /// It applies what it receives after `delay`.
+    /// Sets the replica's `SOURCE_DELAY` to `delay`.
     DelayReplication,
 }
 
-/// How far it is.
+/// Progress and result of the operation.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct MysqlOperationStatus {
-    /// The generation of the object that this status is about.
+    /// Value of metadata.generation that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Running, Succeeded, Failed or Refused.
+    /// Running, Succeeded (message lists any exceptions), Failed (started, but not or only partly completed) or Refused
+    /// (nothing was changed).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<OperationPhase>,
 
-    /// Why it is not as it was asked for.
+    /// Reason why the operation failed, was refused, or did not do everything that was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// For `ResetErrant`: what the server keeps, written down before it forgets all.
+    /// For ResetErrant: the GTIDs that the server must keep. They are persisted before RESET BINARY LOGS AND GTIDS, so
+    /// that gtid_purged can be restored if the operation is interrupted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<KeptStatus>,
 
-    /// Steps that were taken, oldest first; times count from its beginning.
+    /// Steps executed on the servers, oldest first. Times are relative to the start of the operation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepStatus>,
 
-    /// Ready (it succeeded), Reconciling (it is under way) and Stalled (it came to nothing).
+    /// Ready (succeeded), Reconciling (in progress) and Stalled (failed or refused).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// What a server is to have after a reset.
+/// The GTIDs to restore on a server after `ResetErrant` has cleared all of them.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptStatus {
-    /// Its `server_uuid`.
+    /// server_uuid of the server that is reset.
     pub server_uuid: String,
-    /// Its `gtid_purged`.
+    /// GTID set to restore as gtid_purged after the reset.
     pub gtids: String,
 }
 
-/// How far an operation is.
+/// Phase of an operation.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperationPhase {
-    /// Under way.
+    /// The operation is in progress.
     Running,
-    /// Everything is as it was asked for, but for what the message says.
+    /// The operation has completed. The status message lists any exceptions.
     Succeeded,
-    /// It was begun, and came to nothing or to a part.
+    /// The operation started, but was not or only partly completed.
     Failed,
-    /// Nothing was done.
+    /// The operation was refused before any change.
     Refused,
 }

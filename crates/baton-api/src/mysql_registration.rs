@@ -1,5 +1,7 @@
-//! `MysqlRegistration`: what people and programs said about the servers of a cluster while it runs, mostly for a while. One
-//! object for each cluster, named as it, so that neither its `MysqlCluster` nor the repository that keeps that changes.
+//! `MysqlRegistration`: runtime settings for a cluster's servers, such as downtimes and tags, most of which expire.
+//!
+//! Each cluster has at most one, with the same name as its `MysqlCluster`. It is a separate object so that users and
+//! scripts can change these settings without changing the `MysqlCluster` or its Git source.
 
 mod deeds;
 
@@ -10,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use super::mysql_cluster::{Maintenance, PromotionRule};
 
-/// What is registered about a cluster and its servers. Entries whose time is over do not count, and go when the operator next
-/// writes.
+/// Runtime settings for the MysqlCluster of the same name, set by hand or through the orchestrator-compatible API.
+/// Expired entries have no effect, and are removed when Baton next updates this object.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[kube(
     group = "mysql.baton.dev",
@@ -27,157 +29,163 @@ use super::mysql_cluster::{Maintenance, PromotionRule};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct MysqlRegistrationSpec {
-    /// Another name of the cluster in orchestrator's API.
+    /// Additional name of the cluster in the orchestrator-compatible API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128), regex(pattern = r"^[^/\s]+$"))]
     pub alias: Option<String>,
 
-    /// Servers that Baton leaves alone, as those in spec.maintenance of the MysqlCluster.
+    /// Server downtimes (orchestrator's begin-downtime). They have the same effect as spec.maintenance of the
+    /// MysqlCluster: Baton does not promote, repair or automatically fail over these servers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["server".into()]))]
     pub downtimes: Vec<Rest>,
 
-    /// The same, for servers that somebody works on: one owner at a time.
+    /// Servers under maintenance (orchestrator's begin-maintenance), each with one owner at a time. The effect is the
+    /// same as for downtimes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["server".into()]))]
     pub maintenance: Vec<Rest>,
 
-    /// Promotion rules of single servers. They win over all others but MustNot.
+    /// Temporary promotion rules for individual servers (orchestrator's register-candidate). They override all other
+    /// rules, except a MustNot in the servers or promotion.rules of the MysqlCluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["server".into()]))]
     pub candidates: Vec<Candidate>,
 
-    /// Words about servers, for people and their programs.
+    /// Name-value tags on servers, for use through the orchestrator-compatible API. They do not affect failover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["server".into(), "name".into()]))]
     pub tags: Vec<Tag>,
 
-    /// Servers in use for something.
+    /// Named groups of servers, for use through the orchestrator-compatible API. They do not affect failover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub pools: Vec<Pool>,
 
-    /// What people and programs had Baton change about the cluster, newest last. Baton writes it down, and keeps the newest 100.
+    /// Audit log of the changes that users and scripts made to this cluster through Baton, oldest first. Baton writes
+    /// it and keeps the latest 100 entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
     pub changes: Vec<Deed>,
 }
 
-/// A server that is left alone for a while.
+/// A downtime or maintenance window of one server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Rest {
-    /// The server, as host:port.
+    /// Address of the server, as host:port.
     #[schemars(
         length(min = 3, max = 262),
         regex(pattern = r"^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
     )]
     pub server: String,
 
-    /// Since when.
+    /// Start time, in RFC 3339 format. Informational: a future time does not delay the effect.
     pub since: Time,
 
-    /// When it ends by itself.
+    /// Expiry time, in RFC 3339 format.
     pub until: Time,
 
-    /// Why, for people.
+    /// Reason for the downtime or maintenance. Free text.
     #[schemars(length(min = 1, max = 256))]
     pub reason: String,
 
-    /// Who, for people.
+    /// Person or tool responsible. Free text.
     #[schemars(length(min = 1, max = 128))]
     pub owner: String,
 }
 
-/// How much a server is wanted as primary for a while.
+/// A temporary promotion rule for one server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Candidate {
-    /// The server, as host:port.
+    /// Address of the server, as host:port.
     #[schemars(
         length(min = 3, max = 262),
         regex(pattern = r"^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
     )]
     pub server: String,
 
-    /// Must, Prefer, Neutral, PreferNot or MustNot become primary.
+    /// Preference for promoting the server, highest first: Must, Prefer, Neutral, PreferNot, MustNot (never).
     pub rule: PromotionRule,
 
-    /// When it ends by itself.
+    /// Expiry time, in RFC 3339 format.
     pub until: Time,
 }
 
-/// A word about a server.
+/// A tag on one server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Tag {
-    /// The server, as host:port.
+    /// Address of the server, as host:port.
     #[schemars(
         length(min = 3, max = 262),
         regex(pattern = r"^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
     )]
     pub server: String,
 
-    /// Its name.
+    /// Name of the tag.
     #[schemars(length(min = 1, max = 128), regex(pattern = r"^[^~=,\s][^=,]*$"))]
     pub name: String,
 
-    /// Its value; may be empty.
+    /// Value of the tag. May be empty.
     #[serde(default)]
     #[schemars(length(max = 256))]
     pub value: String,
 }
 
-/// Servers that somebody uses for something.
+/// A named group of servers.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Pool {
-    /// Its name.
+    /// Name of the pool.
     #[schemars(length(min = 1, max = 128))]
     pub name: String,
 
-    /// Its servers in this cluster, as host:port.
+    /// Members of the pool that belong to this cluster, as host:port.
     #[schemars(length(max = 128), inner(length(min = 3, max = 262)))]
     pub servers: Vec<String>,
 
-    /// When it ends by itself.
+    /// Expiry time, in RFC 3339 format.
     pub until: Time,
 }
 
-/// Something that somebody had done.
+/// An audit log entry.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Deed {
-    /// When.
+    /// Time of the change.
     pub at: Time,
 
-    /// What, by the name that orchestrator's audit has for it: begin-downtime.
-    // Any text: an older operator reads what a newer one wrote, and with it the downtimes.
+    /// Type of the change, named as in orchestrator's audit log, for example begin-downtime.
+    // A string instead of an enum, so that an older operator can still parse this object, including its downtimes,
+    // after a newer operator has written an unknown type.
     #[schemars(length(min = 1, max = 64))]
     pub what: String,
 
-    /// To which server, as host:port. Without one to the whole cluster.
+    /// Affected server, as host:port. Absent if the change applies to the whole cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 3, max = 262))]
     pub server: Option<String>,
 
-    /// Author and client address. Not verified: any editor can write this field. The operator's log has the authenticated callers.
+    /// User and client address. Not verified, because anyone who can edit this object can write this field. The
+    /// operator's log has the authenticated callers.
     #[schemars(length(max = 256))]
     pub by: String,
 
-    /// What else there is to say.
+    /// Details of the change, for example the owner, reason and end of a downtime.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 256))]
     pub said: String,
 }
 
 impl Rest {
-    /// `server` is left alone from `since` to `until`.
+    /// Creates a downtime or maintenance window for `server`.
     #[must_use]
     pub fn new(server: String, since: Timestamp, until: Timestamp, owner: String, reason: String) -> Self {
         Self { server, since: Time(since), until: Time(until), reason, owner }
@@ -185,7 +193,7 @@ impl Rest {
 }
 
 impl Candidate {
-    /// The rule holds for `server` until then.
+    /// Creates a promotion rule for `server` that expires at `until`.
     #[must_use]
     pub fn new(server: String, rule: PromotionRule, until: Timestamp) -> Self {
         Self { server, rule, until: Time(until) }
@@ -193,7 +201,7 @@ impl Candidate {
 }
 
 impl Pool {
-    /// These servers are the pool `name` until then.
+    /// Creates a pool that expires at `until`.
     #[must_use]
     pub fn new(name: String, servers: Vec<String>, until: Timestamp) -> Self {
         Self { name, servers, until: Time(until) }
@@ -201,7 +209,7 @@ impl Pool {
 }
 
 impl MysqlRegistrationSpec {
-    /// What of it counts at `now`.
+    /// Returns the spec without the entries that have expired at `now`.
     #[must_use]
     pub fn at(mut self, now: Timestamp) -> Self {
         self.downtimes.retain(|rest| rest.until.0 > now);
@@ -211,7 +219,8 @@ impl MysqlRegistrationSpec {
         self
     }
 
-    /// Its downtimes and maintenance as `spec.maintenance` of the MysqlCluster has them: both count in the same way.
+    /// Converts the downtimes and maintenance windows to entries of a `MysqlCluster`'s `spec.maintenance`, which have
+    /// the same effect.
     #[must_use]
     pub fn rests(&self) -> Vec<Maintenance> {
         let entry = |rest: &Rest| Maintenance {
@@ -223,7 +232,8 @@ impl MysqlRegistrationSpec {
         self.downtimes.iter().chain(&self.maintenance).map(entry).collect()
     }
 
-    /// Ends downtimes and maintenance of these servers, `host:port` each: Baton leaves them alone for either.
+    /// Removes both the downtimes and the maintenance windows of `servers`, given as `host:port`. Either one alone
+    /// would keep a server excluded from automatic actions.
     pub fn end_rests(&mut self, servers: &[String]) {
         self.downtimes.retain(|rest| !servers.contains(&rest.server));
         self.maintenance.retain(|rest| !servers.contains(&rest.server));

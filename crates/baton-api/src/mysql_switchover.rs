@@ -1,4 +1,4 @@
-//! `MysqlSwitchover`: a person asks a healthy primary to hand over. One object is one switchover, done once.
+//! `MysqlSwitchover`: a user's request for a planned change of primary. Each object is executed once.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{common::Duration, mysql_failover::status::HookStatus};
 
-/// Longest time without writes where nobody says: long enough for a busy cluster, short enough for its clients.
+/// Default of `maxWriteBlock`. It is long enough for a busy cluster to switch over, and short enough for its clients to
+/// tolerate.
 pub const MAX_WRITE_BLOCK: Duration = Duration::from_ms(3000);
 
-/// Which cluster hands over, to whom, and under which conditions. Immutable.
+/// Cluster, target and limits of the switchover. Immutable.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "mysql.baton.dev",
@@ -46,7 +47,7 @@ pub struct MysqlSwitchoverSpec {
     #[schemars(length(min = 1, max = 52), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
     pub cluster_name: String,
 
-    /// The server to promote, as host:port. Default: the one that a failover would promote.
+    /// Server to promote, as host:port. Default: the replica that a failover would promote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 3, max = 262),
@@ -54,28 +55,30 @@ pub struct MysqlSwitchoverSpec {
     )]
     pub to: Option<String>,
 
-    /// Only check whether it could be done now.
+    /// If true, Baton only runs the checks and changes nothing. Default: false.
     #[serde(default)]
     pub dry_run: bool,
 
-    /// Longest time in which nobody can write. When it is over before the new primary is ready, the old one goes on.
+    /// Maximum time for which writes may be blocked. If the new primary is not ready by then, Baton rolls back and
+    /// makes the old primary writable again. Default: 3s.
     #[serde(default = "max_write_block")]
     pub max_write_block: Duration,
 
-    /// Not begun before this time.
+    /// Earliest start time, in RFC 3339 format. Default: immediately.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Time>,
 
-    /// Checks that fail are repeated until this time; then it is refused. Default: a few seconds.
+    /// Time until which failed checks are retried, in RFC 3339 format. After it, the switchover is refused. Default:
+    /// checks are retried for 3s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Time>,
 
-    /// Why, for people.
+    /// Reason for the switchover. Free text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub reason: Option<String>,
 
-    /// Name of the requester. Free text, which the audit marks as unverified.
+    /// Name of the requester. Free text, which the audit log marks as unverified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub requested_by: Option<String>,
@@ -85,36 +88,39 @@ fn max_write_block() -> Duration {
     MAX_WRITE_BLOCK
 }
 
-/// How far it is.
+/// Progress and result of the switchover.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct MysqlSwitchoverStatus {
-    /// The generation of the object that this status is about.
+    /// Value of metadata.generation that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Pending, Prepared, Running, Succeeded, RolledBack, Failed or Refused.
+    /// Pending: waiting for notBefore or for the checks to pass. Prepared: all checks passed. Running: in progress.
+    /// Succeeded: the new primary accepts writes, or a dry run passed. RolledBack: failed, and the old primary accepts
+    /// writes again. Failed: the cluster may have no writable primary; see message. Refused: a check failed, and the
+    /// primary was not changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<SwitchoverPhase>,
 
-    /// The primary that hands over.
+    /// Address of the old primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
 
-    /// The server that takes over, or would.
+    /// Address of the new primary. In a dry run, the server that would be promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 
-    /// Everything that was checked before anything was touched.
+    /// Results of the checks that run before the switchover starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<CheckStatus>,
 
-    /// Of a dry run: longest time in which nobody could write in the last five switchovers of the cluster, in
-    /// milliseconds.
+    /// For a dry run: the highest writeBlockMs among the cluster's last five switchovers, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_write_block_ms: Option<i64>,
 
-    /// The hooks that ran for it before it began, or when it was refused, and how each ended. The others are in the record.
+    /// Hooks that ran before the switchover started or after it was refused. All other hook runs are listed in the
+    /// MysqlFailover named in record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hooks: Vec<HookStatus>,
 
@@ -122,55 +128,56 @@ pub struct MysqlSwitchoverStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
 
-    /// How long nobody could write, in milliseconds.
+    /// Time for which writes were blocked, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_block_ms: Option<i64>,
 
-    /// Why it is not as it was asked for.
+    /// Reason why the switchover is waiting, was refused, failed or differs from the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// Ready (it succeeded), Reconciling (it is under way) and Stalled (it came to nothing).
+    /// Ready (succeeded), Reconciling (in progress) and Stalled (refused, rolled back or failed).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// How far a switchover is.
+/// Phase of a switchover.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SwitchoverPhase {
-    /// It waits for its time, or for what the checks tell: nothing was touched.
+    /// Waiting for `notBefore` or for the checks to pass. No server has been changed.
     Pending,
-    /// All checks passed; nothing was done yet.
+    /// All checks passed, and the switchover is about to start.
     Prepared,
-    /// Under way.
+    /// The switchover is in progress.
     Running,
-    /// The new primary accepts writes. Of a dry run: it could be done.
+    /// The new primary accepts writes. For a dry run: all checks passed.
     Succeeded,
-    /// It failed, and the old primary accepts writes again.
+    /// The switchover failed, and the old primary accepts writes again.
     RolledBack,
-    /// It failed, and the old primary may be out of service: a failover follows, or see the message.
+    /// The switchover failed, and the old primary may not accept writes. A failover follows if it is dead. Otherwise
+    /// see the status message.
     Failed,
-    /// A check failed; nothing was touched.
+    /// A check failed, and the primary was not changed.
     Refused,
 }
 
 impl SwitchoverPhase {
-    /// Whether nothing will happen any more.
+    /// Checks whether this is a final phase.
     #[must_use]
     pub fn finished(self) -> bool {
         !matches!(self, Self::Pending | Self::Prepared | Self::Running)
     }
 }
 
-/// One thing that was checked.
+/// Result of one check before a switchover.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct CheckStatus {
-    /// What.
+    /// Name of the check, for example TargetCaughtUp.
     pub name: String,
-    /// Whether it holds.
+    /// Whether the check passed.
     pub passed: bool,
-    /// What was found.
+    /// Description of what the check found.
     pub detail: String,
 }

@@ -1,18 +1,19 @@
-//! What the schema already has and this version does not do yet: refused, never silently ignored.
+//! Spec values that the schema defines but this version does not implement. They are rejected instead of silently
+//! ignored.
 //!
-//! Each entry becomes a CEL rule of `MysqlCluster`'s `spec`. Whoever builds one of these things deletes
-//! its entry; nothing else refuses it.
+//! Each entry becomes a CEL rule on the `spec` of `MysqlCluster`. No other code rejects these values, so deleting the
+//! entry is enough once the feature is implemented.
 
-/// A field that is refused while its machinery is missing.
+/// A validation rule that rejects an unimplemented value.
 #[derive(Debug, Clone, Copy)]
 pub struct Unserved {
-    /// CEL expression on `spec` that holds while the field is not used.
+    /// CEL expression on `spec` that is true unless the value is used.
     pub rule: &'static str,
-    /// What the user is told.
+    /// Validation error shown to the user.
     pub message: &'static str,
 }
 
-/// Everything that is refused for now.
+/// Rules for all unimplemented values.
 pub const UNSERVED: &[Unserved] = &[
     Unserved {
         rule: "self.discovery.addresses != 'Resolve'",

@@ -1,4 +1,4 @@
-//! What is guaranteed, how failures are noticed and what is done about them.
+//! `spec.durability`, `spec.detection` and `spec.failover` of a `MysqlCluster`.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -7,72 +7,78 @@ use serde::{Deserialize, Serialize};
 use super::{export::Export, servers::yes};
 use crate::common::Duration;
 
-/// What is guaranteed about acknowledged transactions.
+/// Semi-synchronous replication settings.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!has(self.zones) || self.zones <= (has(self.acks) ? self.acks : 1) + 1", "durability.zones must not be more than acks and the primary's zone: acks + 1"))]
 #[x_kube(validation = ("self.mode == 'SemiSync' || !(has(self.acks) || has(self.zones))", "durability.acks and durability.zones need durability.mode SemiSync"))]
 pub struct Durability {
-    /// AsFound: Baton works out what the found settings guarantee and changes none. SemiSync: Baton sets lossless
-    /// semi-synchronous replication and keeps it: source side on at the primary alone, replicas that could become
-    /// primary acknowledge, one more than needed.
+    /// AsFound (default): Baton reports what the servers' semi-sync settings guarantee and does not change them.
+    /// SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
+    /// the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits.
     #[serde(default)]
     pub mode: DurabilityMode,
 
-    /// Replicas that must have a transaction before it is acknowledged. Defaults to 1.
+    /// Number of replicas that must send a semi-sync ACK before a commit is confirmed to the client. Requires mode
+    /// SemiSync. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 64))]
     pub acks: Option<u32>,
 
-    /// Zones, the primary's included, that must have a transaction before it is acknowledged. Defaults to 1.
+    /// Number of zones, including the primary's, that must have a transaction before its commit is confirmed to the
+    /// client. At most acks + 1. Requires mode SemiSync. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 16))]
     pub zones: Option<u32>,
 }
 
-/// Who decides about semi-synchronous replication.
+/// Whether Baton manages semi-synchronous replication.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum DurabilityMode {
-    /// The owner.
+    /// The user configures semi-sync, and Baton only reports the result.
     #[default]
     AsFound,
-    /// Baton.
+    /// Baton configures and maintains lossless semi-sync.
     SemiSync,
 }
 
-/// How quickly silence counts as failure.
+/// Failure detection settings.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Detection {
-    /// Fast, Standard or Relaxed: how often servers are looked at and how soon silence counts.
+    /// Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard (default): probes the primary
+    /// every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout.
     #[serde(default)]
     pub tier: Tier,
 
-    /// Heartbeat interval of replication, from 100ms to 60s. Defaults to what suits the tier. Set on replicas that have
-    /// none of their own, and on all with replicationSettings Enforce.
+    /// Replication heartbeat interval (SOURCE_HEARTBEAT_PERIOD), from 100ms to 60s. Baton sets it when it repoints a
+    /// replica that has none, and on the primary's replicas if replicationSettings is Enforce. Default by tier: Fast
+    /// 100ms, Standard 500ms, Relaxed 2s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('60s')", "heartbeatInterval must be from 100ms to 60s"))]
     pub heartbeat_interval: Option<Duration>,
 
-    /// Report: settings of replicas that hide a failure of their source are reported. Enforce: heartbeat interval, net
-    /// timeout and connect retry are set so that it is noticed.
+    /// Handling of replica settings that delay the detection of a hung primary. Report (default): Baton reports them as
+    /// DetectionDefeated. Enforce: Baton sets SOURCE_HEARTBEAT_PERIOD, SOURCE_CONNECT_RETRY and replica_net_timeout on
+    /// the primary's replicas.
     #[serde(default)]
     pub replication_settings: ReplicationSettings,
 
-    /// How long commits must hang on a primary that answers before it counts as stalled, from 2s to 10m. Defaults to 5s;
-    /// where the server does not count its writes (performance_schema off, MariaDB) 30s at least.
+    /// Time for which commits must hang on a reachable primary before Baton may fail over (see
+    /// failover.stalledPrimary), from 2s to 10m. Baton waits at least 30s on servers that do not count their binary log
+    /// writes (MariaDB, or performance_schema off). Default: 5s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >= duration('2s') && duration(self) <= duration('10m')", "stallAfter must be from 2s to 10m"))]
     pub stall_after: Option<Duration>,
 
-    /// Enabled: Baton commits a row of its own (table baton.canary) on the primary every second, so that a stall is noticed
-    /// while no client writes. One such commit is under way at most. On and Off mean the same as Enabled and Disabled, but
-    /// need quotes in YAML.
+    /// Enabled: Baton commits a row to the table baton.canary on the primary every second, one commit at a time. This
+    /// detects hanging commits even when no client writes. Disabled: no canary writes. On and Off are synonyms that
+    /// need quotes in YAML. Default: Off.
     #[serde(default)]
     pub write_canary: WriteCanary,
 }
 
-/// Whether Baton tries out whether the primary can commit.
+/// Whether Baton commits a canary row to check that the primary can commit.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum WriteCanary {
     /// Same as `Disabled`. YAML 1.1 reads it as false unless it is quoted.
@@ -94,100 +100,113 @@ impl WriteCanary {
     }
 }
 
-/// How quickly silence counts.
+/// Preset for probe intervals and timeouts.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Tier {
-    /// Looks every 100 ms.
+    /// Probes every server every 100 ms.
     Fast,
-    /// Looks every 500 ms.
+    /// Probes the primary every 500 ms and the replicas every second.
     #[default]
     Standard,
-    /// Looks every second.
+    /// Probes every server every second.
     Relaxed,
 }
 
-/// What is done about replication settings that hide failures.
+/// Handling of replica settings that delay failure detection.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ReplicationSettings {
-    /// They are reported.
+    /// Baton only reports the settings.
     #[default]
     Report,
-    /// They are set.
+    /// Baton corrects the settings.
     Enforce,
 }
 
-/// What is done about failures.
+/// Failover policy.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')", "failover.rebuild Clone needs failover.export, because what is discarded is saved before, and failover.oldPrimary Rejoin"))]
 pub struct Failover {
-    /// Automatic: a dead primary is replaced. DetectOnly: Baton only says what it would do.
+    /// Automatic (default): Baton promotes a replica when the primary fails. DetectOnly: Baton only reports the
+    /// failure. You can still force a failover.
     #[serde(default)]
     pub mode: Mode,
 
-    /// Automatic: replicas of a dead intermediate primary are given another source. DetectOnly: Baton only says that it
-    /// is dead.
+    /// Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic (default):
+    /// Baton moves its replicas to another source. DetectOnly: Baton only reports the failure.
     #[serde(default)]
     pub intermediate: Mode,
 
-    /// The same for a primary that answers and whose commits hang, because its disk stalls or is full: Automatic or
-    /// DetectOnly.
+    /// Handling of a reachable primary whose commits hang, for example on a full or stalled disk. Automatic (default):
+    /// Baton fails over after detection.stallAfter, provided that mode is Automatic too. DetectOnly: Baton only reports
+    /// the stall.
     #[serde(default)]
     pub stalled_primary: Mode,
 
-    /// Automatic: a primary that refuses writes, as after a restart of all servers, is made writable again, once in
-    /// blockPeriod, if no other server has anything that it lacks. DetectOnly: a person does it.
+    /// Handling of a read-only primary, for example after all servers restarted. Automatic: Baton makes it writable if
+    /// no other server has transactions that it lacks, at most once per blockPeriod. Not supported on MariaDB.
+    /// DetectOnly (default): Baton only reports it.
     #[serde(default = "detect_only")]
     pub read_only_primary: Mode,
 
-    /// Operator: the operator itself makes another server writable; a Job does the rest where the operator is set up to
-    /// run Jobs. Job: a Job carries out the whole failover, and clients wait for its pod to start. Where it does not
-    /// start within 10 s, or dies, the operator goes on by itself.
+    /// Process that executes a failover. Operator (default): the operator promotes the new primary, and a Job does the
+    /// remaining steps if Jobs are enabled. Job: a Job executes the whole failover, so the outage includes the start of
+    /// its pod. The operator takes over if the Job does not start within 10s or dies.
     #[serde(default)]
     pub executor: Executor,
 
-    /// A failover that may lose acknowledged transactions.
+    /// Whether a failover may lose commits that were confirmed to clients. Refuse: fail over only if lossless semi-sync
+    /// proves that none is lost. Accept: fail over and record the loss. If unset, Baton refuses only when the primary
+    /// uses semi-sync and transactions are known to be missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_loss: Option<DataLoss>,
 
-    /// No second automatic failover within this time after one that nobody acknowledged, unless the process of the
-    /// primary that it made is gone; even then three at most.
+    /// Cooldown from the start of a failover, during which Baton starts no other automatic failover. Acknowledging the
+    /// failover (kubectl baton ack) ends it. Exceptions: a new primary that refuses connections is still replaced, up
+    /// to three failovers per period, and so is one that stalls after a failover for a dead primary, or the reverse.
+    /// Default: 1h.
     #[serde(default = "block_period")]
     pub block_period: Duration,
 
-    /// Order among the clusters of this namespace when more of them need a failover than the operator runs at once. A
-    /// higher priority starts first, and a cluster that has waited for 10 s precedes all priorities. Default: 0.
+    /// Priority among the clusters of this namespace when more of them need a failover than the operator runs
+    /// concurrently. Higher values start first, but a cluster that has waited for 10s precedes all priorities. Default:
+    /// 0.
     #[serde(default)]
     #[schemars(range(min = 0, max = 1000))]
     pub priority: u32,
 
-    /// Replicas that cannot follow the new primary are detached, which means that their receivers stay stopped, and
-    /// listed in the record. This version always does so.
+    /// If true (default), replicas that cannot replicate from the new primary keep their receiver threads stopped and
+    /// are listed in status.lostReplicas of the MysqlFailover. This version rejects false.
     #[serde(default = "yes")]
     pub detach_lost: bool,
 
-    /// Rejoin: the old primary is fenced, and made a replica when it has no transactions of its own. Fence: it is fenced.
-    /// Leave: it is left alone.
+    /// Handling of the old primary after a failover. Rejoin (default): Baton fences it (offline_mode, super_read_only)
+    /// and makes it a replica unless it has errant transactions. Fence: Baton only fences it. Leave: Baton does not
+    /// fence or rejoin it when it comes back.
     #[serde(default)]
     pub old_primary: OldPrimary,
 
-    /// Where what only an old primary, or a replica that somebody wrote to, has is saved, as a binary log with a manifest
-    /// beside it. Without, it stays on that server, and status.quarantined says how to save it.
+    /// Destination for errant transactions found on a former primary or a replica. A Job exports them as a binary log
+    /// with a JSON manifest. Set either volumeClaimName or s3. If unset, the transactions stay only on that server, and
+    /// status.quarantined lists commands to save them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<Export>,
 
-    /// Clone: an old primary with transactions of its own, which provably nobody was told are committed and which are saved
-    /// (export), is overwritten with the data of another server (CLONE INSTANCE, MySQL 8.0.17 and newer) and becomes a
-    /// replica. Never: a person does that.
+    /// Handling of an old primary with errant transactions. Never (default): you rebuild it. Clone: Baton overwrites
+    /// its data with CLONE INSTANCE (MySQL 8.0.17 or newer) and makes it a replica, but only after the transactions are
+    /// exported and proven never to have been confirmed to a client. Clone requires export, and oldPrimary Rejoin.
     #[serde(default)]
     pub rebuild: Rebuild,
 
-    /// Longest time that such a copy may take, from 1m to 168h. It is ended then, and the server is left to a person.
+    /// Time limit for the CLONE INSTANCE of a rebuild, from 1m to 168h. After it, Baton aborts the clone, and you must
+    /// rebuild the server manually. Default: 1h.
     #[serde(default = "rebuild_timeout")]
     #[x_kube(validation = ("self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')", "failover.rebuildTimeout must be from 1m to 168h"))]
     pub rebuild_timeout: Duration,
 
-    /// Finished MysqlFailover records that are kept, and as many finished switchovers and operations whose names were generated.
+    /// Number of finished MysqlFailover objects to keep. The limit applies separately to recoveries of intermediate
+    /// primaries, and to MysqlSwitchover and MysqlOperation objects created with generateName. A failover whose
+    /// cooldown is still running is never deleted. Default: 20.
     #[serde(default = "keep_records")]
     #[schemars(range(min = 1, max = 1000))]
     pub keep_records: u32,
@@ -230,54 +249,54 @@ fn keep_records() -> u32 {
     20
 }
 
-/// Whether Baton acts.
+/// Whether Baton recovers from a failure automatically.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Mode {
-    /// It does.
+    /// Baton recovers automatically.
     #[default]
     Automatic,
-    /// It says what it would do.
+    /// Baton only reports the failure.
     DetectOnly,
 }
 
-/// Who carries out a failover.
+/// Process that executes a failover.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Executor {
-    /// The operator.
+    /// The operator promotes the new primary.
     #[default]
     Operator,
-    /// A Job.
+    /// A Kubernetes Job executes the whole failover.
     Job,
 }
 
-/// A failover that may lose acknowledged transactions. Without a word about it, one that is known to lose some is refused
-/// where commits wait for replicas, and accepted elsewhere.
+/// Policy for a failover that may lose confirmed commits. If it is unset, Baton refuses only when the primary uses
+/// semi-sync and transactions are known to be missing.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataLoss {
-    /// Is refused, unless it is proven that it loses nothing, which takes lossless semi-synchronous replication.
+    /// Fail over only if it is proven that nothing is lost, which requires lossless semi-sync.
     Refuse,
-    /// Is done, and what was lost is recorded.
+    /// Fail over and record the loss.
     Accept,
 }
 
-/// What happens to the old primary.
+/// Handling of the old primary after a failover.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum OldPrimary {
-    /// Fenced, then made a replica when it has no transactions of its own.
+    /// Fence the old primary, then make it a replica unless it has errant transactions.
     #[default]
     Rejoin,
-    /// Fenced.
+    /// Only fence the old primary.
     Fence,
-    /// Left alone.
+    /// Neither fence nor rejoin the old primary when it comes back.
     Leave,
 }
 
-/// Whether an old primary with transactions of its own is overwritten once those are saved.
+/// Whether Baton overwrites an old primary after its errant transactions are exported.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Rebuild {
-    /// It is left as it is.
+    /// Baton never overwrites the old primary.
     #[default]
     Never,
-    /// It is, by CLONE INSTANCE.
+    /// Baton overwrites the old primary with `CLONE INSTANCE`.
     Clone,
 }

@@ -1,4 +1,4 @@
-//! Programs and requests that run when something happens to a cluster.
+//! `spec.hooks`: actions that run as Jobs before or after a failover or switchover.
 
 use std::collections::BTreeMap;
 
@@ -10,61 +10,68 @@ use serde::{Deserialize, Serialize};
 use super::servers::yes;
 use crate::common::Duration;
 
-/// One hook: when it runs, and exactly one thing to do.
+/// A hook: the events that trigger it, and exactly one of http, sql, dns, job and podTemplateName.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.http), has(self.sql), has(self.dns), has(self.job), has(self.podTemplateName)].filter(given, given).size() == 1", "a hook must have exactly one of http, sql, dns, job and podTemplateName"))]
 #[x_kube(validation = ("has(self.events) != has(self.on)", "a hook needs exactly one of events and on; prefer events, because YAML reads an unquoted on as true"))]
 #[x_kube(validation = ("!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))", "a hook with dns must have a name and be on PostPrimaryFailover or PostSwitchover: otherwise there is no new primary"))]
 pub struct Hook {
-    /// Name, unique in the cluster.
+    /// Name of the hook, unique in this MysqlCluster.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
 
-    /// Events that run the hook, for example PostFailover.
+    /// Events that trigger the hook. OnFailureDetection: Baton detected a failure. PreFailover, PreSwitchover: before
+    /// any server is changed. PostPrimaryFailover: clients are routed to the new primary. PostIntermediateFailover: the
+    /// replicas of a failed intermediate primary were moved. PostFailover: a failover or switchover completed.
+    /// PostSwitchover: a switchover completed. PostUnsuccessfulFailover: a failover or switchover failed, was refused
+    /// or was rolled back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 8))]
     pub events: Vec<HookEvent>,
 
-    /// Another name for events. It needs quotes in YAML ("on"), because kubectl and Helm read an unquoted on as true.
+    /// Alias of events. Prefer events: this key needs quotes in YAML ("on"), because kubectl and Helm read an unquoted
+    /// on as true.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 8))]
     pub on: Vec<HookEvent>,
 
-    /// Abort: a failure of a Pre hook refuses the operation. Ignore: a failure is only reported.
+    /// Abort: Baton waits for the hook on PreFailover and PreSwitchover, and refuses the failover or switchover if the
+    /// hook fails. Ignore (default): Baton does not wait, and only reports a failure.
     #[serde(default)]
     pub failure_policy: FailurePolicy,
 
-    /// Whether later hooks of the same event wait for this one.
+    /// If true (default), later hooks of the same event start only after this one has finished.
     #[serde(default = "yes")]
     pub wait: bool,
 
-    /// A run that takes longer is ended and has failed. Where a failover or switchover waits for it, the start of its pod counts, too.
+    /// Time limit for one attempt, after which the attempt fails. If a failover or switchover waits for the hook
+    /// (failurePolicy Abort), the limit covers pod startup and all retries too. Default: 1m.
     #[serde(default = "timeout")]
     pub timeout: Duration,
 
-    /// How often a failed run is tried again.
+    /// Number of retries after a failed attempt. Default: 0.
     #[serde(default)]
     #[schemars(range(min = 0, max = 10))]
     pub retries: u32,
 
-    /// An HTTP request.
+    /// Sends an HTTP request. The hook fails unless the response status is 2xx.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpHook>,
 
-    /// An SQL statement on another database.
+    /// Runs one SQL statement on a MySQL or MariaDB server of your choice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<SqlHook>,
 
-    /// A name in DNS that is made to lead to the new primary.
+    /// Points a DNS name at the new primary. Only for the events PostPrimaryFailover and PostSwitchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<DnsHook>,
 
-    /// A container.
+    /// Runs a container, with the hook variables in its environment. The hook fails on a non-zero exit code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<JobHook>,
 
-    /// A PodTemplate of this namespace.
+    /// Name of a PodTemplate in this namespace to run as the hook.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub pod_template_name: Option<String>,
@@ -81,33 +88,33 @@ fn timeout() -> Duration {
     Duration::from_ms(60_000)
 }
 
-/// What a hook is about.
+/// An event that triggers hooks.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HookEvent {
     /// A failure was detected.
     OnFailureDetection,
     /// Before a switchover.
     PreSwitchover,
-    /// Before a failover.
+    /// Before a failover changes any server.
     PreFailover,
-    /// After a primary was replaced.
+    /// After clients are routed to the new primary, in a failover or a switchover.
     PostPrimaryFailover,
-    /// After an intermediate primary was replaced.
+    /// After the replicas of a failed intermediate primary were moved to another source.
     PostIntermediateFailover,
-    /// After any failover.
+    /// After a failover, a switchover or the recovery of an intermediate primary has completed.
     PostFailover,
-    /// After a failover that did not succeed.
+    /// After a failover or switchover failed, was refused or was rolled back.
     PostUnsuccessfulFailover,
     /// After a switchover.
     PostSwitchover,
 }
 
-/// What a failing hook means.
+/// Effect of a failed hook.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum FailurePolicy {
-    /// The operation is refused.
+    /// A failure on `PreFailover` or `PreSwitchover` refuses the failover or switchover.
     Abort,
-    /// It is reported.
+    /// The failure is only reported.
     #[default]
     Ignore,
 }
@@ -116,26 +123,28 @@ pub enum FailurePolicy {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpHook {
-    /// Where to.
+    /// URL of the request. $(NAME) is replaced by the hook variable NAME, for example $(BATON_CLUSTER).
     #[schemars(length(min = 1, max = 2048), regex(pattern = r"^https?://"))]
     pub url: String,
 
-    /// GET, POST, PUT, PATCH or DELETE.
+    /// HTTP method: GET, POST (default), PUT, PATCH or DELETE.
     #[serde(default = "post")]
     #[schemars(regex(pattern = r"^(GET|POST|PUT|PATCH|DELETE)$"))]
     pub method: String,
 
-    /// Headers.
+    /// Request headers. $(NAME) in a value is replaced by the hook variable NAME.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32))]
     pub headers: BTreeMap<String, String>,
 
-    /// Body; $(NAME) stands for a hook variable. Defaults to all variables as JSON, with GET to none.
+    /// Request body. $(NAME) is replaced by the hook variable NAME. Default: all hook variables as JSON, or no body for
+    /// GET.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16384))]
     pub body: Option<String>,
 
-    /// Secret in this namespace whose keys are sent as headers.
+    /// Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
+    /// only CA to trust.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
@@ -145,29 +154,30 @@ fn post() -> String {
     "POST".to_owned()
 }
 
-/// An SQL statement on another database.
+/// An SQL statement and the server to run it on.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct SqlHook {
-    /// Secret in this namespace with the keys host, port, username, password and database.
+    /// Name of a Secret in this namespace with the keys host, port, username, password and database. With the optional
+    /// key ca.crt, TLS is required and verified.
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 
-    /// The statement, with ? for parameters.
+    /// SQL statement, with a ? placeholder for each parameter.
     #[schemars(length(min = 1, max = 16384))]
     pub statement: String,
 
-    /// Names of hook variables, one for each ?.
+    /// Hook variables to bind to the ? placeholders, in order, for example BATON_NEW_PRIMARY.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(min = 1, max = 64)))]
     pub params: Vec<String>,
 }
 
-/// A name in DNS that is made to lead to the new primary.
+/// A DNS name to point at the new primary.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct DnsHook {
-    /// Dynamic update of a zone; here its name must be given.
+    /// Dynamic DNS update (RFC 2136) to send. In a hook, its name field is required.
     pub rfc2136: Rfc2136,
 }
 
@@ -175,24 +185,26 @@ pub struct DnsHook {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Rfc2136 {
-    /// Name server as host:port; it is asked over TCP.
+    /// Address of the DNS server, as host:port. Updates are sent over TCP.
     #[schemars(length(min = 1, max = 262))]
     pub server: String,
 
-    /// Zone that is updated.
+    /// DNS zone to update, for example db.example.
     #[schemars(length(min = 1, max = 253))]
     pub zone: String,
 
-    /// Name whose address is set. Defaults to the cluster's domain.
+    /// DNS name to point at the primary, for example shop.db.example. Required in a hook. In routing.dns, the default
+    /// is spec.domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub name: Option<String>,
 
-    /// Time to live.
+    /// TTL of the DNS record. Default: 5s.
     #[serde(default = "ttl")]
     pub ttl: Duration,
 
-    /// Secret in this namespace with the TSIG key: name, algorithm (hmac-sha256, -sha384 or -sha512), secret (Base64).
+    /// Name of a Secret in this namespace with the TSIG key that signs updates. Its keys are name, algorithm
+    /// (hmac-sha256, hmac-sha384 or hmac-sha512) and secret (Base64).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub tsig_secret_name: Option<String>,
@@ -202,35 +214,35 @@ fn ttl() -> Duration {
     Duration::from_ms(5000)
 }
 
-/// A container.
+/// A container that runs as a hook.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct JobHook {
-    /// Image.
+    /// Container image.
     #[schemars(length(min = 1, max = 512))]
     pub image: String,
 
-    /// Command; defaults to the image's.
+    /// Entrypoint of the container. Default: the image's entrypoint.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 4096)))]
     pub command: Vec<String>,
 
-    /// Arguments.
+    /// Arguments to the entrypoint.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 4096)))]
     pub args: Vec<String>,
 
-    /// Environment beside the hook variables.
+    /// Environment variables in addition to the hook variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub env: Vec<EnvVar>,
 
-    /// Environment from Secrets and ConfigMaps.
+    /// Secrets and ConfigMaps to read environment variables from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub env_from: Vec<EnvFromSource>,
 
-    /// ServiceAccount of the pod; without one it gets no token.
+    /// ServiceAccount of the pod. If unset, no API token is mounted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,

@@ -1,4 +1,4 @@
-//! Who may become primary, as the owner says it.
+//! `spec.promotion`: the user's rules and limits for choosing a new primary.
 
 use std::collections::BTreeMap;
 
@@ -8,117 +8,123 @@ use serde::{Deserialize, Serialize};
 
 use crate::common::Duration;
 
-/// Who may become primary.
+/// Rules and limits for choosing a new primary.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Promotion {
-    /// Rules by server; the first that matches wins, none means Neutral.
+    /// Promotion rules. The first rule that matches a server applies. If none matches, the server gets the result of
+    /// queries.promotionRule, or else Neutral.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub rules: Vec<PromotionRuleEntry>,
 
-    /// How far from the lost primary a new one may be: Anywhere, Region, Zone.
+    /// Allowed location of the new primary: Anywhere (default), or in the same Region or Zone as the old primary.
     #[serde(default)]
     pub within: Within,
 
-    /// A candidate whose lag is at or above this is refused. Needs lagQuery.
+    /// Replication lag at or above which a replica is not promoted, for example 30s. Requires lagQuery. Default: no
+    /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_lag: Option<Duration>,
 
-    /// Query that returns a replica's lag in seconds, for instance from a heartbeat table.
+    /// SQL query that returns a replica's lag in seconds, for example from a heartbeat table. Used for maxLag and
+    /// routing.maxReplicaLag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub lag_query: Option<String>,
 
-    /// What happens when the chosen server has not applied everything it received: Wait until it has, or Refuse.
+    /// Handling of a candidate with unapplied transactions in its relay log. Wait (default): Baton promotes it after it
+    /// has applied them. Refuse: Baton does not promote it.
     #[serde(default)]
     pub relay_log: RelayLog,
 }
 
-/// One rule.
+/// A promotion rule and the servers that it applies to.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct PromotionRuleEntry {
-    /// Which servers it is about.
+    /// Selects the servers that the rule applies to. A server must match all fields that are set.
     #[serde(rename = "match")]
     pub matches: PromotionMatch,
 
-    /// Must, Prefer, Neutral, PreferNot or MustNot become primary.
+    /// Preference for promoting these servers, highest first: Must, Prefer, Neutral, PreferNot, MustNot. Only MustNot
+    /// excludes a server. Must does not prevent the promotion of another one.
     pub rule: PromotionRule,
 }
 
-/// Which servers a rule is about; everything given must match.
+/// Selects the servers that a promotion rule applies to. A server must match all fields that are set.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.host) || has(self.hostPattern) || has(self.zone) || has(self.region) || has(self.labels) || has(self.serverUuid)", "match must name at least one of host, hostPattern, zone, region, labels and serverUuid"))]
 pub struct PromotionMatch {
-    /// Host name or IP address as a glob: * stands for any text, ? for one character.
+    /// Glob that must match the server's whole host name or IP address, for example db-backup-*. The wildcard * matches
+    /// any text, and ? matches one character.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[A-Za-z0-9._:*?-]+$')", "match.host must be a host name or IP address in which * and ? may stand for other characters"))]
     pub host: Option<String>,
 
-    /// Regular expression that is searched for, ignoring case, in the server's address, its hostname variable and its
-    /// report_host, each with and without the port. For example ^db-(backup|report).
+    /// Case-insensitive, unanchored regular expression, for example ^db-(backup|report). Baton tries it on the server's
+    /// address, its hostname variable and its report_host, each with and without the port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub host_pattern: Option<String>,
 
-    /// Failure domain.
+    /// Zone that the server must be in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub zone: Option<String>,
 
-    /// Region.
+    /// Region that the server must be in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub region: Option<String>,
 
-    /// Labels of the server or pod.
+    /// Labels that the server's pod, or its entry in spec.servers, must have.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("minProperties" = 1, "maxProperties" = 32))]
     pub labels: BTreeMap<String, String>,
 
-    /// The server's UUID.
+    /// server_uuid that the server must have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 36, max = 36))]
     #[x_kube(validation = ("self.matches('^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$')", "serverUuid must be a UUID"))]
     pub server_uuid: Option<String>,
 }
 
-/// How much a server is wanted as primary.
+/// Preference for promoting a server, highest first.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromotionRule {
-    /// Before all others.
+    /// Highest preference. Other servers can still be promoted.
     Must,
-    /// Rather than others.
+    /// Preferred over neutral servers.
     Prefer,
-    /// No opinion.
+    /// No preference.
     Neutral,
-    /// Only when nobody better is there.
+    /// Promoted only if no better candidate exists.
     PreferNot,
-    /// Never.
+    /// Never promoted.
     MustNot,
 }
 
-/// How far from the lost primary a new one may be.
+/// Allowed location of the new primary, relative to the old one.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Within {
-    /// Anywhere.
+    /// No restriction.
     #[default]
     Anywhere,
-    /// In its region.
+    /// In the old primary's region.
     Region,
-    /// In its zone.
+    /// In the old primary's zone.
     Zone,
 }
 
-/// Unapplied relay logs of the chosen server.
+/// Handling of a candidate with unapplied transactions in its relay log.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RelayLog {
-    /// Wait until they are applied.
+    /// Wait until the candidate has applied its relay log.
     #[default]
     Wait,
-    /// Refuse the promotion.
+    /// Exclude the candidate.
     Refuse,
 }

@@ -1,26 +1,27 @@
-//! What is repaired besides failures.
+//! `spec.repair`: automatic repair of replication problems that need no failover.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What is repaired besides failures.
+/// Settings for automatic repair.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Repair {
-    /// Replicas whose threads stopped without an error, or for want of a connection; that replicate from a server which
-    /// does not get what the primary writes; or that accept writes. Report: they are shown. Repair: they are started,
-    /// moved to the primary if their transactions allow it, set read only. Servers under maintenance are left alone.
+    /// Report (default): Baton only reports replica problems. Repair: Baton starts replication threads that stopped
+    /// without an error or after a connection failure, and sets super_read_only on writable replicas. It also moves a
+    /// replica to the primary if its source does not receive the primary's writes and its GTID set allows the move.
+    /// Servers under maintenance are skipped.
     #[serde(default)]
     pub replicas: RepairMode,
 }
 
-/// What is done about what could be repaired.
+/// Whether Baton repairs a problem or only reports it.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RepairMode {
-    /// It is shown.
+    /// Baton only reports the problem.
     #[default]
     Report,
-    /// It is repaired.
+    /// Baton repairs the problem.
     Repair,
 }

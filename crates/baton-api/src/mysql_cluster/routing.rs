@@ -1,4 +1,4 @@
-//! Where clients are sent.
+//! `spec.routing`: the Services, DNS name, proxies and Consul keys through which clients find the servers.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -6,122 +6,127 @@ use serde::{Deserialize, Serialize};
 use super::hooks::Rfc2136;
 use crate::common::Duration;
 
-/// Where clients are sent.
+/// Client routing settings.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!(has(self.primaryService) && has(self.replicaService)) || self.primaryService != self.replicaService", "primaryService and replicaService must differ"))]
 pub struct Routing {
-    /// Name of a Service that Baton makes and keeps pointed at the writable primary, or at nobody while there is none.
-    /// A Service of this name that is not Baton's is left alone.
+    /// Name of a Service that Baton creates and keeps pointed at the writable primary. It has no endpoints while there
+    /// is no such primary. Servers must be pods or have IP addresses. Baton does not modify an existing Service that it
+    /// did not create.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 57), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub primary_service: Option<String>,
 
-    /// Name of a Service for reading, which Baton keeps pointed at the replicas that replicate. Those under maintenance,
-    /// in quarantine or delayed on purpose get no readers. A Service of this name that is not Baton's is left alone.
+    /// Name of a Service for reads that Baton creates and keeps pointed at the replicating replicas. Replicas that are
+    /// under maintenance, quarantined or delayed (SOURCE_DELAY) are excluded. Baton does not modify an existing Service
+    /// that it did not create.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 57), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub replica_service: Option<String>,
 
-    /// Replicas that lag more than this get no readers until they lag half as much. Defaults to any lag.
+    /// Replication lag above which a replica is removed from read routing, for example 10s. The replica returns when
+    /// its lag drops to half this value. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_replica_lag: Option<Duration>,
 
-    /// When fewer replicas than this would be left, those that lag least stay. Defaults to 1.
+    /// Minimum number of replicas to keep in read routing even if they exceed maxReplicaLag. Baton prefers replicas
+    /// that already serve reads, then those with the least lag. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 64))]
     pub min_readable: Option<u32>,
 
-    /// A name in DNS that leads to the writable primary.
+    /// DNS name that Baton keeps pointed at the writable primary, by dynamic update (RFC 2136).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<Rfc2136>,
 
-    /// Proxies that are told the writable primary.
+    /// HAProxy and ProxySQL instances that Baton keeps pointed at the writable primary.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub proxies: Vec<Proxy>,
 
-    /// Keys in Consul that tell the writable primary, in orchestrator's shape.
+    /// Consul keys in which Baton publishes the primary's address, in the layout that orchestrator uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consul: Option<Consul>,
 }
 
-/// A proxy that is told the writable primary.
+/// A proxy to point at the primary. Set either haproxy or proxysql.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.haproxy) != has(self.proxysql)", "a proxy is either a haproxy or a proxysql"))]
 pub struct Proxy {
-    /// Name, unique in the cluster.
+    /// Name of the proxy, unique in this MysqlCluster.
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
 
-    /// An HAProxy, by its Runtime API.
+    /// HAProxy to update through its Runtime API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub haproxy: Option<HaProxy>,
 
-    /// Experimental: a ProxySQL, by its admin interface.
+    /// ProxySQL to update through its admin interface. Experimental.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxysql: Option<ProxySql>,
 }
 
-/// An HAProxy.
+/// An HAProxy instance.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct HaProxy {
-    /// Its "stats socket" with "level admin" as host:port.
+    /// Address of HAProxy's "stats socket", as host:port. The socket needs "level admin".
     #[schemars(length(min = 1, max = 262))]
     pub address: String,
 
-    /// The server that stands for the primary, as backend/server; its address and port are changed. Default: the name of
-    /// the MysqlCluster and "primary".
+    /// HAProxy server whose address and port Baton sets to the primary's, as backend/server. Default: NAME/primary,
+    /// where NAME is the name of the MysqlCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 3, max = 256), regex(pattern = r"^[A-Za-z0-9_.:-]+/[A-Za-z0-9_.:-]+$"))]
     pub server: Option<String>,
 }
 
-/// A ProxySQL. Experimental: it has not run with a real one yet.
+/// A ProxySQL instance. Experimental: tested only against a mock of the admin interface.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!has(self.readerHostgroup) || self.readerHostgroup != self.writerHostgroup", "writerHostgroup and readerHostgroup must differ"))]
 pub struct ProxySql {
-    /// Its admin interface as host:port.
+    /// Address of ProxySQL's admin interface, as host:port.
     #[schemars(length(min = 1, max = 262))]
     pub address: String,
 
-    /// Secret in this namespace with the admin interface's username and password.
+    /// Name of a Secret in this namespace with the keys username and password for the admin interface.
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 
-    /// The hostgroup that has the writable primary and nobody else.
+    /// Hostgroup in which Baton keeps only the writable primary.
     #[schemars(range(min = 0, max = 2147483647))]
     pub writer_hostgroup: u32,
 
-    /// The hostgroup that has the replicas for reading, the same as behind `replicaService`.
+    /// Hostgroup in which Baton keeps the replicas for reads, selected as for replicaService.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 2147483647))]
     pub reader_hostgroup: Option<u32>,
 }
 
-/// Keys in Consul: `KEY` is host:port, below it are hostname, port, ipv4 and ipv6.
+/// Consul keys with the primary's address. `KEY` holds host:port, and its subkeys are hostname, port, ipv4 and ipv6.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Consul {
-    /// Its HTTP API, as http://HOST:PORT.
+    /// URL of Consul's HTTP API, for example `http://consul:8500`.
     #[schemars(length(max = 512), regex(pattern = r"^https?://[A-Za-z0-9.:\[\]_-]+/?$"))]
     pub url: String,
 
-    /// The key. Defaults to mysql/master/ and the name of the MysqlCluster.
+    /// Key that holds the primary as host:port. Baton also writes its subkeys hostname, port, ipv4 and ipv6. Default:
+    /// mysql/master/NAME, where NAME is the name of the MysqlCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256), regex(pattern = r"^[A-Za-z0-9_-][A-Za-z0-9._-]*(/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$"))]
     pub key: Option<String>,
 
-    /// Datacenters whose keys are kept. Defaults to that of who answers.
+    /// Consul datacenters in which to write the keys. Default: the datacenter of the agent at url.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 64), regex(pattern = r"^[A-Za-z0-9_-]+$")))]
     pub datacenters: Vec<String>,
 
-    /// Secret in this namespace with an ACL `token`, the authority's certificates as `ca.crt`, or both.
+    /// Name of a Secret in this namespace with the key token (an ACL token), ca.crt (the CA to trust), or both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,

@@ -1,4 +1,5 @@
-//! Which servers belong to a cluster and how they are talked to.
+//! The parts of a `MysqlCluster` spec that define its servers and how Baton connects to them: addresses, discovery,
+//! credentials, TLS and metadata queries.
 
 use std::collections::BTreeMap;
 
@@ -25,26 +26,26 @@ fn host_rule() -> String {
     format!("self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|{ipv6})$')")
 }
 
-/// One server by address.
+/// An existing MySQL server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Server {
-    /// Host name or IP address, without port and without brackets.
+    /// Host name or IP address, without a port. Write an IPv6 address without brackets.
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = (host_rule().as_str(), "host must be a host name or an IP address, without port and without brackets"))]
     pub host: String,
 
-    /// TCP port.
+    /// MySQL port. Default: 3306, regardless of spec.port.
     #[serde(default = "mysql_port")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: u16,
 
-    /// Failure domain the server is in.
+    /// Zone (failure domain) of the server. Used by promotion rules, promotion.within and durability.zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub zone: Option<String>,
 
-    /// Region the server is in.
+    /// Region of the server. Used by promotion rules and promotion.within.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub region: Option<String>,
@@ -54,38 +55,41 @@ pub struct Server {
     #[schemars(extend("maxProperties" = 32))]
     pub labels: BTreeMap<String, String>,
 
-    /// Promotion rule of this server; wins over promotion.rules.
+    /// Preference for promoting this server, highest first: Must, Prefer, Neutral, PreferNot, MustNot (never).
+    /// Overrides promotion.rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promotion: Option<PromotionRule>,
 }
 
-/// How servers beyond the given ones are found.
+/// Settings for discovering servers through the replication topology.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Discovery {
-    /// Follow sources upward and replicas downward from the given servers or the selected pods.
+    /// If true (default), Baton recursively adds the sources and replicas of the listed servers or selected pods to the
+    /// cluster.
     #[serde(default = "yes")]
     pub follow: bool,
 
-    /// Where a server's replicas are read: ProcessList (its dump threads) or ReplicaHosts (SHOW REPLICAS, which needs
-    /// report_host on the replicas).
+    /// Method for finding a server's replicas. ProcessList (default): reads the Binlog Dump threads and assumes
+    /// spec.port. ReplicaHosts: reads SHOW REPLICAS, which needs report_host on the replicas. Use ReplicaHosts if ports
+    /// differ.
     #[serde(default)]
     pub from: DiscoverFrom,
 
-    /// Regular expressions on host:port; servers that match one are never followed.
+    /// Regular expressions matched against host:port. Discovery skips servers that match one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 256)))]
     pub ignore: Vec<String>,
 
-    /// Networks in which servers may be discovered, for example 10.20.0.0/16 or 2001:db8::/32. Baton sends its password to no
-    /// discovered address outside them; a host name must resolve into them. The given servers and the selected pods may be
-    /// anywhere. Defaults to any network.
+    /// Networks to which discovery is limited, for example 10.20.0.0/16 or 2001:db8::/32. Baton does not send its
+    /// password to a discovered server outside them, and a discovered host name must resolve into them. Listed servers
+    /// and selected pods are exempt. Default: no limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
     pub networks: Vec<String>,
 
-    /// AsReported: addresses are used as servers report them. Resolve: host names are resolved to IP addresses (not
-    /// served by this version yet).
+    /// AsReported (default): Baton uses addresses as the servers report them. Resolve, which would resolve host names
+    /// to IP addresses, is not implemented and is rejected.
     #[serde(default)]
     pub addresses: Addresses,
 }
@@ -106,66 +110,67 @@ pub(crate) fn yes() -> bool {
     true
 }
 
-/// Where a server's replicas are read.
+/// Method for finding a server's replicas.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum DiscoverFrom {
-    /// Dump threads of the process list.
+    /// Reads the `Binlog Dump` threads in the process list.
     #[default]
     ProcessList,
-    /// `SHOW REPLICAS`.
+    /// Reads `SHOW REPLICAS`.
     ReplicaHosts,
 }
 
-/// Whether host names are resolved.
+/// Whether discovered host names are resolved to IP addresses.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Addresses {
-    /// Used as servers report them.
+    /// Addresses are used as the servers report them.
     #[default]
     AsReported,
-    /// Resolved to IP addresses.
+    /// Host names are resolved to IP addresses. Not implemented.
     Resolve,
 }
 
-/// The MySQL account that Baton uses.
+/// MySQL accounts for Baton's connections and for replication.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Credentials {
-    /// Secret in this namespace with the keys username and password, and optionally replication-username and
-    /// replication-password for replicas (else replicas keep the account they have). A changed Secret is used within
-    /// seconds.
+    /// Name of a Secret in this namespace with the keys username and password of Baton's MySQL account. The optional
+    /// keys replication-username and replication-password set the account that Baton configures on replicas. Without
+    /// them, replicas keep their current account. Changes to the Secret take effect within seconds.
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')", "secretName must be the name of a Secret in this namespace"))]
     pub secret_name: String,
 }
 
-/// TLS of Baton's sessions and of replication.
+/// TLS settings for Baton's connections and for the replication channels that it creates.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!(self.mode in ['VerifyCA', 'VerifyIdentity']) || has(self.caSecretName)", "tls.mode VerifyCA and VerifyIdentity need tls.caSecretName"))]
 #[x_kube(validation = ("self.mode != 'Disabled' || !(has(self.caSecretName) || has(self.clientSecretName))", "tls.mode Disabled excludes tls.caSecretName and tls.clientSecretName"))]
 pub struct Tls {
-    /// Disabled, Preferred (falls back to plaintext if the server has no TLS or the handshake fails), Required (accepts any
-    /// certificate), VerifyCA (the server's certificate is signed by the CA;
-    /// this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
-    /// Also restated in every change of a replica's source.
+    /// Disabled: no TLS. Preferred (default): TLS, or plaintext if the server has no TLS or the handshake fails.
+    /// Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.
+    /// VerifyIdentity: it must also match the server's name. In this version, Baton's own connections check the name
+    /// under VerifyCA too. The mode also applies to a replication channel that Baton creates, unless it can copy the
+    /// TLS settings of another replica.
     #[serde(default)]
     pub mode: TlsMode,
 
-    /// Secret in this namespace with the key ca.crt. Used only with mode VerifyCA or VerifyIdentity; otherwise the condition
-    /// TlsVerified reports that it is not used.
+    /// Name of a Secret in this namespace with the CA certificate in the key ca.crt. Required for mode VerifyCA and
+    /// VerifyIdentity. With Preferred or Required it is ignored, and the TlsVerified condition reports CaNotUsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')", "caSecretName must be the name of a Secret in this namespace"))]
     pub ca_secret_name: Option<String>,
 
-    /// Secret of type kubernetes.io/tls in this namespace with Baton's client certificate: tls.crt and tls.key.
+    /// Name of a kubernetes.io/tls Secret in this namespace with Baton's client certificate (tls.crt and tls.key).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')", "clientSecretName must be the name of a Secret in this namespace"))]
     pub client_secret_name: Option<String>,
 }
 
-/// How far TLS goes.
+/// TLS requirement and level of certificate verification, like MySQL's `--ssl-mode`.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum TlsMode {
     /// No TLS.
@@ -173,55 +178,56 @@ pub enum TlsMode {
     /// TLS if the handshake succeeds, otherwise plaintext.
     #[default]
     Preferred,
-    /// Always, whoever the server is.
+    /// TLS is required, and any certificate is accepted.
     Required,
-    /// The certificate is signed by the CA.
+    /// TLS is required, and the server's certificate must be signed by the CA.
     VerifyCA,
-    /// And made out to the server's name.
+    /// Like `VerifyCA`, and the certificate must match the server's name.
     VerifyIdentity,
 }
 
-/// Queries that read facts about the cluster from the servers themselves.
+/// SQL queries that read metadata from the servers.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Queries {
-    /// Name of the cluster, asked on the primary. Shown in status.clusterName; not asked when spec.clusterName is given.
+    /// Query on the primary that returns the cluster's name, for status.clusterName. Not run if spec.clusterName is
+    /// set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub cluster_name: Option<String>,
 
-    /// Domain of the cluster, asked on the primary. Shown in status.domain; not asked when spec.domain is given.
+    /// Query on the primary that returns the cluster's DNS name, for status.domain. Not run if spec.domain is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub domain: Option<String>,
 
-    /// Promotion rule of the server: must, prefer, neutral, prefer_not, must_not.
+    /// Query that returns the server's promotion rule: must, prefer, neutral, prefer_not or must_not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub promotion_rule: Option<String>,
 
-    /// Failure domain of the server.
+    /// Query that returns the server's zone (failure domain).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub zone: Option<String>,
 
-    /// Region of the server.
+    /// Query that returns the server's region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub region: Option<String>,
 
-    /// Environment of the server, for people. Shown in status.servers.
+    /// Query that returns the server's environment, for example production. Shown in status.servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub environment: Option<String>,
 
-    /// Priority of the server as one that acknowledges semi-synchronous transactions, higher first; 0: never; none is 1.
-    /// For durability.mode SemiSync.
+    /// Query that returns the server's priority for becoming a semi-sync replica under durability.mode SemiSync. Higher
+    /// values are chosen first, and 0 means never. A server without a result has priority 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub semi_sync_priority: Option<String>,
 
-    /// Name of the server for people. Shown in status.servers.
+    /// Query that returns a display name for the server. Shown in status.servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4096))]
     pub server_alias: Option<String>,

@@ -1,4 +1,5 @@
-//! What is known of a cluster. Nothing in here ticks: it changes when the meaning changes.
+//! Status of a `MysqlCluster`. It has no values that change continuously, such as lag or probe times, so an idle
+//! cluster causes no writes to the API server (I12).
 
 use std::collections::BTreeMap;
 
@@ -7,35 +8,36 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What is known of a cluster.
+/// Observed state of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct MysqlClusterStatus {
-    /// The generation of the object that this status is about.
+    /// Value of metadata.generation that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Name by which people and the compatible API know the cluster.
+    /// Effective cluster name: spec.clusterName, the result of spec.queries.clusterName, or metadata.name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
 
-    /// Name that clients use for writing.
+    /// DNS name that applications use to reach the primary, from spec.domain or spec.queries.domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
 
-    /// Address of the primary.
+    /// Address of the current primary, as host:port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<String>,
 
-    /// Number of the reign; grows with every change of primary.
+    /// Counter that increases with every failover and switchover. A server promoted in a higher epoch supersedes all
+    /// earlier primaries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
 
-    /// Servers that answer, of all known ones, as 3/4.
+    /// Number of servers that respond to probes, out of all known servers, for example 3/4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answering: Option<String>,
 
-    /// All known servers.
+    /// All known servers, including discovered ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["address".into()]))]
     pub servers: Vec<ServerStatus>,
@@ -45,51 +47,60 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub binlog_readers: Vec<String>,
 
-    /// Outside feeds and scheduled events that run on the primary. An operator that starts during a failover or switchover reads them
-    /// here, and moves them to the new primary.
+    /// Replication channels from outside the cluster and scheduled events that run on the primary. Baton moves them to
+    /// a new primary. They are persisted here so that an operator that starts during a failover or switchover can still
+    /// move them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary_workload: Option<WorkloadStatus>,
 
-    /// Servers with transactions that the primary lacks: an old primary that is back, or a replica that somebody wrote
-    /// to. They are kept out until a person, or the policy, decides.
+    /// Servers with errant transactions (transactions that the primary lacks), such as a returned old primary or a
+    /// replica that a client wrote to. Baton does not promote them, rejoin them or route reads to them until you or
+    /// spec.failover.rebuild resolve the difference.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["address".into()]))]
     pub quarantined: Vec<QuarantineStatus>,
 
-    /// Name of the MysqlFailover whose old primary was overwritten, or was to be (failover.rebuild): it is done once.
+    /// Name of the latest MysqlFailover whose old primary Baton began to rebuild (spec.failover.rebuild). Prevents a
+    /// second rebuild for the same failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuilt: Option<String>,
 
-    /// What is wrong now, most urgent first.
+    /// Problems that Baton currently detects, most urgent first; at most 32.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub analyses: Vec<AnalysisStatus>,
 
-    /// Who may acknowledge transactions, with durability.mode SemiSync. Written before it takes effect.
+    /// Semi-sync configuration that Baton manages under spec.durability.mode SemiSync. A replica is listed here before
+    /// it may send ACKs, so that a failover knows every server that may hold a confirmed commit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub semi_sync: Option<SemiSyncStatus>,
 
-    /// The newest failover or switchover.
+    /// Summary of the most recent failover or switchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<FailoverSummary>,
 
-    /// The newest switchover.
+    /// Summary of the most recent switchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_switchover: Option<FailoverSummary>,
 
-    /// Ready, FailoverReady, Replicating, Durable, Writable, Paused, TlsVerified, Reconciling and Stalled.
+    /// Ready: clients can write to the primary. FailoverReady: a failover would succeed now. Replicating: all replicas
+    /// replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
+    /// automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
+    /// progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
+    /// intended effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// The outside feeds and scheduled events of the primary.
+/// The primary's scheduled events and its replication channels from outside the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadStatus {
-    /// Epoch in which they were last seen on a writable primary. While it is below status.epoch, they are being moved.
+    /// Epoch in which this workload was last observed on a writable primary. A value below status.epoch means that
+    /// Baton is still moving it to the new primary.
     pub epoch: i64,
 
-    /// Sources of the outside feeds, as host:port.
+    /// Sources outside the cluster that the primary replicates from, as host:port.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub feeds: Vec<String>,
 
@@ -106,7 +117,7 @@ pub struct WorkloadStatus {
     pub disabled_events: Vec<EventReference>,
 }
 
-/// A scheduled event of MySQL.
+/// A MySQL scheduled event.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct EventReference {
     /// Schema that contains the event.
@@ -116,238 +127,245 @@ pub struct EventReference {
     pub name: String,
 }
 
-/// One known server.
+/// Observed state of one server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct ServerStatus {
-    /// Address as host:port.
+    /// Address of the server, as host:port.
     pub address: String,
 
-    /// Found by discovery: neither `servers` nor `serverSelector` names it.
+    /// True if the server was found by discovery, and is neither listed in spec.servers nor selected by
+    /// spec.podSelector.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub discovered: bool,
 
-    /// Primary, Replica, IntermediatePrimary, CoPrimary, Detached or Unknown.
+    /// Role in the topology: Primary, Replica, IntermediatePrimary (a replica with replicas of its own), CoPrimary
+    /// (replicates to and from the primary), Detached (outside the primary's replication tree) or Unknown.
     pub role: String,
 
-    /// Address of the server it replicates from.
+    /// Address of the server's replication source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
 
-    /// Version of MySQL.
+    /// MySQL or MariaDB version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 
-    /// Promotion rule in effect.
+    /// Effective promotion rule: Must, Prefer, Neutral, PreferNot or MustNot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promotion: Option<String>,
 
-    /// Name for people.
+    /// Display name, from spec.queries.serverAlias.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alias: Option<String>,
 
-    /// Environment.
+    /// Environment, from spec.queries.environment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
 
-    /// Failure domain it is in.
+    /// Zone (failure domain) of the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 
-    /// Region it is in.
+    /// Region of the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
 
-    /// Answering, Unreachable or Unknown.
+    /// Result of Baton's probes: Answering, Unreachable or Unknown.
     pub state: String,
 
-    /// What is wrong with it.
+    /// Descriptions of the server's current problems.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
 }
 
-/// One server with transactions that the primary lacks.
+/// A server with errant transactions.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct QuarantineStatus {
-    /// Address as host:port.
+    /// Address of the server, as host:port.
     pub address: String,
 
-    /// Name of the MysqlFailover that replaced it; none: it was a replica.
+    /// Name of the MysqlFailover that replaced this server as the primary. Absent if the server was a replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
 
-    /// The transactions. Left out while they may become more.
+    /// The errant transactions. Absent while their set may still grow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra: Option<ExtraStatus>,
 
-    /// Impossible: nobody was told that they are committed, provably. Possible: somebody may have been.
+    /// Whether a client may have seen the errant transactions commit. Impossible: it is proven that no commit was
+    /// confirmed to a client. Possible: review the transactions before you rebuild the server.
     pub acknowledged: AcknowledgedStatus,
 
-    /// Why.
+    /// Explanation of the value of acknowledged.
     pub reason: String,
 
-    /// Whether they are saved, where failover.export wishes for it.
+    /// Progress of exporting the errant transactions, if spec.failover.export is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<ExportStatus>,
 
-    /// How far overwriting the server is, where failover.rebuild wishes for it.
+    /// Progress of rebuilding the server with CLONE INSTANCE, if spec.failover.rebuild is Clone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildStatus>,
 
-    /// What to run, in order.
+    /// Commands to inspect and save the errant transactions and to rebuild the server manually, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub instructions: Vec<String>,
 }
 
-/// Transactions that one server has alone.
+/// The errant transactions of one server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ExtraStatus {
-    /// How many they are. MariaDB: at most, for servers of a domain share their numbers.
+    /// Number of errant transactions. On MariaDB this is an upper bound, because the servers of a GTID domain share one
+    /// sequence.
     pub count: i64,
 
-    /// As a GTID set; MariaDB: domain-server:first-last. Left out when it is very long.
+    /// GTID set of the errant transactions. On MariaDB the format is domain-server:first-last. Omitted if longer than
+    /// 4096 bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub set: Option<String>,
 }
 
-/// How far saving transactions is.
+/// Progress of an export of errant transactions.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ExportStatus {
-    /// Pending, Running, Succeeded or Failed.
+    /// State of the export: Pending, Running, Succeeded or Failed.
     pub state: ExportState,
 
-    /// The Job that does it.
+    /// Name of the export Job. To retry a failed export, delete the Job.
     pub job: String,
 
-    /// PersistentVolumeClaim and file, or the object as s3://bucket/name.
+    /// Location of the exported binary log: CLAIM/FILE on a PersistentVolumeClaim, or `s3://BUCKET/KEY`.
     pub place: String,
 
-    /// Why it failed.
+    /// Error message of a failed export.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
-/// How far saving transactions is.
+/// State of an export of errant transactions.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExportState {
-    /// The Job is made, or is to be.
+    /// The export Job has not been created or has not started yet.
     Pending,
-    /// It runs.
+    /// The export Job is running.
     Running,
-    /// They are saved.
+    /// The transactions were exported.
     Succeeded,
-    /// They are not.
+    /// The export failed.
     Failed,
 }
 
-/// How far overwriting a server with the data of another one is.
+/// Progress of rebuilding a server with `CLONE INSTANCE`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RebuildStatus {
-    /// Waiting, Running or Failed. Running is written before anything is done to the server.
+    /// Waiting: a precondition is not met. Running: the clone is in progress; Baton persists this state before it
+    /// changes the server. Failed: manual action is needed, and if began is set, the server may have lost its data. To
+    /// retry, set spec.failover.rebuild to Never and back to Clone.
     pub state: RebuildState,
 
-    /// Address of the server whose data it gets.
+    /// Address of the server that the data is cloned from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub donor: Option<String>,
 
-    /// server_uuid of the server that is overwritten.
+    /// server_uuid of the server being rebuilt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_uuid: Option<String>,
 
-    /// What it had alone when it began, as a GTID set.
+    /// GTID set of the server's errant transactions when the rebuild began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra: Option<String>,
 
-    /// When it began; none: nothing was done to the server.
+    /// Start time of the rebuild. If absent, the server has not been changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began: Option<Time>,
 
-    /// What it waits for, or why it failed.
+    /// Unmet precondition, or the reason for the failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
-/// How far overwriting a server is.
+/// State of a rebuild.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RebuildState {
-    /// Something must hold that does not hold now.
+    /// A precondition is not met.
     Waiting,
-    /// It is being overwritten.
+    /// The clone is in progress.
     Running,
-    /// It needs a person. With began the server may have lost its data; to try again, set failover.rebuild to Never and
-    /// back to Clone.
+    /// Manual action is needed. If `began` is set, the server may have lost its data. To retry, set `failover.rebuild`
+    /// to `Never` and back to `Clone`.
     Failed,
 }
 
-/// Whether somebody can have been told that transactions are committed.
+/// Whether the commit of an errant transaction may have been confirmed to a client.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AcknowledgedStatus {
-    /// Nobody was.
+    /// Proven not to have been confirmed to any client.
     Impossible,
-    /// Somebody may have been.
+    /// May have been confirmed to a client.
     Possible,
 }
 
-/// Who may acknowledge transactions, and for whom.
+/// The persisted semi-sync configuration of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct SemiSyncStatus {
-    /// Address of the primary.
+    /// Address of the primary that this configuration applies to.
     pub source: String,
 
-    /// Acknowledgements that a commit waits for there, at least.
+    /// Minimum number of semi-sync ACKs that a commit on the primary waits for.
     pub acks: u32,
 
-    /// Addresses of the servers that may acknowledge.
+    /// Addresses of the replicas that may send semi-sync ACKs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ackers: Vec<String>,
 
-    /// server_uuid by address, of those that are pods: one that is made anew has another address.
+    /// server_uuid by address, for servers that are pods. Identifies a pod that was recreated with a new IP address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub uuids: BTreeMap<String, String>,
 }
 
-/// One thing that is wrong.
+/// A problem that Baton has detected.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct AnalysisStatus {
-    /// Code of the analysis.
+    /// Problem code, for example DeadPrimary. docs/analyses.md explains each code.
     pub code: String,
 
-    /// Address of the server it is about.
+    /// Address of the affected server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<String>,
 
-    /// Since when.
+    /// Time when the problem was first reported.
     pub since: Time,
 
-    /// The reason in words.
+    /// Description of the problem.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
 }
 
-/// A failover or switchover in brief.
+/// Summary of a failover or switchover.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverSummary {
-    /// Name of its record.
+    /// Name of the MysqlFailover that has the details.
     pub record: String,
 
-    /// When it began.
+    /// Start time.
     pub time: Time,
 
-    /// How far it is.
+    /// Phase of that MysqlFailover, for example Succeeded.
     pub phase: String,
 
-    /// The old primary.
+    /// Address of the old primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
 
-    /// The new primary.
+    /// Address of the new primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }

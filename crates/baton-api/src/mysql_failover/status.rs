@@ -1,5 +1,5 @@
-//! The journal of a recovery as it is stored. Its meaning is `core::recovery::Recovery`'s; the two are
-//! translated in `k8s::records`.
+//! Status of a `MysqlFailover`: the persisted form of `core::recovery::Recovery`. `k8s::records` converts between the
+//! two.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime};
 use kube::KubeSchema;
@@ -8,156 +8,164 @@ use serde::{Deserialize, Serialize};
 
 use crate::mysql_cluster::hooks::HookEvent;
 
-/// What has happened and what Baton needs to go on.
+/// Progress and result of the failover. If the executing process dies, the next one resumes from this status.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct MysqlFailoverStatus {
-    /// The generation of the object that this status is about.
+    /// Value of metadata.generation that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Pending, Fencing, Choosing, Promoting, Writable, Completing, Succeeded, Failed or Refused.
+    /// Pending: no server was changed yet. Fencing: Baton stops the old primary from confirming commits. Choosing: it
+    /// compares the candidates. Promoting: it promotes the chosen one. Writable: the new primary accepts writes.
+    /// Completing: Baton repoints the other servers. The final phases are Succeeded, Failed (see message) and Refused
+    /// (nothing was changed, or the changes were undone).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<FailoverPhase>,
 
-    /// Number of the reign that this failover begins, or, for an intermediate primary, in which it happened.
+    /// Value of the cluster's status.epoch that this failover starts. The recovery of an intermediate primary has the
+    /// epoch in which it ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
 
-    /// Process that carries it out: one of the operator's or of the Job's. None: it is left to the Job.
+    /// Identity of the operator or Job process that executes the failover. Absent while the failover waits for its Job
+    /// to take over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub executor: Option<String>,
 
-    /// The Job that carries it out or completes it.
+    /// Job that executes the failover, or completes it after the promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<JobStatus>,
 
-    /// The MysqlSwitchover that it carries out.
+    /// MysqlSwitchover that this record executes. Absent for a failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switchover: Option<SwitchoverStatus>,
 
-    /// The executor's right to act, while that is the Job.
+    /// Executor lease, present while a Job executes the failover. The operator takes over if this object does not
+    /// change for durationSeconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<ClaimStatus>,
 
-    /// When Baton began.
+    /// Time when Baton started the failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<MicroTime>,
 
-    /// What was seen, by whom, and when.
+    /// Observations that led to the failover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<EvidenceStatus>,
 
-    /// Every replica with the decision about it.
+    /// Replicas considered for promotion, each with Baton's verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub candidates: Vec<CandidateStatus>,
 
-    /// The primary that was lost, or the intermediate primary.
+    /// Address of the primary being replaced, or of the failed intermediate primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub old_primary: Option<String>,
 
-    /// Its server UUID.
+    /// server_uuid of the old primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub old_primary_uuid: Option<String>,
 
-    /// The other servers with their server UUIDs, as far as they are known: a pod that is made anew has another address.
+    /// server_uuid of each other server, if known. Identifies a pod that is recreated with a new IP address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub identities: Vec<IdentityStatus>,
 
-    /// Transactions it had when it was last seen before anything was done, as a GTID set.
+    /// GTID set of the old primary at its last successful probe before the failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub old_primary_set: Option<String>,
 
-    /// A person forced the failover, and it was dead when Baton began.
+    /// True if the failover was forced and Baton considered the old primary dead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub old_primary_dead: bool,
 
-    /// The primary that was made. For an intermediate primary: the server that most of its replicas follow now.
+    /// Address of the new primary. For a failed intermediate primary: the source that most of its replicas now use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_primary: Option<String>,
 
-    /// Transactions the new primary had when it was promoted, as a GTID set.
+    /// GTID set of the new primary at its promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted_set: Option<String>,
 
-    /// What is known about acknowledged transactions that the new primary does not have.
+    /// Data loss assessment: whether the new primary lacks commits that were confirmed to clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<LostStatus>,
 
-    /// Replicas that cannot follow the new primary, or anybody.
+    /// Replicas that cannot replicate from the new primary, or for which no new source was found.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost_replicas: Vec<String>,
 
-    /// Replicas that are still to follow another server.
+    /// Replicas that have yet to be repointed to a new source.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending_replicas: Vec<String>,
 
-    /// Replicas under maintenance that had been stopped before Baton began: they stay so.
+    /// Replicas under maintenance whose replication was already stopped before the failover. Baton leaves them stopped
+    /// unless the new primary needs their semi-sync ACKs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resting_replicas: Vec<String>,
 
-    /// What the old primary waited for before it acknowledged a transaction.
+    /// Semi-sync configuration of the old primary. Determines how many replicas Baton must stop to fence it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledgement: Option<AcknowledgementStatus>,
 
-    /// Steps that were taken, oldest first.
+    /// Steps executed on the servers, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepStatus>,
 
-    /// When things were reached, in milliseconds since the first sign of the failure.
+    /// Times of the failover's milestones, in milliseconds since the first sign of the failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timings: Option<TimingsStatus>,
 
-    /// Runs of hooks that it calls for, in order. Those for events that did not happen are removed at its end.
+    /// Hook runs of this failover, in order. Entries for events that did not occur are removed when the failover ends.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hooks: Vec<HookStatus>,
 
-    /// Why it waits, failed or was refused.
+    /// Reason why the failover is waiting, has failed or was refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// A person has taken note; the next automatic failover is not held back by this one.
+    /// True once a user has acknowledged the failover (kubectl baton ack), which ends its cooldown
+    /// (failover.blockPeriod of the MysqlCluster).
     #[serde(default)]
     pub acknowledged: bool,
 
-    /// Ready (it succeeded), Reconciling (it is under way) and Stalled (it failed or was refused).
+    /// Ready (succeeded), Reconciling (in progress) and Stalled (failed or refused).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// How far a failover is.
+/// Phase of a failover.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum FailoverPhase {
-    /// Written down, nothing done yet.
+    /// The record is persisted, and no server has been changed yet.
     #[default]
     Pending,
     /// The old primary is being fenced.
     Fencing,
-    /// The candidates are compared.
+    /// The candidates are being compared.
     Choosing,
-    /// The chosen server is made the primary.
+    /// The chosen server is being promoted.
     Promoting,
-    /// Clients can write.
+    /// The new primary accepts writes.
     Writable,
-    /// The other servers are brought in line.
+    /// The remaining servers are being repointed to the new primary.
     Completing,
-    /// Done.
+    /// The failover has completed.
     Succeeded,
-    /// Given up.
+    /// The failover was abandoned.
     Failed,
-    /// Not done.
+    /// The failover was refused. Nothing was changed, or the changes were undone.
     Refused,
 }
 
 impl FailoverPhase {
-    /// Whether nothing will happen any more.
+    /// Checks whether this is a final phase.
     #[must_use]
     pub fn finished(self) -> bool {
         matches!(self, Self::Succeeded | Self::Failed | Self::Refused)
     }
 
-    /// Whether clients could write to the new primary in this phase.
+    /// Checks whether the new primary has been made writable by this phase.
     #[must_use]
     pub fn promoted(self) -> bool {
         matches!(self, Self::Writable | Self::Completing | Self::Succeeded)
@@ -168,183 +176,183 @@ impl FailoverPhase {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct JobStatus {
-    /// Its name in this namespace; empty: there is none.
+    /// Name of the Job in this namespace. Empty if there is no Job.
     pub name: String,
-    /// Why the operator goes on without it.
+    /// Reason why the operator continued without the Job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
-/// The MysqlSwitchover that is carried out.
+/// The MysqlSwitchover that a record executes.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct SwitchoverStatus {
-    /// Its name in this namespace.
+    /// Name of the MysqlSwitchover in this namespace.
     pub name: String,
-    /// Its UID.
+    /// UID of the MysqlSwitchover.
     pub uid: String,
-    /// The server that is to become the primary.
+    /// Address of the server to promote.
     pub to: String,
-    /// Longest time in which nobody can write, in milliseconds.
+    /// Maximum time for which writes may be blocked, in milliseconds.
     pub max_write_block_ms: i64,
-    /// Who asked for it, as far as that is said.
+    /// Requester named in the MysqlSwitchover, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_by: Option<String>,
 }
 
-/// A Job's right to act. The operator takes the failover over when this object has not changed for the duration.
+/// A Job's executor lease. The operator takes over the failover if the record does not change for the lease duration.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimStatus {
-    /// How long others wait after the last change that they saw, in seconds.
+    /// Lease duration in seconds. The operator counts it from the last change that it observed on this object.
     pub duration_seconds: u32,
-    /// When it was renewed, by the Job's clock; for people.
+    /// Time of the last renewal, by the Job's clock. Informational only.
     pub renew_time: MicroTime,
 }
 
-/// A server and how it is known wherever it is.
+/// Address and server_uuid of a server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct IdentityStatus {
-    /// Its address.
+    /// Address of the server, as host:port.
     pub server: String,
-    /// Its server UUID.
+    /// server_uuid of the server.
     pub uuid: String,
 }
 
-/// One thing that was seen.
+/// An observation that led to the failover.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct EvidenceStatus {
-    /// Server that saw it or showed it.
+    /// Address of the server on which the observation was made.
     pub server: String,
-    /// What.
+    /// Description of the observation, for example "connection refused".
     pub saw: String,
-    /// When, in milliseconds since the first sign of the failure; negative: before it.
+    /// Time of the observation, in milliseconds since the first sign of the failure. Negative if it was earlier.
     pub at_ms: i64,
 }
 
-/// One replica with the decision about it.
+/// A replica considered for promotion.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct CandidateStatus {
-    /// The server.
+    /// Address of the replica.
     pub server: String,
-    /// Chosen, Eligible or Excluded.
+    /// Chosen: selected as the new primary. Eligible: promotable, but not selected. Excluded: not promotable.
     pub verdict: CandidateVerdict,
-    /// Why.
+    /// Reason for the verdict.
     pub reason: String,
 }
 
-/// The decision about a candidate.
+/// Verdict on a candidate for promotion.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CandidateVerdict {
-    /// Became the primary.
+    /// Selected as the new primary.
     Chosen,
-    /// Could have.
+    /// Promotable, but not selected.
     Eligible,
-    /// Could not.
+    /// Not promotable.
     Excluded,
 }
 
-/// What is known about lost transactions.
+/// Data loss assessment of a failover.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct LostStatus {
-    /// None: proven that nothing acknowledged is missing. AtLeast: these are missing. Unknown: nothing proves that
-    /// nothing is.
+    /// None: it is proven that no confirmed commit was lost. AtLeast: the transactions in set are missing, and possibly
+    /// more. Unknown: none is known to be missing, but a loss cannot be ruled out, as with asynchronous replication.
     pub known: LossKind,
-    /// The missing transactions that are known, as a GTID set.
+    /// GTID set of the transactions known to be missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub set: Option<String>,
-    /// How many they are.
+    /// Number of transactions known to be missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<i64>,
 }
 
-/// How much is known about lost transactions.
+/// Certainty about data loss in a failover.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LossKind {
-    /// Nothing is missing.
+    /// No confirmed commit was lost.
     None,
-    /// At least these are missing.
+    /// The listed transactions are missing, and possibly more.
     AtLeast,
-    /// Not known.
+    /// No transaction is known to be missing, but a loss cannot be ruled out.
     Unknown,
 }
 
-/// What the old primary waited for before it acknowledged a transaction.
+/// Semi-sync configuration of the old primary.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct AcknowledgementStatus {
-    /// Servers that could acknowledge.
+    /// Replicas that could send semi-sync ACKs to the old primary.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ackers: Vec<String>,
-    /// Servers that could acknowledge and are gone for good, as a person vouches: nobody waits for them.
+    /// Semi-sync replicas that a user declared permanently lost (goneServers). The failover does not wait for them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gone_ackers: Vec<String>,
-    /// Servers that could acknowledge and that Baton does not know.
+    /// Number of further semi-sync replicas that Baton could not identify.
     #[serde(default)]
     pub unknown_ackers: u32,
-    /// Acknowledgements that a transaction waited for; 0: none.
+    /// Number of semi-sync ACKs that each commit waited for. 0 means asynchronous replication.
     #[serde(default)]
     pub wait_count: u32,
-    /// Nothing was acknowledged without them.
+    /// True if the old primary confirmed no commit to a client without waitCount ACKs (lossless semi-sync).
     #[serde(default)]
     pub lossless: bool,
 }
 
-/// One step that was taken.
+/// A step executed on a server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
-    /// What.
+    /// Name of the step, for example StopReceiver or Repoint.
     pub step: String,
-    /// On which server.
+    /// Address of the server on which the step ran.
     pub server: String,
-    /// When it began, in milliseconds since the first sign of the failure.
+    /// Start of the step, in milliseconds since the first sign of the failure or the start of the requested operation.
     pub started_ms: i64,
-    /// How long it took, in milliseconds.
+    /// Duration of the step, in milliseconds.
     pub took_ms: i64,
-    /// Done or Failed.
+    /// Result of the step: Done or Failed.
     pub outcome: StepOutcome,
-    /// Why it failed.
+    /// Error message of a failed step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 
-/// How a step ended.
+/// Result of a step.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
-    /// It was done.
+    /// The step succeeded.
     Done,
-    /// It failed.
+    /// The step failed.
     Failed,
 }
 
-/// When things were reached, in milliseconds since the first sign of the failure.
+/// Times of a failover's milestones, in milliseconds since the first sign of the failure.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TimingsStatus {
-    /// The failure was certain enough to act.
+    /// Milliseconds until Baton had confirmed the failure and decided to act.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detected: Option<i64>,
-    /// This record was written.
+    /// Milliseconds until this record was persisted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<i64>,
-    /// The old primary could acknowledge nothing any more.
+    /// Milliseconds until the old primary could no longer confirm commits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<i64>,
-    /// The new primary was chosen.
+    /// Milliseconds until the new primary was chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chosen: Option<i64>,
-    /// Clients could write again.
+    /// Milliseconds until the new primary accepted writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writable: Option<i64>,
-    /// Clients were sent to the new primary.
+    /// Milliseconds until clients were routed to the new primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routed: Option<i64>,
-    /// Everything was done.
+    /// Milliseconds until the failover was complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed: Option<i64>,
 }
@@ -355,27 +363,29 @@ pub struct TimingsStatus {
 pub struct HookStatus {
     /// Name of the hook.
     pub name: String,
-    /// The event that it runs for.
+    /// Event that triggers this run.
     pub on: HookEvent,
-    /// Its Job, once there is one.
+    /// Name of the hook's Job, once it is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,
-    /// Pending, Running, Succeeded or Failed. Written when the failover has ended.
+    /// State of the run: Pending, Running, Succeeded or Failed. In a MysqlFailover, it is updated only after the
+    /// failover has ended.
     pub outcome: HookOutcome,
-    /// Why it failed, with the end of what it said; if it succeeded, what it wrote into its termination message.
+    /// Output of the run: its termination message, or else the end of its log. For a failed run, also the reason for
+    /// the failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
-/// How far a run of a hook is.
+/// State of a hook run.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HookOutcome {
-    /// It is still to run.
+    /// The hook has not started yet.
     Pending,
-    /// It runs.
+    /// The hook is running.
     Running,
-    /// It succeeded.
+    /// The hook succeeded.
     Succeeded,
-    /// It failed, or could not run.
+    /// The hook failed or could not be started.
     Failed,
 }

@@ -1,27 +1,30 @@
-//! Who had what changed: whatever changes in a registration leaves an entry there, in the same write. Entries go by the names of
-//! orchestrator's audit, which tells them.
+//! Audit log of a `MysqlRegistration`. Each change appends its entries to `spec.changes` in the same API write.
+//!
+//! Entries use orchestrator's audit type names, because the orchestrator-compatible audit API serves them.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Deed, MysqlRegistrationSpec, Rest};
 
-/// How many are kept: the newest.
+/// Maximum number of audit entries. The oldest are dropped first.
 const KEPT: usize = 100;
-/// Longest text of one, in characters.
+/// Maximum length of an entry's `by` and `said` fields, in characters.
 const TEXT_LEN_MAX: usize = 256;
-/// Stands between what was said and the time when it ends.
+/// Separator between the details of an entry and its expiry time.
 const UNTIL: &str = ", until ";
 
 impl Deed {
-    /// `by` had something done at this moment: to one server, or to all that the list is about.
+    /// Creates an audit entry of type `what` for a change by the user `by`, with the details `said`. Long texts are
+    /// truncated. Without `server`, the entry applies to the whole cluster, or to all clusters in the operator-wide
+    /// log.
     #[must_use]
     pub fn new(at: Timestamp, what: &str, server: Option<&str>, by: &str, said: &str) -> Self {
         let cut = |text: &str| text.chars().take(TEXT_LEN_MAX).collect::<String>();
         Self { at: Time(at), what: what.to_owned(), server: server.map(str::to_owned), by: cut(by), said: cut(said) }
     }
 
-    /// Adds new ones to a list, of which the newest stay.
+    /// Appends `new` to `all` and drops the oldest entries beyond the limit.
     pub fn add(all: &mut Vec<Self>, new: impl IntoIterator<Item = Self>) {
         all.extend(new);
         let over = all.len().saturating_sub(KEPT);
@@ -29,21 +32,24 @@ impl Deed {
     }
 }
 
-/// Something that is registered. When it ends by itself is left out where programs say the same again all the time.
+/// One item of a registration, such as a downtime or a tag, in a form that can be compared before and after a change.
+///
+/// Candidates and pools omit their expiry time. Scripts renew them constantly, and renewals should not fill the audit
+/// log.
 #[derive(Debug, PartialEq)]
 struct Fact<'a> {
-    /// What begins it, and what ends it.
+    /// Audit types for adding and for removing the item.
     calls: (&'static str, &'static str),
     server: Option<&'a str>,
-    /// There is one of this name at most.
+    /// Key of the item among those of the same type and server, such as a tag's name.
     name: String,
     value: String,
-    /// Until when, as words: who only says that again renews it.
+    /// Formatted expiry time, or empty. A change of only this field is a renewal.
     until: String,
 }
 
 impl Fact<'_> {
-    /// What a new one has in common with the one that it replaces.
+    /// Returns the item's identity. A new item with the same identity replaces the old one.
     fn place(&self) -> ((&str, &str), Option<&str>, &str) {
         (self.calls, self.server, self.name.as_str())
     }
@@ -60,7 +66,7 @@ fn resting<'a>(calls: (&'static str, &'static str), rests: &'a [Rest]) -> impl I
 }
 
 fn facts(registered: &MysqlRegistrationSpec) -> Vec<Fact<'_>> {
-    // All fields by name: whoever adds one has to say here what the audit tells of it.
+    // Destructures every field, so that a new field fails to compile until its auditing is defined here.
     let MysqlRegistrationSpec { alias, downtimes, maintenance, candidates, tags, pools, changes: _ } = registered;
     let downtimes = resting(("begin-downtime", "end-downtime"), downtimes);
     let maintenance = resting(("begin-maintenance", "end-maintenance"), maintenance);
@@ -96,10 +102,11 @@ fn facts(registered: &MysqlRegistrationSpec) -> Vec<Fact<'_>> {
 }
 
 impl MysqlRegistrationSpec {
-    /// What counts of it `now`, after `change`, with an entry for each thing that is not as it was: `by` wanted that.
+    /// Returns a copy of the spec with expired entries removed and `change` applied. Adds an audit entry, attributed to
+    /// `by`, for each item that `change` added, modified or removed.
     ///
     /// # Errors
-    /// Those of `change`.
+    /// Any error that `change` returns.
     pub fn changed(
         &self,
         now: Timestamp,
@@ -122,12 +129,14 @@ impl MysqlRegistrationSpec {
             let same = |other: &Fact<'_>| other.place() == fact.place() && other.value == fact.value;
             !fact.until.is_empty() && !old.contains(fact) && old.iter().any(same)
         };
-        // Up to the time, with its comma: another reason may begin with the same words.
+        // The prefix includes the `, until ` separator, so that the reason "disk" does not match an entry with the
+        // reason "disk 2".
         let said = |fact: &Fact<'_>| format!("{}{UNTIL}", fact.value);
         let renewed = new.iter().filter(renews);
         let renewed =
             renewed.map(|fact| Deed::new(now, fact.calls.0, fact.server, by, &said(fact))).collect::<Vec<_>>();
-        // Programs do that every few minutes: their newest entry is enough.
+        // Scripts renew downtimes every few minutes. Keep only the latest entry for a renewed downtime or maintenance
+        // window.
         let before = |deed: &Deed| {
             let same = |new: &Deed| (&new.what, &new.server, &new.by) == (&deed.what, &deed.server, &deed.by);
             renewed.iter().any(|new| same(new) && deed.said.starts_with(&new.said))
@@ -162,7 +171,7 @@ mod tests {
         serde_json::from_value(json!({ field: value })).unwrap()
     }
 
-    /// The entries when `after` is registered in place of `before`.
+    /// Returns the audit entries that replacing `before` with `after` produces, one line each.
     fn told(before: &MysqlRegistrationSpec, after: &MysqlRegistrationSpec) -> Vec<String> {
         let replace = |all: &mut MysqlRegistrationSpec| {
             *all = after.clone();
