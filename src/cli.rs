@@ -1,4 +1,4 @@
-//! The command line: what the program can be asked to do, and what its exit codes mean.
+//! The `baton` command line: subcommands, the operator's flags, signal handling and exit codes.
 
 mod access;
 mod export;
@@ -27,10 +27,10 @@ use crate::{
     },
 };
 
-/// Keeps MySQL replication clusters available from within Kubernetes.
+/// Kubernetes operator for automatic failover of MySQL replication clusters.
 ///
-/// Exit codes: 0 done or stopped in order, 1 failed, 2 wrong usage, 3 leadership lost, 143 stopped by a
-/// second signal.
+/// Exit codes: 0 success or graceful shutdown, 1 failure, 2 usage error, 3 leadership lost, 143 terminated by a second
+/// signal.
 #[derive(Debug, Parser)]
 #[command(name = "baton", version)]
 pub struct Cli {
@@ -42,32 +42,35 @@ pub struct Cli {
 enum Command {
     /// Run the operator.
     Operator(Box<Operator>),
-    /// Do what a Job of the operator does.
+    /// Run a failover or an export. Used by the Jobs that the operator creates.
     #[command(subcommand)]
     Job(job::Job),
-    /// Do what a built-in hook does, told by its environment.
+    /// Run a built-in hook, configured by environment variables. Used by hook Jobs.
     #[command(subcommand)]
     Hook(hook::Hook),
-    /// Do what `kubectl baton` does.
+    /// Run a `kubectl baton` command without installing the plugin.
     Kubectl(Box<plugin::Plugin>),
     /// Print the custom resource definitions as YAML.
     Crds,
-    /// Print what describes orchestrator's API to programs, as YAML (OpenAPI).
+    /// Print the OpenAPI description of the orchestrator-compatible API as YAML.
     Openapi,
-    /// Print alerts as a file of rules for Prometheus.
+    /// Print Baton's alerts as a Prometheus rule file.
     Alerts {
-        /// What links to runbooks begin with: where you publish the folder docs/ of this version.
+        /// Base URL of the runbook links in the generated alerts. Set it to the location where you publish this
+        /// version's docs/ directory.
         #[arg(long, env = "BATON_RUNBOOKS", default_value = monitoring::RUNBOOKS)]
         runbooks: String,
     },
-    /// Turn a configuration of orchestrator or MHA into manifests, with a report on what became of each setting.
+    /// Convert an orchestrator or MHA configuration to Baton manifests, and report how each setting was handled.
     #[command(subcommand)]
     Import(import::Import),
-    /// Decide anew on what an operator saw, as `kubectl baton report` recorded it; exit code 1: this program decides otherwise.
+    /// Replay a recording from `kubectl baton report`, and compare this version's decision with the recorded one.
+    ///
+    /// Exit codes: 0 same decision, 1 different decision, 2 the recording cannot be read.
     Replay(replay::Replay),
 }
 
-/// How quickly a lost leader is replaced.
+/// Preset for the lease duration, which determines how quickly a failed leader or failover Job is replaced.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 #[value(rename_all = "PascalCase")]
 enum LeaseTier {
@@ -77,7 +80,7 @@ enum LeaseTier {
 }
 
 impl LeaseTier {
-    /// As the command line has it.
+    /// Returns the value as written on the command line.
     fn word(self) -> &'static str {
         match self {
             Self::Fast => "Fast",
@@ -95,7 +98,7 @@ impl LeaseTier {
     }
 }
 
-/// How log lines look.
+/// Log output format.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum LogFormat {
     Auto,
@@ -115,47 +118,50 @@ impl From<LogFormat> for Format {
 
 #[derive(Debug, clap::Args)]
 struct Operator {
-    /// Namespaces to serve, separated by commas; all when not given.
+    /// Comma-separated namespaces to watch. Default: all namespaces.
     #[arg(long, env = "BATON_NAMESPACES", value_delimiter = ',')]
     namespace: Vec<String>,
-    /// Whether it may read nodes: zone and region of servers that are pods come from them.
+    /// Whether to read Node objects, whose labels provide the zone and region of MySQL pods.
     #[arg(long, env = "BATON_NODES", default_value_t = true, action = clap::ArgAction::Set)]
     nodes: bool,
     /// Proxies, DNS servers and Consul agents that a namespace may use in spec.routing, separated by commas. Each entry is
     /// NAMESPACE=HOST:PORT or NAMESPACE=HOST:PORT/TARGET, for example shop=10.0.0.9:9999/shop/*. Default: no restriction.
     #[arg(long, env = "BATON_ALLOWED_ROUTES", value_name = "ENTRIES")]
     allowed_routes: Option<AllowedRoutes>,
-    /// Name of the Lease that decides who acts.
+    /// Name of the Lease for leader election.
     #[arg(long, env = "BATON_LEASE_NAME", default_value = "baton")]
     lease_name: String,
-    /// Namespace of the Lease.
+    /// Namespace of the Lease for leader election.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     lease_namespace: String,
-    /// How quickly a lost leader is replaced: Fast within about 3 s, Standard 6 s, Relaxed 15 s.
+    /// Lease duration, which determines how quickly a failed leader is replaced: Fast about 3s, Standard 6s, Relaxed
+    /// 15s.
     #[arg(long, env = "BATON_LEASE_TIER", default_value = "Fast", ignore_case = true)]
     lease_tier: LeaseTier,
-    /// Where probes are served.
+    /// Listen address for the health endpoints (/healthz, /readyz), and for queries from kubectl baton and load
+    /// balancers.
     #[arg(long, env = "BATON_HEALTH_ADDRESS", default_value = "[::]:8080")]
     health_address: SocketAddr,
-    /// Where metrics are served.
+    /// Listen address for Prometheus metrics (/metrics).
     #[arg(long, env = "BATON_METRICS_ADDRESS", default_value = "[::]:9090")]
     metrics_address: SocketAddr,
-    /// Where the log level is shown and changed (GET, PUT /log-level); keep it on the loopback address.
+    /// Listen address for reading and changing the log level (GET and PUT /log-level). It has no authentication, so
+    /// keep it on a loopback address.
     #[arg(long, env = "BATON_ADMIN_ADDRESS", default_value = "127.0.0.1:8082")]
     admin_address: SocketAddr,
     #[command(flatten)]
     access: access::Access,
-    /// For tests and migrations: folder with files of orchestrator's settings, of which `reload-configuration?config=FILE`
-    /// gives one to all clusters. Without it none is read.
+    /// Directory of orchestrator configuration files, for tests and migrations. The API call
+    /// `reload-configuration?config=FILE` applies one of them to all clusters. If unset, no file is read.
     #[arg(long, env = "BATON_ORCHESTRATOR_SETTINGS", value_name = "DIR")]
     orchestrator_settings: Option<PathBuf>,
-    /// Log level, for instance info or baton=debug,warn.
+    /// Log level or filter, for example info or baton=debug,warn.
     #[arg(long, env = "BATON_LOG_LEVEL", default_value = "info")]
     log_level: String,
-    /// How log lines look: json, text, or auto: text on a terminal and json elsewhere.
+    /// Log format. auto selects text on a terminal and json otherwise.
     #[arg(long, env = "BATON_LOG_FORMAT", default_value = "auto", ignore_case = true)]
     log_format: LogFormat,
-    /// Name of this pod.
+    /// Name of this pod, used in its leader election identity.
     #[arg(long, env = "POD_NAME", default_value = "baton")]
     pod_name: String,
     #[command(flatten)]
@@ -164,7 +170,7 @@ struct Operator {
     traces: traces::Collector,
 }
 
-/// Reads the command line and does what it says.
+/// Parses the command line and runs the command. Runs the kubectl plugin if the program is invoked as `kubectl-baton`.
 #[must_use]
 pub fn main() -> ExitCode {
     if plugin::is_called() {
@@ -229,7 +235,8 @@ fn run(operator: Operator) -> ExitCode {
     };
     let stop = CancellationToken::new();
     let outcome = runtime.block_on(async {
-        // Before anything is served: whoever sees it run may end it in order.
+        // Install the signal handlers before serving anything, so that a process that appears to be running always
+        // shuts down gracefully on SIGTERM.
         let signals = Signals::new()?;
         Ok::<_, std::io::Error>(tokio::select! {
             outcome = app::run(settings, stop.clone()) => Some(outcome),
@@ -246,7 +253,7 @@ fn run(operator: Operator) -> ExitCode {
     }
 }
 
-/// What asks this process to end. From its making on, no signal ends the process unasked.
+/// Handlers for SIGTERM and SIGINT. Once they are installed, these signals no longer terminate the process by default.
 struct Signals {
     term: Signal,
     int: Signal,
@@ -257,7 +264,7 @@ impl Signals {
         Ok(Self { term: signal(SignalKind::terminate())?, int: signal(SignalKind::interrupt())? })
     }
 
-    /// The first signal asks for an orderly stop; ends with the second.
+    /// Cancels `stop` on the first signal, which starts a graceful shutdown. Returns on the second signal.
     async fn second(mut self, stop: &CancellationToken) {
         for asked in [false, true] {
             let name = tokio::select! {

@@ -1,7 +1,7 @@
-//! `kubectl baton`: what people ask about their clusters and have done to them, through the API server alone.
+//! The commands of `kubectl baton`, one module each. They connect only to the Kubernetes API server.
 //!
-//! One file a command. What it says is made by pure functions of resources and the time, so that tests compare whole
-//! texts; the thin rest reads, writes and waits, with a [`Session`] that tests can stand in for.
+//! Output is rendered by pure functions of the resources and the current time, so tests can compare it in full. All I/O
+//! goes through a [`Session`], which tests construct with a fake API server and terminal.
 
 pub mod ack;
 mod anonymous;
@@ -37,23 +37,23 @@ use std::{io, time::Duration};
 
 use crate::k8s::deadline::CallError;
 
-/// How a command ended, for its exit code.
+/// Outcome of a command, which determines its exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
-    /// What was asked for is done.
+    /// The command succeeded.
     Done,
-    /// It was begun and came to nothing.
+    /// The requested action failed or was rolled back, or `doctor` found problems.
     Failed,
-    /// Nothing was changed.
+    /// The request was refused, and nothing was changed.
     Refused,
-    /// It goes on; nobody waits for it any more.
+    /// The wait timed out. The requested action continues.
     TimedOut,
-    /// The same, by Ctrl-C.
+    /// The user pressed Ctrl-C during the wait. The requested action continues.
     Interrupted,
 }
 
 impl Ended {
-    /// The exit code, as `--help` and docs/kubectl-baton.md tell it.
+    /// Returns the exit code, as documented in `--help` and docs/kubectl-baton.md.
     #[must_use]
     pub const fn code(self) -> u8 {
         match self {
@@ -66,55 +66,55 @@ impl Ended {
     }
 }
 
-/// Whether and how long a command waits for what it asked for.
+/// Whether and how long a command waits for the operator to process its request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wait {
-    /// It does.
+    /// Whether to wait.
     pub wait: bool,
-    /// At most so long; `None`: until it ends.
+    /// Maximum time to wait. `None` means no limit.
     pub timeout: Option<Duration>,
 }
 
-/// Why a command cannot do what it is asked to.
+/// Error of a plugin command.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// There is no way to the API server.
+    /// No API client could be created from the kubeconfig.
     #[error("cannot use the kubeconfig: {0}")]
     Kubeconfig(String),
-    /// The API server does not do it.
+    /// A request to the API server failed.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// It is not there.
+    /// The named resource does not exist.
     #[error("there is no {kind} {name} in namespace {namespace}")]
     Missing {
-        /// Its kind.
+        /// Kind of the resource.
         kind: String,
-        /// Its name.
+        /// Name of the resource.
         name: String,
-        /// Where it was looked for.
+        /// Namespace that was searched.
         namespace: String,
     },
-    /// What is registered of a cluster stays as it is.
+    /// The cluster's `MysqlRegistration` could not be updated.
     #[error("{0}")]
     Registration(String),
-    /// Nobody is there to be asked.
+    /// No operator pod matches this label selector.
     #[error(
         "no pod of the operator has the labels {0}: --operator-selector and --operator-namespace say where it runs"
     )]
     Silent(String),
-    /// It cannot be meant so.
+    /// The arguments are invalid or ambiguous.
     #[error("{0}")]
     Usage(String),
-    /// What was to be said, or the bundle, cannot be written.
+    /// Writing the output or the support bundle failed.
     #[error("cannot write: {0}")]
     Write(#[from] io::Error),
-    /// A resource has no text; a defect of this program.
+    /// A resource could not be serialized, or the operator's response could not be parsed.
     #[error("cannot express the resource: {0}")]
     Format(String),
 }
 
 impl Fault {
-    /// The exit code.
+    /// Returns the exit code: 2 for a usage error, otherwise 1.
     #[must_use]
     pub const fn code(&self) -> u8 {
         if matches!(self, Self::Usage(_)) { 2 } else { 1 }

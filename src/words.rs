@@ -1,4 +1,5 @@
-//! What is said of clusters and recoveries, made from their resources: the same words on a terminal and on a web page.
+//! Renders clusters and recoveries as text, from their Kubernetes resources. The kubectl plugin and the web page share
+//! this code, so they use the same wording.
 
 pub mod cluster;
 pub mod gitops;

@@ -1,6 +1,7 @@
-//! `baton-writers`: clients that write all the time and know afterwards what they were told. `run`
-//! writes for a while into a file, `check` compares the file with a server, `serve` writes until it is
-//! stopped and answers over HTTP (the demo runs it as a pod).
+//! `baton-writers`: a test client that writes rows continuously and records the outcome of every commit.
+//!
+//! `run` writes for a fixed time and saves the history to a file. `check` compares that file with the rows on a server.
+//! `serve` writes until it is stopped and serves the history over HTTP; the demo runs it as a pod.
 #![allow(clippy::print_stdout)]
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
@@ -26,7 +27,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// Longest `run`.
+/// Maximum duration of `run`, in seconds.
 const SECONDS_MAX: u64 = 3600;
 
 #[derive(Parser)]
@@ -38,33 +39,33 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Writes for a while and puts the history into a file.
+    /// Write rows for a fixed time, and save the outcome of every commit to a file.
     Run {
         #[command(flatten)]
         target: Target,
-        /// How long.
+        /// Duration of the run, in seconds.
         #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=SECONDS_MAX))]
         seconds: u64,
-        /// Ends earlier, as soon as this file exists.
+        /// Stop early as soon as this file exists.
         #[arg(long)]
         until_file: Option<PathBuf>,
-        /// Where the history goes, as JSON.
+        /// Path of the JSON history file to write.
         #[arg(long)]
         out: PathBuf,
     },
-    /// Compares a history with the rows of the first address; fails when an acknowledged row is missing.
+    /// Compare a history with the rows on the first server in --addresses. Fails if a confirmed commit is missing.
     Check {
         #[command(flatten)]
         target: Target,
-        /// The history that `run` wrote.
+        /// History file written by `run`.
         #[arg(long)]
         history: PathBuf,
     },
-    /// Writes until stopped and answers on `/history`, `/history/full`, `/mark`, `/check` and `/healthz`.
+    /// Write rows until stopped, and serve `/history`, `/history/full`, `/mark`, `/check` and `/healthz` over HTTP.
     Serve {
         #[command(flatten)]
         target: Target,
-        /// Where to listen.
+        /// Listen address of the HTTP server.
         #[arg(long, default_value = "0.0.0.0:8080")]
         listen: SocketAddr,
     },
@@ -72,22 +73,22 @@ enum Command {
 
 #[derive(Args)]
 struct Target {
-    /// Servers to try in order, as host:port; or one Service.
+    /// Comma-separated servers to try in order, as host:port, or the address of one Service.
     #[arg(long, required = true, value_delimiter = ',')]
     addresses: Vec<ServerAddr>,
-    /// How many writers.
+    /// Number of concurrent writers.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=256))]
     writers: u32,
-    /// Rows per second and writer; 0 for as many as possible.
+    /// Rows per second for each writer. 0 means unlimited.
     #[arg(long, default_value_t = 50)]
     rate: u32,
-    /// Account.
+    /// MySQL user name.
     #[arg(long, default_value = "app", env = "BATON_WRITERS_USER")]
     user: String,
-    /// Its password; better given in the environment.
+    /// MySQL password. Prefer the environment variable to this flag.
     #[arg(long, default_value = "app", env = "BATON_WRITERS_PASSWORD", hide_env_values = true)]
     password: String,
-    /// Database.
+    /// Database to write to.
     #[arg(long, default_value = "app")]
     database: String,
 }
@@ -137,7 +138,7 @@ async fn check_file(config: &Config, path: &PathBuf) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What the handlers share.
+/// Shared state of the HTTP handlers.
 struct Served {
     writers: Writers,
     first: ServerAddr,
@@ -168,7 +169,7 @@ fn summary(served: &Served) -> Summary {
     served.writers.history().summary()
 }
 
-/// Remembers the text of the request, and answers when that was.
+/// Adds the request body to the history as a named marker, and returns the marker's time.
 async fn mark(State(served): State<Arc<Served>>, what: String) -> Result<Json<Marked>, StatusCode> {
     if what.len() > 200 {
         return Err(StatusCode::PAYLOAD_TOO_LARGE);
@@ -176,7 +177,7 @@ async fn mark(State(served): State<Arc<Served>>, what: String) -> Result<Json<Ma
     Ok(Json(Marked { at_us: served.writers.mark(what.trim()) }))
 }
 
-/// Compares with the server that the request names, or with the first address.
+/// Compares the history with the rows on the server in the request body, or on the first address if the body is empty.
 async fn check_live(State(served): State<Arc<Served>>, address: String) -> Result<Json<Verdict>, (StatusCode, String)> {
     let addr = match address.trim() {
         "" => served.first.clone(),

@@ -1,4 +1,6 @@
-//! Who may use the API, as the command line has it. Secrets are in files, never in arguments.
+//! Flags for the orchestrator-compatible API and the web page: address, authentication and TLS.
+//!
+//! Secrets are read from files and never passed as arguments.
 
 use std::{net::SocketAddr, path::PathBuf};
 
@@ -7,19 +9,19 @@ use crate::http::{
     orchestrator::timestamps::Timestamps,
 };
 
-/// How users of the API are known.
+/// Authentication method of the API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 #[value(rename_all = "PascalCase")]
 enum Authentication {
-    /// They are not: on a loopback address alone.
+    /// No authentication. Allowed only on a loopback address.
     None,
-    /// By name and password.
+    /// HTTP basic authentication against the file in --api-users.
     Basic,
-    /// A proxy tells in a header.
+    /// A trusted reverse proxy names the user in a header.
     Proxy,
-    /// By a token of Kubernetes.
+    /// Kubernetes bearer token, authorized by RBAC.
     Token,
-    /// By a client certificate.
+    /// TLS client certificate, whose common name is the user.
     Certificate,
 }
 
@@ -29,63 +31,66 @@ enum Authentication {
 enum TimestampFormat {
     /// RFC 3339 for the times of a recovery and the end of a downtime, and MySQL's format elsewhere.
     Mixed,
-    /// 2026-01-02 03:04:05, as from orchestrator with a MySQL backend.
+    /// MySQL's format (2026-01-02 03:04:05), like orchestrator with a MySQL backend.
     Mysql,
-    /// 2026-01-02T03:04:05Z, as from orchestrator with SQLite.
+    /// RFC 3339 (2026-01-02T03:04:05Z), like orchestrator with a SQLite backend.
     Rfc3339,
 }
 
-/// Where the API is served, and to whom.
+/// Flags for the API's address, authentication and TLS.
 #[derive(Debug, clap::Args)]
 pub(super) struct Access {
-    /// Where orchestrator's API is served.
+    /// Listen address for the orchestrator-compatible API and the web page.
     #[arg(long, env = "BATON_API_ADDRESS", default_value = "127.0.0.1:3000")]
     api_address: SocketAddr,
-    /// Path below which that API and the web page are, too, as orchestrator's URLPrefix.
+    /// Additional path prefix under which the API and the web page are served, like orchestrator's URLPrefix.
     #[arg(long, env = "BATON_API_PREFIX", default_value = "")]
     api_prefix: String,
-    /// Format of the timestamps in that API's responses.
+    /// Format of the timestamps in API responses.
     #[arg(long, env = "BATON_API_TIMESTAMPS", default_value = "Mixed", ignore_case = true)]
     api_timestamps: TimestampFormat,
-    /// How its users are known. None needs a loopback address.
+    /// Authentication method for the API and the web page. None requires a loopback --api-address.
     #[arg(long, env = "BATON_API_AUTHENTICATION", default_value = "None", ignore_case = true)]
     api_authentication: Authentication,
-    /// Basic: file with users and passwords, as `htpasswd -B` writes it.
+    /// File with users and bcrypt password hashes, as written by `htpasswd -B`. Required for Basic authentication.
     #[arg(long, env = "BATON_API_USERS")]
     api_users: Option<PathBuf>,
-    /// Proxy: addresses and networks of proxies, or the common names of their certificates, separated by commas.
+    /// Comma-separated trusted proxies: IP addresses, CIDR networks or common names of client certificates. Required
+    /// for Proxy authentication.
     #[arg(long, env = "BATON_API_PROXIES", value_delimiter = ',')]
     api_proxies: Vec<String>,
-    /// Proxy: the header with the user.
+    /// Header that contains the user name, for Proxy authentication.
     #[arg(long, env = "BATON_API_USER_HEADER", default_value = "X-Forwarded-User")]
     api_user_header: String,
-    /// Proxy: the header with the user's groups, separated by commas.
+    /// Header that contains the user's comma-separated groups, for Proxy authentication.
     #[arg(long, env = "BATON_API_GROUPS_HEADER", default_value = "X-Forwarded-Groups")]
     api_groups_header: String,
-    /// Users who may change something, separated by commas; * means all. With Token, Kubernetes decides.
+    /// Comma-separated users with write access, or * for all. Other users can only read. With Token authentication,
+    /// Kubernetes RBAC decides instead.
     #[arg(long, env = "BATON_API_POWER_USERS", value_delimiter = ',')]
     api_power_users: Vec<String>,
-    /// Proxy: groups whose users may change something, separated by commas.
+    /// Comma-separated groups with write access, for Proxy authentication.
     #[arg(long, env = "BATON_API_POWER_GROUPS", value_delimiter = ',')]
     api_power_groups: Vec<String>,
-    /// Folder with tls.crt and tls.key, for TLS. They are read again when they change.
+    /// Directory with tls.crt and tls.key. Enables TLS for the API. The files are reloaded when they change.
     #[arg(long, env = "BATON_API_TLS")]
     api_tls: Option<PathBuf>,
-    /// Certificates of who may issue client certificates; their common name is the user.
+    /// File with the CA certificates that sign client certificates. A client certificate's common name is the user
+    /// name. Requires --api-tls.
     #[arg(long, env = "BATON_API_CLIENT_CA")]
     api_client_ca: Option<PathBuf>,
 }
 
-/// What is not empty: a variable that is set to nothing says nothing.
+/// Drops empty entries, so that an environment variable set to an empty string counts as unset.
 fn said(texts: Vec<String>) -> Vec<String> {
     texts.into_iter().filter(|text| !text.is_empty()).collect()
 }
 
 impl Access {
-    /// What was asked for.
+    /// Validates the flags and converts them to API settings.
     ///
     /// # Errors
-    /// What does not go together, as a sentence.
+    /// A message for the user if a value is invalid or the flags are inconsistent.
     pub(super) fn settings(self) -> Result<Settings, String> {
         let address = self.api_address;
         let header = |text: String| text.parse().map_err(|_| format!("{text:?} is no name of a header"));

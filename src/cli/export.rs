@@ -1,4 +1,5 @@
-//! `baton job export`: everything comes from the environment, so that no password shows in a list of processes.
+//! `baton job export`: exports errant transactions. Credentials come only from environment variables, so that they do
+//! not appear in the process list.
 
 use std::{env, fs, path::PathBuf, process::ExitCode, time::Duration};
 
@@ -13,7 +14,7 @@ use crate::{
     telemetry::logging::{self, Format, Level},
 };
 
-/// How far TLS goes, as `spec.tls.mode` says it.
+/// TLS mode, with the same values as `spec.tls.mode`.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 enum Mode {
@@ -37,69 +38,70 @@ impl From<Mode> for TlsMode {
     }
 }
 
-/// A bucket with the S3 protocol. Its keys are in BATON_S3_ACCESS_KEY_ID and BATON_S3_SECRET_ACCESS_KEY, and where there are
-/// such in BATON_S3_SESSION_TOKEN and, as PEM, BATON_S3_CA.
+/// Flags for the S3 destination. The credentials come from `BATON_S3_*` environment variables.
 #[derive(Debug, Args)]
 struct Bucket {
-    /// Bucket to which the files are uploaded.
+    /// S3 bucket to upload the files to. Set the credentials in BATON_S3_ACCESS_KEY_ID and BATON_S3_SECRET_ACCESS_KEY.
+    /// BATON_S3_SESSION_TOKEN and BATON_S3_CA (PEM) are optional.
     #[arg(long, env = "BATON_S3_BUCKET")]
     s3_bucket: Option<String>,
-    /// URL of the storage. Without, it is AWS.
+    /// URL of the S3 service. Default: AWS.
     #[arg(long, env = "BATON_S3_ENDPOINT")]
     s3_endpoint: Option<String>,
     /// Region of the bucket.
     #[arg(long, env = "BATON_S3_REGION", default_value = "us-east-1")]
     s3_region: String,
-    /// What the names of the objects begin with, like a folder.
+    /// Prefix of the object keys, for example mysql/shop.
     #[arg(long, env = "BATON_S3_PREFIX")]
     s3_prefix: Option<String>,
 }
 
-/// The account is in BATON_USERNAME and BATON_PASSWORD.
+/// Arguments of `baton job export`.
 #[derive(Debug, Args)]
 pub(super) struct Export {
-    /// The server, as host:port.
+    /// MySQL server to read the transactions from, as host:port.
     #[arg(long, env = "BATON_SERVER")]
     server: ServerAddr,
-    /// The transactions, as a GTID set; MariaDB: domain-server:first-last.
+    /// GTID set of the transactions to export. On MariaDB, use domain-server:first-last.
     #[arg(long, env = "BATON_EXTRA")]
     extra: GtidSet,
-    /// The cluster, as namespace/name.
+    /// MysqlCluster to name in the manifest, as namespace/name.
     #[arg(long, env = "BATON_CLUSTER", default_value = "")]
     cluster: String,
-    /// The failover that left them behind.
+    /// MysqlFailover that replaced the server, to name in the manifest.
     #[arg(long, env = "BATON_RECORD", default_value = "")]
     record: String,
-    /// The folder to save them in.
+    /// Directory to write the binary log and its manifest to.
     #[arg(long, env = "BATON_FOLDER")]
     folder: PathBuf,
-    /// Name of the files, without their endings.
+    /// Base name of the output files, without the extensions .binlog and .json.
     #[arg(long, env = "BATON_FILE")]
     file: String,
     #[command(flatten)]
     bucket: Bucket,
-    /// Longest time it may take, in seconds.
+    /// Time limit for the export, in seconds.
     #[arg(long, env = "BATON_DEADLINE_SECONDS", default_value = "3600")]
     deadline_seconds: u64,
-    /// How far TLS goes.
+    /// TLS mode of the MySQL connection, as in spec.tls.mode of a MysqlCluster.
     #[arg(long, env = "BATON_TLS_MODE", default_value = "Preferred")]
     tls_mode: Mode,
-    /// File with the authority's certificates.
+    /// File with the CA certificates for verifying the server.
     #[arg(long, env = "BATON_TLS_CA")]
     tls_ca: Option<PathBuf>,
-    /// File with the client's certificate; with the file of its key.
+    /// File with the client certificate. Requires --tls-key.
     #[arg(long, env = "BATON_TLS_CERTIFICATE", requires = "tls_key")]
     tls_certificate: Option<PathBuf>,
-    /// File with the client's key.
+    /// File with the private key of the client certificate.
     #[arg(long, env = "BATON_TLS_KEY", requires = "tls_certificate")]
     tls_key: Option<PathBuf>,
-    /// Name that the server's certificate is made out to, where that is not its host.
+    /// Name to expect in the server's certificate, if it differs from the host in --server.
     #[arg(long, env = "BATON_TLS_NAME")]
     tls_name: Option<String>,
 }
 
 pub(super) fn run(export: Export) -> ExitCode {
-    // What the verifier of certificates says at each attempt, the error says at the end.
+    // Silence the certificate verifier. It would log on every connection attempt, and the final error reports the same
+    // problem.
     let level: Result<Level, _> = "warn,baton=info,rustls_platform_verifier=off".parse();
     let started = level.map_err(|error| error.to_string());
     let started = started

@@ -1,5 +1,5 @@
-//! `baton hook`: what the Jobs of built-in hooks run. Everything comes from the environment, so that no secret shows in a
-//! list of processes.
+//! `baton hook`: the commands that the Jobs of `http`, `sql` and `dns` hooks run. The Jobs pass all settings in
+//! environment variables, so that no secret appears in the process list.
 
 use std::{collections::BTreeMap, env, fs, io::Write, path::Path, process::ExitCode, time::Duration};
 
@@ -22,91 +22,99 @@ use crate::{
     routing::dns::{Key, Place},
 };
 
-/// The key of an `http` hook's Secret that is no header: the authority that the receiver's certificate must be of.
+/// Key in an `http` hook's Secret that holds the CA for verifying the server. All other keys are sent as headers.
 const CA: &str = "ca.crt";
-/// What a container writes here Kubernetes keeps in the status of its pod, and Baton in the record.
+/// Path of the container's termination message. Kubernetes copies the file to the pod's status, and Baton copies it
+/// from there to the record.
 const TERMINATION_LOG: &str = "/dev/termination-log";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Hook {
     /// Send an HTTP request.
+    ///
+    /// $(NAME) in the URL, headers and body is replaced by the hook variable NAME (see docs/hooks.md).
     Http(Http),
     /// Run an SQL statement.
+    ///
+    /// Set the MySQL account in BATON_SQL_USERNAME and BATON_SQL_PASSWORD.
     Sql(Sql),
-    /// Make a name lead to the new primary.
+    /// Point a DNS name at the new primary by dynamic update (RFC 2136).
+    ///
+    /// To sign the update with TSIG, set BATON_DNS_KEY_NAME, BATON_DNS_KEY_ALGORITHM and BATON_DNS_KEY_SECRET.
     Dns(Dns),
 }
 
 #[derive(Debug, Args)]
 pub(super) struct Limit {
-    /// Longest time it may take, in seconds.
+    /// Time limit for the hook, in seconds.
     #[arg(long, env = "BATON_TIMEOUT_SECONDS", default_value = "60")]
     timeout_seconds: u64,
 }
 
-/// Hook variables (docs/hooks.md) are put in for $(NAME).
+/// Arguments of `baton hook http`.
 #[derive(Debug, Args)]
 pub(super) struct Http {
-    /// Where to.
+    /// URL of the request.
     #[arg(long, env = "BATON_HTTP_URL")]
     url: String,
-    /// The method.
+    /// HTTP method.
     #[arg(long, env = "BATON_HTTP_METHOD", default_value = "POST")]
     method: String,
-    /// Headers, as a JSON object.
+    /// Request headers, as a JSON object.
     #[arg(long, env = "BATON_HTTP_HEADERS", default_value = "{}")]
     headers: String,
-    /// The body; when not given all variables as JSON, with GET nothing.
+    /// Request body. Default: all hook variables as JSON, or no body for GET.
     #[arg(long, env = "BATON_HTTP_BODY")]
     body: Option<String>,
-    /// Folder with a file for each further header; ca.crt is the authority that is trusted.
+    /// Directory with one file per additional header, such as a mounted Secret. The file ca.crt is not sent: it holds
+    /// the CA to trust.
     #[arg(long, env = "BATON_HTTP_SECRET")]
     secret: Option<std::path::PathBuf>,
     #[command(flatten)]
     limit: Limit,
 }
 
-/// The account is in BATON_SQL_USERNAME and BATON_SQL_PASSWORD.
+/// Arguments of `baton hook sql`.
 #[derive(Debug, Args)]
 pub(super) struct Sql {
-    /// The server.
+    /// Host name or IP address of the MySQL server.
     #[arg(long, env = "BATON_SQL_HOST")]
     host: String,
-    /// Its port.
+    /// Port of the MySQL server.
     #[arg(long, env = "BATON_SQL_PORT", default_value = "3306", value_parser = port)]
     port: u16,
-    /// The database.
+    /// Default database for the statement.
     #[arg(long, env = "BATON_SQL_DATABASE")]
     database: Option<String>,
-    /// The statement, with ? for parameters.
+    /// SQL statement, with a ? placeholder for each parameter.
     #[arg(long, env = "BATON_SQL_STATEMENT")]
     statement: String,
-    /// Names of hook variables (docs/hooks.md), one for each ?, separated by commas.
+    /// Comma-separated hook variables to bind to the ? placeholders, in order (see docs/hooks.md).
     #[arg(long, env = "BATON_SQL_PARAMS", value_delimiter = ',')]
     params: Vec<String>,
     #[command(flatten)]
     limit: Limit,
 }
 
-/// The TSIG key, where there is one, is in BATON_DNS_KEY_NAME, BATON_DNS_KEY_ALGORITHM and BATON_DNS_KEY_SECRET.
+/// Arguments of `baton hook dns`.
 #[derive(Debug, Args)]
 pub(super) struct Dns {
-    /// The name server, as host:port.
+    /// Address of the DNS server, as host:port.
     #[arg(long, env = "BATON_DNS_SERVER")]
     server: String,
-    /// The zone.
+    /// DNS zone to update.
     #[arg(long, env = "BATON_DNS_ZONE")]
     zone: String,
-    /// The name.
+    /// DNS name to point at the new primary.
     #[arg(long, env = "BATON_DNS_NAME")]
     name: String,
-    /// How long others may remember it, in seconds.
+    /// TTL of the DNS record, in seconds.
     #[arg(long, env = "BATON_DNS_TTL_SECONDS", default_value = "5")]
     ttl_seconds: u32,
-    /// Where it is to lead, as host:port; of that the host is taken.
+    /// Address of the new primary, as host:port. Only the host is used.
     #[arg(long, env = "BATON_NEW_PRIMARY")]
     to: ServerAddr,
-    /// Number of its reign: a name that leads to the primary of a later one is left alone.
+    /// Epoch of the new primary. The name is not changed if it already points at the primary of a later epoch.
     #[arg(long, env = "BATON_EPOCH")]
     epoch: u64,
     #[command(flatten)]
@@ -128,12 +136,13 @@ pub(super) fn run(hook: Hook) -> ExitCode {
     end(&outcome, Path::new(TERMINATION_LOG))
 }
 
-/// Says what came of it. Of a failure Kubernetes keeps that anyway.
+/// Prints the result and returns the exit code. A success is also written to the termination log. A failure is not,
+/// because Kubernetes then uses the end of the container's log as the termination message.
 fn end(outcome: &Result<String, String>, termination_log: &Path) -> ExitCode {
     match outcome {
         Ok(said) => {
             super::say(said);
-            // It is there in containers alone.
+            // The file exists only inside a Kubernetes container. Do not create it elsewhere.
             let file = fs::OpenOptions::new().write(true).truncate(true).open(termination_log);
             let _unheard = file.and_then(|mut file| file.write_all(said.as_bytes()));
             ExitCode::SUCCESS
@@ -142,7 +151,8 @@ fn end(outcome: &Result<String, String>, termination_log: &Path) -> ExitCode {
     }
 }
 
-/// What hooks are told; nothing else of the environment is for others.
+/// Reads the hook variables from the environment. Other environment variables may hold secrets and must not reach a
+/// request or statement.
 fn variables() -> BTreeMap<String, String> {
     NAMES.iter().map(|name| ((*name).to_owned(), env::var(name).unwrap_or_default())).collect()
 }
@@ -165,7 +175,8 @@ async fn send(given: Http) -> Result<String, String> {
     Ok(format!("answered with {status}"))
 }
 
-/// The files of a folder by name, as Kubernetes mounts a Secret: what begins with a dot is its own.
+/// Reads a mounted Secret into a map from file name to content. Skips names that start with a dot, which are internal
+/// to the Kubernetes volume.
 fn files(folder: &Path) -> Result<BTreeMap<String, String>, String> {
     let fault = |error: std::io::Error| format!("{}: {error}", folder.display());
     let mut found = BTreeMap::new();
@@ -179,7 +190,7 @@ fn files(folder: &Path) -> Result<BTreeMap<String, String>, String> {
     Ok(found)
 }
 
-/// A value of a Secret. A line break at its end is not part of it.
+/// Strips trailing line breaks from a Secret value.
 fn line(text: &str) -> String {
     text.trim_end_matches(['\r', '\n']).to_owned()
 }
@@ -225,7 +236,8 @@ async fn execute(given: Sql) -> Result<String, String> {
     let values = names.map(|name| known.get(name).cloned().ok_or_else(|| format!("there is no variable {name}")));
     let values = values.collect::<Result<Vec<_>, _>>()?;
     let limit = Duration::from_secs(given.limit.timeout_seconds);
-    // Whoever signals an error in a procedure has chosen the words.
+    // Error 1644 comes from a `SIGNAL` statement, whose author wrote the message. Show that message without the error
+    // number.
     let words = |error: SessionError| error.to_string().trim_start_matches("error 1644: ").to_owned();
     let redacted = |error| redact(&words(error), unlike_user(database.account.credentials()));
     let changed = database.run(&given.statement, values, limit).await.map_err(redacted)?;

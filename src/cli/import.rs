@@ -1,4 +1,5 @@
-//! `baton import`: reads the files of orchestrator or MHA, prints manifests on standard output and the report beside them.
+//! `baton import`: converts an orchestrator or MHA configuration. Prints the manifests to standard output, and the
+//! report to standard error or a file.
 
 use std::{
     fmt::Display,
@@ -18,23 +19,24 @@ use crate::import::{
     text::{self, FILE_LEN_MAX},
 };
 
-/// What is imported.
+/// Configuration format to import.
 #[derive(Debug, Subcommand)]
 pub(super) enum Import {
-    /// The configuration of orchestrator 3.2.6, orchestrator.conf.json.
+    /// Import an orchestrator 3.2.6 configuration (orchestrator.conf.json).
     Orchestrator(Orchestrator),
-    /// The configuration of one cluster of MHA, for instance app1.cnf.
+    /// Import the MHA configuration of one cluster, for example app1.cnf.
     Mha(Mha),
 }
 
 #[derive(Debug, Args)]
 pub(super) struct Orchestrator {
-    /// The file; - is standard input.
+    /// Path of the configuration file, or - for standard input.
     file: PathBuf,
-    /// A cluster as NAME=HOST:PORT,HOST:PORT; may be given several times. Without, DiscoverySeeds of the file are taken.
+    /// Cluster to generate, with the addresses of its servers. Repeat the flag for several clusters. Default: the
+    /// DiscoverySeeds in the file.
     #[arg(long, value_name = "NAME=HOST:PORT,...")]
     cluster: Vec<Named>,
-    /// Make one MysqlFleet of this name instead of a MysqlCluster for each.
+    /// Generate one MysqlFleet with this name instead of one MysqlCluster per cluster.
     #[arg(long, value_name = "NAME")]
     fleet: Option<String>,
     #[command(flatten)]
@@ -43,12 +45,12 @@ pub(super) struct Orchestrator {
 
 #[derive(Debug, Args)]
 pub(super) struct Mha {
-    /// The file; - is standard input.
+    /// Path of the configuration file, or - for standard input.
     file: PathBuf,
-    /// The file with the settings of all clusters, for instance /etc/masterha_default.cnf.
+    /// MHA's global configuration file, for example /etc/masterha_default.cnf.
     #[arg(long, value_name = "FILE")]
     global: Option<PathBuf>,
-    /// Name of the cluster. Without, that of the file.
+    /// Name of the cluster. Default: the file name without its extension.
     #[arg(long)]
     name: Option<String>,
     #[command(flatten)]
@@ -57,22 +59,23 @@ pub(super) struct Mha {
 
 #[derive(Debug, Args)]
 struct Wishes {
-    /// Namespace that the manifests name.
+    /// Namespace to set in the manifests.
     #[arg(long)]
     namespace: Option<String>,
-    /// A Secret with the keys username and password that is there already. Without, one is part of the manifests.
+    /// Existing Secret with the keys username and password. If unset, the manifests include a Secret.
     #[arg(long, value_name = "NAME")]
     secret: Option<String>,
-    /// Write passwords that the file has into the manifests.
+    /// Copy the passwords from the configuration file into the manifests.
     #[arg(long)]
     with_passwords: bool,
-    /// Image in which the scripts of the file run as hooks. Without, there are no hooks.
+    /// Container image in which the configured scripts run as hooks. If unset, no hooks are generated.
     #[arg(long, value_name = "IMAGE")]
     hook_image: Option<String>,
-    /// Let Baton fail over where the file says that somebody shall. Without, it only says what it would do.
+    /// Enable automatic failover where the configuration file enables it. Without this flag, the clusters use
+    /// DetectOnly.
     #[arg(long)]
     automatic: bool,
-    /// Write the report into this file instead of standard error.
+    /// Write the report to this file instead of standard error.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
 }
@@ -136,7 +139,7 @@ fn load(path: &Path, warnings: &mut Vec<String>) -> Result<String, String> {
     Ok(decoded.text)
 }
 
-/// The text of a file, or of standard input.
+/// Reads a UTF-8 file, or standard input if `path` is `-`.
 pub(super) fn read(path: &Path) -> Result<String, String> {
     let mut text = String::new();
     let read = if path == Path::new("-") {

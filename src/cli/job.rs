@@ -1,4 +1,4 @@
-//! `baton job`: what the operator's Jobs run, and how their pods are set up.
+//! `baton job`: the commands that failover and export Jobs run, and the operator's flags that configure Job pods.
 
 use std::process::ExitCode;
 
@@ -22,19 +22,22 @@ use crate::{
     telemetry::logging::{self, Level},
 };
 
-/// The claim has ended, and another executor goes on.
+/// Exit code: the Job lost its executor lease, and another executor continues the failover.
 const LOST: u8 = 3;
-/// The failover came to nothing.
+/// Exit code: the failover failed or was refused.
 const NOTHING_CAME: u8 = 4;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Job {
-    /// Carry out, or complete, the failover that the operator left to this Job.
+    /// Execute or complete a failover that the operator has delegated to this Job.
     ///
-    /// The log reads as the story of the failover. Exit codes: 0 it succeeded, or there was nothing to do; 1 it could
-    /// not be done here; 2 wrong usage; 3 the claim on it has ended and another executor goes on; 4 nobody was promoted.
+    /// Logs each step of the failover. Exit codes: 0 success or nothing to do; 1 the Job could not execute the
+    /// failover; 2 usage error; 3 the Job lost its executor lease and another executor continues; 4 the failover failed
+    /// or was refused.
     Failover(Failover),
-    /// Save transactions that only one server has as a binary log in a folder.
+    /// Export a server's errant transactions as a binary log with a JSON manifest.
+    ///
+    /// Set the MySQL account in BATON_USERNAME and BATON_PASSWORD.
     Export(Box<Export>),
 }
 
@@ -42,48 +45,50 @@ pub(super) enum Job {
 pub(super) struct Failover {
     /// Name of the MysqlFailover.
     name: String,
-    /// Its namespace.
+    /// Namespace of the MysqlFailover.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     namespace: String,
-    /// How quickly this Job is replaced when it dies: Fast within 3 s, Standard 6 s, Relaxed 15 s.
+    /// Duration of this Job's executor lease, which determines how quickly the operator takes over if the Job dies:
+    /// Fast 3s, Standard 6s, Relaxed 15s.
     #[arg(long, env = "BATON_LEASE_TIER", default_value = "Fast", ignore_case = true)]
     lease_tier: LeaseTier,
-    /// Log level, for instance info or baton=debug,warn.
+    /// Log level or filter, for example info or baton=debug,warn.
     #[arg(long, env = "BATON_LOG_LEVEL", default_value = "info")]
     log_level: String,
-    /// How log lines look: text, json, or auto: text on a terminal and json elsewhere.
+    /// Log format. auto selects text on a terminal and json otherwise.
     #[arg(long, env = "BATON_LOG_FORMAT", default_value = "text", ignore_case = true)]
     log_format: LogFormat,
-    /// Name of this pod.
+    /// Name of this pod, used in its executor identity.
     #[arg(long, env = "POD_NAME", default_value = "baton-job")]
     pod_name: String,
 }
 
-/// How the pods of Jobs are set up.
+/// Operator flags that configure the pods of Jobs.
 #[derive(Debug, clap::Args)]
 pub(super) struct Pods {
-    /// Image of the Jobs that complete failovers or carry them out; without one the operator does it all by itself.
+    /// Baton image for failover, export and built-in hook Jobs. If unset, the operator creates no Jobs: it executes
+    /// failovers entirely by itself, and hooks and exports cannot run.
     #[arg(long, env = "BATON_JOB_IMAGE")]
     job_image: Option<String>,
-    /// When that image is pulled: Always, IfNotPresent or Never; as Kubernetes decides when not given.
+    /// Pull policy of the Job image: Always, IfNotPresent or Never. If unset, the Kubernetes default applies.
     #[arg(long, env = "BATON_JOB_PULL_POLICY")]
     job_pull_policy: Option<String>,
-    /// Secrets with which it is pulled, separated by commas.
+    /// Comma-separated image pull Secrets for Jobs.
     #[arg(long, env = "BATON_JOB_PULL_SECRETS", value_delimiter = ',')]
     job_pull_secrets: Vec<String>,
-    /// ServiceAccount of the Jobs, in the namespace of each cluster.
+    /// ServiceAccount of the failover Jobs. It must exist in the namespace of each cluster.
     #[arg(long, env = "BATON_JOB_SERVICE_ACCOUNT", default_value = "baton-job")]
     job_service_account: String,
-    /// CPU that a Job asks for.
+    /// CPU request of Jobs that run the Baton image.
     #[arg(long, env = "BATON_JOB_CPU", default_value = "100m")]
     job_cpu: String,
-    /// Memory that a Job asks for.
+    /// Memory request of Jobs that run the Baton image.
     #[arg(long, env = "BATON_JOB_MEMORY", default_value = "64Mi")]
     job_memory: String,
-    /// Memory that a Job gets at most.
+    /// Memory limit of Jobs that run the Baton image.
     #[arg(long, env = "BATON_JOB_MEMORY_LIMIT", default_value = "256Mi")]
     job_memory_limit: String,
-    /// Further requests and limits of Jobs that run the operator's image, as JSON: {"limits":{"cpu":"1"}}.
+    /// Additional requests and limits of Jobs that run the Baton image, as JSON: {"limits":{"cpu":"1"}}.
     #[arg(long, env = "BATON_JOB_RESOURCES", value_parser = parse::<ResourceRequirements>)]
     job_resources: Option<ResourceRequirements>,
     /// Requests and limits of the containers of `job` hooks, as JSON. Default: none.

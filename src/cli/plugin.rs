@@ -1,4 +1,5 @@
-//! `kubectl baton`: the arguments, and the terminal behind them. The commands are in `crate::plugin`.
+//! Entry point of `kubectl baton`: parses the arguments, sets up the terminal and dispatches to `crate::plugin`, which
+//! implements the commands.
 
 mod arguments;
 
@@ -20,13 +21,13 @@ use crate::plugin::{
     report, simulate, status, switchover, topology,
 };
 
-/// The name under which kubectl finds its plugin.
+/// Executable name by which kubectl finds the plugin.
 const NAME: &str = "kubectl-baton";
 
-/// See and handle the MySQL clusters that Baton keeps available.
+/// Inspect and operate the MySQL clusters that Baton manages.
 ///
-/// Exit codes: 0 done; 1 failed; 2 wrong usage; 3 refused, nothing was changed; 4 not ended within --timeout, it goes on;
-/// 130 stopped by Ctrl-C, what was asked for goes on.
+/// Exit codes: 0 success; 1 failure; 2 usage error; 3 refused, nothing was changed; 4 --timeout expired; 130
+/// interrupted by Ctrl-C. After 4 and 130, the requested action continues.
 #[derive(Debug, Parser)]
 #[command(name = NAME, bin_name = "kubectl baton", version)]
 pub(super) struct Plugin {
@@ -36,21 +37,21 @@ pub(super) struct Plugin {
     command: Command,
 }
 
-/// As kubectl has them.
+/// Connection flags with the same meaning as in kubectl.
 #[derive(Debug, clap::Args)]
 struct Place {
-    /// Namespace; that of the context when not given.
+    /// Namespace to use. Default: the namespace of the kubeconfig context.
     #[arg(short, long, global = true)]
     namespace: Option<String>,
-    /// Context of the kubeconfig; the current one when not given.
+    /// Kubeconfig context to use. Default: the current context.
     #[arg(long, global = true)]
     context: Option<String>,
-    /// Kubeconfig; KUBECONFIG or ~/.kube/config when not given.
+    /// Path of the kubeconfig file. Default: KUBECONFIG, or else ~/.kube/config.
     #[arg(long, global = true)]
     kubeconfig: Option<std::path::PathBuf>,
 }
 
-/// Whether kubectl, or somebody in its place, called this program as its plugin.
+/// Checks whether the program was invoked under the plugin's name, `kubectl-baton`.
 pub(super) fn is_called() -> bool {
     env::args_os().next().is_some_and(|program| Path::new(&program).file_name().is_some_and(|name| name == NAME))
 }
@@ -71,7 +72,7 @@ pub(super) fn run(plugin: Plugin) -> ExitCode {
     });
     match outcome {
         Ok(ended) => ExitCode::from(ended.code()),
-        // Whoever reads has read enough.
+        // The reader closed the pipe, as `head` does. That is not an error.
         Err(Fault::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => fail(&error.to_string(), error.code()),
     }
@@ -108,7 +109,7 @@ fn terminal() -> Terminal {
     }
 }
 
-/// Only a person on a terminal can say yes.
+/// Asks a yes/no question. Returns `None` if standard input is not a terminal, so piped input cannot confirm.
 fn confirm(question: &str) -> Option<bool> {
     if !io::stdin().is_terminal() {
         return None;

@@ -1,14 +1,15 @@
-//! `baton replay`: lets this program decide on what another one saw.
+//! `baton replay`: runs this version's decision logic on cluster state that an operator recorded, and compares the two
+//! decisions.
 
 use std::{path::PathBuf, process::ExitCode};
 
 use super::{fail, import::read, say};
 use crate::engine::recording::Recording;
 
-/// What is played.
+/// Arguments of `baton replay`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Replay {
-    /// The recording, recording.json of a report; - is standard input.
+    /// Path of recording.json from a `kubectl baton report` bundle, or - for standard input.
     file: PathBuf,
 }
 
@@ -29,10 +30,11 @@ pub(super) fn run(asked: &Replay) -> ExitCode {
     fail(&format!("this program decides otherwise: - is what {then} decided, + what {version} does"), 1)
 }
 
-/// What stands before a line that is as it was.
+/// Diff marker of an unchanged line.
 const SAME: char = ' ';
 
-/// All lines of now, those that are new marked, below those that are gone.
+/// Returns a simple diff: the removed lines marked with `-`, followed by all lines of `now`, with the new ones marked
+/// with `+`.
 fn compared(before: &[String], now: &[String]) -> Vec<String> {
     let gone = before.iter().filter(|line| !now.contains(line)).map(|line| format!("- {line}"));
     let mark = |line: &String| if before.contains(line) { SAME } else { '+' };

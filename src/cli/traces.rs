@@ -1,5 +1,8 @@
-//! Who collects traces of recoveries, in OpenTelemetry's own words, which many platforms set for every pod. What cannot be
-//! understood is left out with a warning, as its specification wants it: no operator ends for the sake of a trace.
+//! Flags for exporting recoveries as OpenTelemetry traces.
+//!
+//! The flags read the standard `OTEL_*` environment variables, which many platforms inject into every pod. An invalid
+//! value must not stop the operator, so it is ignored, as the OpenTelemetry specification requires. An invalid endpoint
+//! also logs a warning.
 
 use std::time::Duration;
 
@@ -8,38 +11,38 @@ use serde_json::{Map, Value};
 
 use crate::app::traces::Settings;
 
-/// Longest time for one attempt to deliver a trace, as the specification has it.
+/// Timeout of one export attempt. This is the default in the OpenTelemetry specification.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Who collects traces.
+/// Flags for the OTLP trace exporter.
 #[derive(Debug, clap::Args)]
 pub(super) struct Collector {
-    /// Who collects traces by OTLP over HTTP, for instance http://collector:4318: one of each recovery that ended. Without it
-    /// there are none.
+    /// Base URL of an OTLP/HTTP collector, for example `http://collector:4318`. Baton sends one trace per finished
+    /// recovery. Without an endpoint, tracing is off.
     #[arg(long, env = "OTEL_EXPORTER_OTLP_ENDPOINT")]
     otlp_endpoint: Option<String>,
-    /// The same with its whole path, for instance http://collector:4318/v1/traces; comes before the other.
+    /// Full URL for traces, for example `http://collector:4318/v1/traces`. Overrides --otlp-endpoint.
     #[arg(long, env = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")]
     otlp_traces_endpoint: Option<String>,
-    /// Headers that it wants: name=value, separated by commas, values percent-encoded.
+    /// Headers to send to the collector, as comma-separated name=value pairs with percent-encoded values.
     #[arg(long, env = "OTEL_EXPORTER_OTLP_HEADERS", default_value = "", hide_env_values = true)]
     otlp_headers: String,
-    /// Name of the service that traces are shown under; baton when not given.
+    /// Service name in the traces. Default: baton.
     #[arg(long, env = "OTEL_SERVICE_NAME")]
     otel_service_name: Option<String>,
-    /// More attributes of the service, written like the headers.
+    /// Additional resource attributes, as comma-separated name=value pairs with percent-encoded values.
     #[arg(long, env = "OTEL_RESOURCE_ATTRIBUTES", default_value = "")]
     otel_resource_attributes: String,
 }
 
 impl Collector {
-    /// What was asked for; `None`: nobody collects traces.
+    /// Returns the exporter settings, or `None` if no valid endpoint is configured.
     pub(super) fn settings(self) -> Option<Settings> {
         let given = |text: Option<String>| text.filter(|text| !text.is_empty());
         let below = |url: String| format!("{}/v1/traces", url.trim_end_matches('/'));
         let url = given(self.otlp_traces_endpoint).or_else(|| given(self.otlp_endpoint).map(below))?;
         if !url.starts_with("http://") && !url.starts_with("https://") {
-            // It may have secrets.
+            // The URL is not logged, because it may contain credentials.
             tracing::warn!(
                 "no traces are sent: the address of who collects them does not begin with http:// or https://"
             );
@@ -48,7 +51,7 @@ impl Collector {
         let defaults = [("service.name", "baton"), ("service.version", env!("CARGO_PKG_VERSION"))];
         let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter();
         let name = given(self.otel_service_name).map(|name| ("service.name".to_owned(), name));
-        // The last one of a name counts.
+        // Later entries override earlier ones with the same name.
         let resource = defaults.chain(pairs(&self.otel_resource_attributes)).chain(name);
         let resource: Map<_, _> = resource.map(|(name, value)| (name, Value::from(value))).collect();
         let headers = pairs(&self.otlp_headers).map(|(name, value)| (name, value.into())).collect();
@@ -56,7 +59,7 @@ impl Collector {
     }
 }
 
-/// What `name=value,name=value` says.
+/// Parses `name=value,name=value` and percent-decodes the values. Skips entries without `=`.
 fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
     let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
     pairs.map(|(name, value)| {

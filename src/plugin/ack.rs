@@ -1,4 +1,4 @@
-//! `ack`: takes note of failovers, so that they hold the next automatic one back no longer.
+//! `kubectl baton ack`: acknowledges failovers, which ends the cooldown that blocks the next automatic failover.
 
 use kube::{
     ResourceExt,
@@ -18,23 +18,23 @@ use crate::{
     words::record,
 };
 
-/// What is asked for.
+/// Arguments of `ack`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// One record, or a cluster: all of its records.
+    /// Name of a `MysqlFailover`, or of a cluster to acknowledge all its failovers.
     pub target: String,
-    /// What else there is to say.
+    /// Comment to record with the acknowledgment.
     pub comment: Option<String>,
-    /// Whether to wait until the operator knows.
+    /// Whether to wait until the operator has observed the acknowledgment.
     pub wait: Wait,
-    /// How it is printed.
+    /// Output format.
     pub output: Output,
 }
 
-/// Writes the annotation that docs/operations.md describes.
+/// Sets the `acknowledged-by` and `acknowledged-comment` annotations on the selected records.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the target is missing or ambiguous, or an API request or the output fails.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let records = match named::find(&session.access, &asked.target).await? {
         Named::Record(record) => vec![*record],
@@ -65,14 +65,14 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     Ok(ended)
 }
 
-/// Those that were begun and that nobody took note of, oldest first.
+/// Returns the records that have started and are not acknowledged, oldest first.
 fn open(mut records: Vec<MysqlFailover>) -> Vec<MysqlFailover> {
     records.retain(unnoted);
     records.sort_by_key(MysqlFailover::began);
     records
 }
 
-/// Whether the operator has taken all of it over into their status.
+/// Checks whether the operator has set `status.acknowledged` on all of the named records.
 async fn seen(access: &Access, names: &[String]) -> Result<Sight, Fault> {
     for name in names {
         let record: MysqlFailover = access.get(name).await?;

@@ -1,4 +1,5 @@
-//! Other names for hosts and addresses: the same for the same one, everywhere in a bundle.
+//! Replaces host names and IP addresses in a support bundle with placeholders. A host gets the same placeholder in
+//! every file.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,27 +11,27 @@ use serde_json::Value;
 
 use crate::core::id::ServerAddr;
 
-/// What everybody is called.
+/// Collects host names and assigns placeholders such as `host-2` and `ip-5`.
 #[derive(Debug)]
 pub(super) struct Anonymous {
-    /// A server with its port in a text.
+    /// Matches `host:port`.
     server: Regex,
-    /// The host of a URL, or of an account.
+    /// Matches the host in a URL or in a MySQL account name (`'user'@'host'`).
     host: Regex,
-    /// Whatever may be an address of IPv6.
+    /// Matches text that may be an IPv6 address.
     long: Regex,
-    /// Whatever may be a name or an address.
+    /// Matches text that may be a host name or an IPv4 address.
     word: Regex,
-    /// Names that stay.
+    /// Names that are never replaced.
     kept: BTreeSet<String>,
-    /// Known hosts; short forms with the name that they stand for.
+    /// Maps each known host name, and its short form, to the full name.
     hosts: BTreeMap<String, String>,
-    /// Each with its other name.
+    /// Placeholder assigned to each full host name or IP address.
     names: BTreeMap<String, String>,
 }
 
 impl Anonymous {
-    /// Knows nobody yet. `kept`: names that stay, as those of clusters.
+    /// Creates an anonymizer with no known hosts. `kept` lists the names to leave unchanged, such as cluster names.
     pub(super) fn new(kept: BTreeSet<String>) -> Result<Self, regex::Error> {
         Ok(Self {
             server: Regex::new(r"[A-Za-z0-9][A-Za-z0-9._-]*:[0-9]{3,5}\b")?,
@@ -43,7 +44,7 @@ impl Anonymous {
         })
     }
 
-    /// Learns the hosts that a resource names.
+    /// Collects the host names that appear in a resource.
     pub(super) fn learn(&mut self, value: &Value) {
         match value {
             Value::Array(items) => items.iter().for_each(|item| self.learn(item)),
@@ -51,7 +52,8 @@ impl Anonymous {
                 for (field, value) in fields {
                     match (field.as_str(), value) {
                         ("host" | "domain" | "alias", Value::String(host)) => self.host(host),
-                        // Of hooks and objects, too; only those of DNS have dots.
+                        // Hooks and objects have names too, and servers have zones. Only a value with a dot is treated
+                        // as a DNS name.
                         ("name" | "zone", Value::String(name)) if name.contains('.') => self.host(name),
                         (_, value) => self.learn(value),
                     }
@@ -62,7 +64,7 @@ impl Anonymous {
         }
     }
 
-    /// Learns the hosts in a text: servers with their ports, hosts of URLs and accounts.
+    /// Collects the host names in free text: from `host:port`, URLs and MySQL account names.
     pub(super) fn read(&mut self, text: &str) {
         let servers = self.server.find_iter(text).filter_map(|found| found.as_str().parse::<ServerAddr>().ok());
         let servers = servers.map(|server| server.host().to_owned());
@@ -77,7 +79,8 @@ impl Anonymous {
         if !named || host == "localhost" || host.ends_with("baton.dev") || self.kept.contains(&host) {
             return;
         }
-        // People shorten names. Without a number it is a word like others.
+        // Also replace the short form, such as `db-1` for `db-1.prod.example`. A first label without a digit is
+        // skipped, because it is likely to be an ordinary word.
         let short =
             host.split_once('.').map(|(short, _)| short).filter(|short| short.contains(|c: char| c.is_ascii_digit()));
         if let Some(short) = short.filter(|short| !self.kept.contains(*short)) {
@@ -86,7 +89,7 @@ impl Anonymous {
         self.hosts.insert(host.clone(), host);
     }
 
-    /// The resource with other names in its texts.
+    /// Replaces the host names and IP addresses in all string values of a resource.
     pub(super) fn resource(&mut self, value: &mut Value) {
         match value {
             Value::Array(items) => items.iter_mut().for_each(|item| self.resource(item)),
@@ -96,7 +99,7 @@ impl Anonymous {
         }
     }
 
-    /// The text with other names.
+    /// Returns `text` with known host names and IP addresses replaced. Loopback and unspecified addresses are kept.
     pub(super) fn text(&mut self, text: &str) -> String {
         let Self { long, word, hosts, names, .. } = self;
         let mut name = |kind: &str, of: String| {
@@ -126,14 +129,15 @@ impl Anonymous {
     }
 }
 
-/// An address that others can reach, and a mark behind it that is no part of it.
+/// Parses an IPv6 address that may be followed by one punctuation character, and returns both. Ignores loopback and
+/// unspecified addresses.
 fn address(text: &str) -> Option<(Ipv6Addr, &str)> {
     let ends = [text.len(), text.len().saturating_sub(1)];
     let found = ends.into_iter().find_map(|end| Some((text.get(..end)?.parse::<Ipv6Addr>().ok()?, text.get(end..)?)));
     found.filter(|(ip, _)| !ip.is_loopback() && !ip.is_unspecified())
 }
 
-/// Whether what was found is no part of a longer word.
+/// Checks that the match is not part of a longer word.
 fn alone(text: &str, found: Match<'_>) -> bool {
     let part_of = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let before = text.get(..found.start()).and_then(|before| before.chars().next_back());

@@ -1,5 +1,6 @@
-//! `doctor`: what stands in the way of a failover or of durability, with the statements that mend it. They are those of the
-//! runbook, which is part of the program.
+//! `kubectl baton doctor`: lists the problems that endanger failover or durability, with the statements that fix them.
+//!
+//! The fixes come from the runbook, docs/analyses.md, which is compiled into the binary.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -16,18 +17,18 @@ use crate::{
     words::{cluster::condition, times},
 };
 
-/// One section for each code.
+/// The runbook, with one section per analysis code.
 const RUNBOOK: &str = include_str!("../../docs/analyses.md");
-/// Conditions that say what a failover would come to.
+/// Conditions that report whether a failover would succeed and whether it could lose data.
 const PROMISES: [&str; 2] = ["FailoverReady", "Durable"];
-/// The warning for a cluster that logs in to any address that its servers name.
+/// Warning for a cluster whose discovery connects to any address that its servers report.
 const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a replica, and that host can obtain Baton's password.\n\
     Set discovery.networks, tls.mode VerifyIdentity or discovery.follow false (docs/security.md).";
 
-/// Examines the cluster `name`, or all of the namespace.
+/// Checks the cluster `name`, or all clusters in the namespace. The outcome is `Failed` if any cluster has a problem.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the clusters cannot be read or the output cannot be written.
 pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> Result<Ended, Fault> {
     let clusters = match name {
         Some(name) => vec![session.access.reader(output).get(name).await?],
@@ -37,7 +38,7 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
     let found: Vec<_> = clusters.iter().map(|cluster| examine(cluster, now)).collect();
     let text = match output {
         Output::Json | Output::Yaml => output::text(&clusters.iter().map(told).collect(), output)?,
-        // There is no resource that could be named.
+        // The result is not a resource, so `-o name` prints text too.
         Output::Text | Output::Wide | Output::Name => {
             found.iter().map(|(text, _)| text.as_str()).collect::<Vec<_>>().join("\n")
         }
@@ -46,7 +47,7 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
     Ok(if found.iter().all(|(_, well)| *well) { Ended::Done } else { Ended::Failed })
 }
 
-/// What is to be mended, and whether that is nothing.
+/// Returns the text report for one cluster, and `true` if the cluster has no problems.
 fn examine(cluster: &MysqlCluster, now: Timestamp) -> (String, bool) {
     let found = by_code(cluster).map(|of_one| finding(of_one, now));
     let promises = broken(cluster).map(|promise| {
@@ -74,7 +75,7 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     open.into_iter().chain(conditions.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
 }
 
-/// The same for programs.
+/// Returns the report for one cluster in the form used for `-o json` and `-o yaml`.
 fn told(cluster: &MysqlCluster) -> Value {
     let wrong = by_code(cluster).map(|of_one| {
         let code = of_one.first().map(|one| one.code.as_str()).unwrap_or_default();
@@ -86,20 +87,21 @@ fn told(cluster: &MysqlCluster) -> Value {
     json!({ "cluster": cluster.name_any(), "conditions": conditions, "analyses": analyses, "warnings": warnings })
 }
 
-/// The analyses of each code.
+/// Groups the cluster's analyses into runs of consecutive entries with the same code.
 fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
     let analyses = cluster.status.as_ref().map(|status| status.analyses.as_slice()).unwrap_or_default();
     analyses.chunk_by(|one, next| one.code == next.code)
 }
 
-/// Promises that do not hold.
+/// Returns the `FailoverReady` and `Durable` conditions that are not `True`.
 fn broken(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
-    // Asynchronous is what the owner chose; whoever did not has an analysis too.
+    // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
+    // reports that it is off.
     let promises = PROMISES.into_iter().filter_map(move |kind| condition(cluster, kind));
     promises.filter(|promise| promise.status != "True" && promise.reason != "Asynchronous")
 }
 
-/// Analyses of one code, and what to do about them.
+/// Formats the analyses of one code, followed by the fix from the runbook.
 fn finding(analyses: &[AnalysisStatus], now: Timestamp) -> String {
     let code = analyses.first().map(|one| one.code.as_str()).unwrap_or_default();
     let about = Code::ALL.iter().find(|known| known.name() == code).map(|known| known.description());
@@ -112,7 +114,7 @@ fn finding(analyses: &[AnalysisStatus], now: Timestamp) -> String {
     format!("{code}: {}\n{}", about.unwrap_or("a newer operator says this."), indented(&format!("{servers}{todo}")))
 }
 
-/// What the runbook tells a person to do: the text, and the statements further in.
+/// Extracts the fix for `code` from the runbook: the text after `**You**:` in its section, with code blocks indented.
 fn remedy(code: &str) -> Option<String> {
     let (_, section) = RUNBOOK.split_once(&format!("\n## {code}\n"))?;
     let (_, todo) = section.split("\n## ").next()?.split_once("**You**: ")?;
@@ -128,7 +130,7 @@ fn remedy(code: &str) -> Option<String> {
     Some(text)
 }
 
-/// Links of the runbook as people read them in a terminal.
+/// Rewrites the Markdown links in `line` as `label (docs/page.md)` for display in a terminal.
 fn unlinked(line: &str) -> String {
     let mut text = String::new();
     let mut rest = line;
@@ -140,7 +142,7 @@ fn unlinked(line: &str) -> String {
     text + rest
 }
 
-/// The first `[label](target)`, with what is before and after it.
+/// Splits `text` at its first `[label](target)` into the text before, the label, the target and the text after.
 fn link(text: &str) -> Option<(&str, &str, &str, &str)> {
     let (before, rest) = text.split_once('[')?;
     let (label, rest) = rest.split_once("](")?;

@@ -1,4 +1,4 @@
-//! `explain`: whether Baton would fail over now, why, and what it did the last time.
+//! `kubectl baton explain`: shows whether Baton would fail over now, what blocks a failover, and how the last one went.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -14,26 +14,26 @@ use crate::{
     words::{cluster, record, times},
 };
 
-/// A record that ended longer ago is history.
+/// Maximum age of a record that `explain` shows, measured from its start.
 const RECENT: SignedDuration = SignedDuration::from_hours(24);
 
-/// Explains the cluster `name`.
+/// Prints the explanation for the cluster `name`.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the cluster or its records cannot be read or the output cannot be written.
 pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<Ended, Fault> {
     let cluster = session.access.reader(output).cluster(name).await?;
     let records = session.access.reader(output).records(name).await?;
     let text = match output {
         Output::Json | Output::Yaml => output::text(&told(&cluster, &records, session.now())?, output)?,
-        // There is no resource that could be named.
+        // The result is not a resource, so `-o name` prints text too.
         Output::Text | Output::Wide | Output::Name => explain(&cluster, &records, session.now()),
     };
     session.say(&text)?;
     Ok(Ended::Done)
 }
 
-/// The same for programs.
+/// Returns the explanation in the form used for `-o json` and `-o yaml`.
 fn told(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Result<Value, Fault> {
     Ok(json!({
         "cluster": found.name_any(),
@@ -51,14 +51,15 @@ fn explain(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> S
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
-/// Whether a failover would succeed now, who would be promoted, and what would be lost.
+/// Formats the `FailoverReady` condition: whether a failover would succeed now, its candidate and its possible data
+/// loss.
 fn verdict(found: &MysqlCluster) -> String {
     let Some(verdict) = cluster::verdict(found) else { return String::new() };
     let stale = if verdict.stale { "(The operator has not seen the newest version of the object yet.)\n" } else { "" };
     format!("{}\n{}{stale}", verdict.would, indented(&verdict.reasons.join("\n")))
 }
 
-/// What holds Baton back, and how to lift it.
+/// Formats the settings and cooldowns that block automatic failover, with the commands that clear them.
 fn holds(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> String {
     let lines: String = cluster::holds(found, records, now).iter().map(|line| format!("{line}\n")).collect();
     if lines.is_empty() {
@@ -69,14 +70,14 @@ fn holds(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Str
     format!("What holds Baton back:\n{lines}None of this keeps a person from forcing a failover: {forced}\n")
 }
 
-/// The newest record, while it matters.
+/// Returns the latest failover or switchover of the primary, if it started within the last 24 hours.
 fn newest(records: &[MysqlFailover], now: Timestamp) -> Option<&MysqlFailover> {
     let of_primary = records.iter().filter(|record| record.spec.role == LostRole::Primary);
     let newest = of_primary.max_by_key(|record| record.began());
     newest.filter(|record| record.began().is_some_and(|began| now.duration_since(began) < RECENT))
 }
 
-/// Evidence, candidates and outcome in sentences.
+/// Formats a record's outcome, evidence, candidates and lost replicas.
 fn story(record: &MysqlFailover, now: Timestamp) -> String {
     let mut text = format!("{}\n", record::brief(record, now));
     let Some(status) = &record.status else { return text };

@@ -1,4 +1,4 @@
-//! `failover`: forces another server into the place of the primary, and tells how it goes.
+//! `kubectl baton failover`: forces a failover and prints its progress.
 
 use jiff::Timestamp;
 use kube::{ResourceExt, api::PostParams};
@@ -20,31 +20,32 @@ use crate::{
     words::{cluster::condition, record, times},
 };
 
-/// What is asked for.
+/// Arguments of `failover`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// The cluster.
+    /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// Why.
+    /// Reason to record for the failover.
     pub reason: String,
-    /// The new primary; `None`: Baton chooses.
+    /// Server to promote. With `None`, Baton chooses.
     pub candidate: Option<String>,
-    /// Servers that are gone for good: nobody waits for them.
+    /// Servers that the user declares permanently lost. The failover does not wait for them.
     pub gone: Vec<String>,
-    /// No hook runs.
+    /// Whether to skip all hooks.
     pub skip_hooks: bool,
-    /// Nobody is asked whether it is meant.
+    /// Whether to skip the confirmation prompt.
     pub yes: bool,
-    /// Whether it is followed.
+    /// Whether to wait for the failover to finish.
     pub wait: Wait,
-    /// How it is printed.
+    /// Output format.
     pub output: Output,
 }
 
-/// Makes the `MysqlFailover` and follows it.
+/// Asks for confirmation, creates the `MysqlFailover` and prints its progress.
 ///
 /// # Errors
-/// [`Fault`]; after a timeout of the API server it may have been made.
+/// [`Fault`] if the arguments are invalid or an API request fails. If the create request timed out, the object may
+/// exist anyway.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
     let candidate = asked.candidate.as_ref().map(|wanted| named::server(&cluster, wanted)).transpose()?;
@@ -68,7 +69,8 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     accompany(session, &made, (asked.wait, asked.output), &goes_on, || look(&access, &name, now)).await
 }
 
-/// What a person has to know before they say yes.
+/// Builds the confirmation prompt. It suggests a switchover if the primary is writable, and warns about data loss for
+/// `gone` servers.
 fn question(cluster: &MysqlCluster, candidate: Option<&str>, gone: &[String]) -> String {
     let primary = cluster.status.as_ref().and_then(|status| status.primary.as_deref()).unwrap_or("the primary");
     let writable = condition(cluster, "Writable").is_some_and(|found| found.status == "True");
@@ -107,7 +109,7 @@ async fn look(access: &Access, name: &str, now: fn() -> Timestamp) -> Result<Sig
     Ok(sight(&access.get(name).await?, now()))
 }
 
-/// The story of a failover so far.
+/// Returns the failover's progress lines so far, and its outcome once it has finished.
 fn sight(record: &MysqlFailover, now: Timestamp) -> Sight {
     let Some((status, phase)) = record.status.as_ref().zip(record::phase(record)) else {
         let made = record.creation_timestamp().map(|time| time.0);

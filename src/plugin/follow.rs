@@ -1,5 +1,6 @@
-//! Follows something that was asked for until it ends, the user wants no more, or time is up. The operation itself
-//! knows nothing of who watches.
+//! Polls a request and prints its progress until it finishes, the user presses Ctrl-C or the timeout expires.
+//!
+//! Polling only reads, so ending it does not affect the request.
 
 use std::{collections::BTreeSet, future::Future, io, time::Duration};
 
@@ -9,31 +10,34 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Ended, Fault, Output, Session, Wait, output, session::Kind};
 
-/// Time between two looks.
+/// Polling interval.
 const PACE: Duration = Duration::from_millis(300);
-/// An operator takes things up at once, and repeats checks for a few seconds.
+/// Seconds without a status after which the user is warned that no operator may be running. An operator picks up a
+/// request immediately, but may retry failed checks for a few seconds.
 const UNHEARD_S: i64 = 10;
 
-/// What is known of it now.
+/// Progress of a request at one poll.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Sight {
-    /// Its story so far.
+    /// All progress lines so far.
     pub lines: Vec<String>,
-    /// How it ended.
+    /// The outcome, or `None` while the request is in progress.
     pub ended: Option<Ended>,
 }
 
-/// How it is followed.
+/// Options for following a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Manner<'a> {
     pub wait: Wait,
-    /// Programs read what is said: the story is a note.
+    /// Whether to print progress to standard error, because standard output is machine-readable.
     pub aside: bool,
-    /// What goes on when nobody follows any more, and how to see it.
+    /// Message printed after a timeout or Ctrl-C. It says that the request continues, and how to check on it.
     pub goes_on: &'a str,
 }
 
-/// What was found; `None`: there was no answer, and it is to be tried again. That is said once, as long as `mute` stays.
+/// Converts a transient API error to `Ok(None)`, so that the caller retries. Other results pass through.
+///
+/// Only the first of consecutive errors is printed. `mute` records that it has been.
 pub(super) fn trying_on<T>(
     session: &mut Session,
     mute: &mut bool,
@@ -54,7 +58,7 @@ pub(super) fn trying_on<T>(
     }
 }
 
-/// Tells each line once, as soon as `look` finds it.
+/// Polls `look` until the request finishes, the timeout expires or the user interrupts. Prints each distinct line once.
 pub(super) async fn follow<F>(session: &mut Session, manner: Manner<'_>, look: impl Fn() -> F) -> Result<Ended, Fault>
 where
     F: Future<Output = Result<Sight, Fault>>,
@@ -94,7 +98,8 @@ where
     }
 }
 
-/// Tells that `made` was created, follows it where that is wished for, and prints how it is then where programs read.
+/// Prints that `made` was created, and follows it if `wait` is set. For machine-readable output, then prints the latest
+/// version of the object.
 pub(super) async fn accompany<K, F>(
     session: &mut Session,
     made: &K,
@@ -120,12 +125,12 @@ where
     Ok(ended)
 }
 
-/// Says something on the way, beside what programs read.
+/// Prints a progress message: to standard error if `aside` is set, otherwise to standard output.
 pub(super) fn tell(session: &mut Session, aside: bool, text: &str) -> io::Result<()> {
     if aside { session.notes(text) } else { session.say(text) }
 }
 
-/// Said when nobody takes up what was made then.
+/// Returns a warning if a request created at `made` has waited too long for an operator to pick it up.
 pub(super) fn unheard(made: Option<Timestamp>, now: Timestamp) -> Option<String> {
     let waited_s = made.map(|made| now.as_second() - made.as_second())?;
     let text = "nobody has taken it up yet: does an operator run that serves this namespace?";

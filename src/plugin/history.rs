@@ -1,4 +1,4 @@
-//! `history`: the failovers and switchovers of a cluster, or the time line of one.
+//! `kubectl baton history`: lists the failovers and switchovers of a cluster, or shows the timeline of one.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -17,10 +17,10 @@ use crate::{
     },
 };
 
-/// Tells the past of `target`, a cluster or a record.
+/// Prints the history of the cluster `target`, or the timeline of the `MysqlFailover` of that name.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the target is missing or ambiguous, or an API request or the output fails.
 pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<Ended, Fault> {
     let now = session.now();
     let text = match named::find(&session.access, target).await? {
@@ -46,7 +46,7 @@ pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<
     Ok(Ended::Done)
 }
 
-/// One line for each, newest first.
+/// Formats a table with one row per failover or switchover, newest first.
 fn list(records: &[MysqlFailover], asked: &[MysqlSwitchover], now: Timestamp, wide: bool) -> String {
     let entries = history::entries(records, asked);
     if entries.is_empty() {
@@ -68,7 +68,7 @@ fn list(records: &[MysqlFailover], asked: &[MysqlSwitchover], now: Timestamp, wi
     table(&heads, &entries.into_iter().map(row).collect::<Vec<_>>())
 }
 
-/// Everything that a record says, in the order in which it happened.
+/// Formats one record: a summary, its evidence, milestones and steps in chronological order, and its hooks.
 fn time_line(found: &MysqlFailover, now: Timestamp) -> String {
     let status = found.status.clone().unwrap_or_default();
     let mut text = format!("{}\n", record::brief(found, now));

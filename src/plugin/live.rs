@@ -1,5 +1,7 @@
-//! What only the operator itself knows: asked through the API server's proxy to its pods, so that the user's kubeconfig is
-//! enough. The pod that leads is believed before others.
+//! Queries the operator for live data that is not in any resource, such as replication lag.
+//!
+//! Requests go through the API server's pod proxy, so the user needs only a kubeconfig. The leader's response is
+//! preferred to that of a standby.
 
 use std::time::Duration;
 
@@ -18,12 +20,13 @@ use crate::{
     k8s::deadline::{CallError, within},
 };
 
-/// Longest wait for one pod: its node may be gone.
+/// Timeout for one operator pod, which may never respond if its node is down.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The port of probes, by its name and by its number where it has none.
+/// Name of the operator's health port, and the number to use if no container port has that name.
 const PORT: (&str, i32) = ("health", 8080);
 
-/// What the operator says of `what` in a cluster, as text.
+/// Returns the response body of `GET /clusters/NAMESPACE/NAME/{what}` from the leader, or from a standby if the leader
+/// does not respond.
 pub(super) async fn text(
     access: &Access,
     operator: &Operator,
@@ -48,7 +51,7 @@ pub(super) async fn text(
     }
 }
 
-/// The same as what it means.
+/// Queries the operator like `text`, and parses the JSON response.
 pub(super) async fn ask<T: DeserializeOwned>(
     access: &Access,
     operator: &Operator,
@@ -59,7 +62,8 @@ pub(super) async fn ask<T: DeserializeOwned>(
     serde_json::from_str(&text).map_err(|error| Fault::Format(format!("the operator's answer is another one: {error}")))
 }
 
-/// Whether somebody says it who leads, or something that is the same from everybody.
+/// Checks whether a response is authoritative. Only a standby sets `"leads": false`. A response without that field is
+/// the same from every pod.
 fn leads(text: &str) -> bool {
     let told = serde_json::from_str::<Value>(text).ok();
     told.is_none_or(|told| told.get("leads") != Some(&Value::Bool(false)))

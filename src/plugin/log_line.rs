@@ -1,30 +1,31 @@
-//! Lines of logs: which concern a cluster, and how they look to people.
+//! Parses pod logs, filters their lines by cluster or record, and formats them for a terminal.
 
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
-/// One line of a pod.
+/// One line of a pod's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Line {
-    /// When it was written.
+    /// Timestamp that Kubernetes recorded for the line.
     pub at: Timestamp,
-    /// The pod.
+    /// Name of the pod.
     pub pod: String,
-    /// As it was written.
+    /// The line as the container wrote it.
     pub text: String,
 }
 
-/// What a line has to be about.
+/// Filter for the operator's log lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct About {
     /// The cluster as `namespace/name`.
     pub cluster: String,
-    /// One record; `None`: everything about the cluster.
+    /// Name of the `MysqlFailover` to select. `None` selects all lines of the cluster.
     pub record: Option<String>,
 }
 
 impl About {
-    /// Whether a line of the operator is about it. Lines that are no JSON have the same fields at their end.
+    /// Checks whether an operator log line matches this filter. Handles JSON lines, and text lines that end with
+    /// `name=value` fields.
     pub(super) fn concerns(&self, text: &str) -> bool {
         let (field, wanted) = match &self.record {
             Some(record) => ("recovery", record),
@@ -40,7 +41,7 @@ impl About {
     }
 }
 
-/// The lines of a log that the API server gave with the time of each.
+/// Parses a pod log fetched with `timestamps=true`. Skips lines without a timestamp.
 pub(super) fn lines(pod: &str, log: &str) -> Vec<Line> {
     let line = |line: &str| {
         let (at, text) = line.split_once(' ').unwrap_or((line, ""));
@@ -49,7 +50,7 @@ pub(super) fn lines(pod: &str, log: &str) -> Vec<Line> {
     log.lines().filter_map(line).collect()
 }
 
-/// The line as the operator writes it on a terminal. What is no line of its own stays as it is.
+/// Converts one of the operator's JSON log lines to its text log format. Returns any other line unchanged.
 pub(super) fn readable(text: &str) -> String {
     let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(text) else { return text.to_owned() };
     let mut take = |name: &str| fields.remove(name).as_ref().and_then(Value::as_str).map(str::to_owned);
@@ -61,7 +62,7 @@ pub(super) fn readable(text: &str) -> String {
     format!("{time} {level:>5} {target}{message}{rest}")
 }
 
-/// A value without quotes where none are needed.
+/// Formats a field value. Strings are quoted only if they are empty or contain whitespace.
 fn plain(value: &Value) -> String {
     match value {
         Value::String(text) if !text.is_empty() && !text.contains(char::is_whitespace) => text.clone(),

@@ -1,4 +1,5 @@
-//! `logs`: what the operator's pods say about a cluster, and the Jobs of its failovers and hooks, as one story.
+//! `kubectl baton logs`: merges the operator's log lines about a cluster with the logs of the cluster's Jobs, in time
+//! order.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,37 +27,37 @@ use crate::{
     k8s::{deadline::CallError, jobs::label},
 };
 
-/// Time between two looks for more.
+/// Polling interval for `--follow`.
 const PACE: Duration = Duration::from_secs(1);
-/// How long before its record a failover shows signs.
+/// Time before the start of a failover from which logs are shown, so that they include the detection of the failure.
 const BEFORE: SignedDuration = SignedDuration::from_secs(60);
 
-/// Where the operator runs.
+/// Location of the operator's pods.
 #[derive(Debug, Clone)]
 pub struct Operator {
-    /// Its namespace; `None`: it is looked for in all.
+    /// Namespace of the pods. `None` searches all namespaces.
     pub namespace: Option<String>,
-    /// The labels of its pods.
+    /// Label selector for the pods.
     pub selector: String,
 }
 
-/// What is asked for.
+/// Arguments of `logs`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// A cluster or a record.
+    /// Name of a `MysqlCluster` or a `MysqlFailover`.
     pub target: String,
-    /// Where the operator runs.
+    /// Location of the operator's pods.
     pub operator: Operator,
-    /// How far back.
+    /// Maximum age of the log lines. Ignored if the target is a `MysqlFailover`.
     pub since: SignedDuration,
-    /// Whether to go on with what comes.
+    /// Whether to keep printing new lines.
     pub follow: bool,
 }
 
-/// Prints it.
+/// Prints the merged logs. With `follow`, keeps polling and retries after transient API errors.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the target is missing or ambiguous, the pods cannot be listed, or the output cannot be written.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let namespace = session.access.namespace.clone();
     let mut since = session.now() - asked.since;
@@ -81,7 +82,8 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
                 session.note(&problem)?;
             }
         }
-        // The API server counts from full seconds.
+        // The API server's `sinceTime` has a resolution of one second, so polls overlap. Skip the lines that were
+        // already printed.
         let new = |line: &&Line| last.get(&line.pod).is_none_or(|last| line.at > *last);
         let new: Vec<_> = found.lines.iter().filter(new).collect();
         for line in &new {
@@ -96,14 +98,14 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     }
 }
 
-/// Lines of several pods, by time, and pods that could not be read.
+/// Log lines of several pods in time order, and error messages for the pods whose logs could not be read.
 #[derive(Debug, Default)]
 pub(super) struct Found {
     pub lines: Vec<Line>,
     pub problems: Vec<String>,
 }
 
-/// Everything about a cluster since then.
+/// Reads the operator's lines that match `about`, and all lines of the matching Jobs, starting at `since`.
 pub(super) async fn read(
     access: &Access,
     operator: &Operator,
@@ -127,7 +129,7 @@ pub(super) async fn read(
     Ok(found)
 }
 
-/// The operator's pods, also those that stand by.
+/// Lists the operator's pods, including standbys.
 pub(super) async fn operators(access: &Access, operator: &Operator) -> Result<Vec<Pod>, CallError> {
     let api: Api<Pod> = match &operator.namespace {
         Some(namespace) => Api::namespaced(access.client.clone(), namespace),
@@ -137,7 +139,7 @@ pub(super) async fn operators(access: &Access, operator: &Operator) -> Result<Ve
     Ok(ask("list the operator's pods (--operator-namespace says where they are)", api.list(&params)).await?.items)
 }
 
-/// Pods of Jobs that Baton made for the cluster, or for one record.
+/// Lists the pods of the Jobs that Baton created for the cluster, or for one record.
 async fn jobs(access: &Access, cluster: &str, record: Option<&str>) -> Result<Vec<Pod>, CallError> {
     let mut selector = format!("{LABEL_CLUSTER}={}", label(cluster));
     if let Some(record) = record {
@@ -149,7 +151,8 @@ async fn jobs(access: &Access, cluster: &str, record: Option<&str>) -> Result<Ve
     Ok(pods)
 }
 
-/// Adds what a pod said, also before its last restart. One that says nothing is no reason to be silent about others.
+/// Adds a pod's `wanted` lines to `found`, including those from before its last restart. A read error is recorded
+/// instead of returned, so the other pods are still shown.
 async fn add(access: &Access, pod: &Pod, since: Timestamp, wanted: impl Fn(&Line) -> bool, found: &mut Found) {
     let (name, namespace) = (pod.name_any(), pod.namespace().unwrap_or_default());
     let api: Api<Pod> = Api::namespaced(access.client.clone(), &namespace);
@@ -166,7 +169,7 @@ async fn add(access: &Access, pod: &Pod, since: Timestamp, wanted: impl Fn(&Line
         };
         match ask("read the log", api.logs(&name, &params)).await {
             Ok(log) => found.lines.extend(lines(&name, &log).into_iter().filter(&wanted)),
-            // The log of an earlier container may be gone.
+            // The log of the previous container may have been deleted.
             Err(_) if previous => {}
             Err(error) => found.problems.push(format!("{name}: {error}")),
         }

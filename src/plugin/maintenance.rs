@@ -1,4 +1,4 @@
-//! `maintenance`: a server that Baton leaves alone for a while, or no longer.
+//! `kubectl baton maintenance`: starts or ends a maintenance window for a server.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
@@ -13,25 +13,26 @@ use crate::{
     k8s::{changes, registrations},
 };
 
-/// What is asked for.
+/// Arguments of `maintenance`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// The cluster.
+    /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// The server as `host:port`, or a host alone.
+    /// Server as `host:port`, or a host for all servers on it.
     pub server: String,
-    /// For how long and why; `None`: it ends.
+    /// Duration and reason of the maintenance. `None` ends the maintenance.
     pub rest: Option<(Duration, String)>,
-    /// Whether to wait until the operator knows.
+    /// Whether to wait until the operator has observed the change.
     pub wait: Wait,
-    /// How it is printed.
+    /// Output format.
     pub output: Output,
 }
 
-/// Changes `spec.maintenance`. The end is one of what began through orchestrator's API, too.
+/// Updates `spec.maintenance`. Ending maintenance also ends the server's downtime and maintenance in the
+/// `MysqlRegistration`, which the orchestrator-compatible API sets.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the server is unknown, or an API request or the output fails.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let (now, user) = (session.now(), session.user().await);
     let entry = asked.rest.as_ref().map(|(length, reason)| {
@@ -52,18 +53,20 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let wish =
         Change { cluster, field: "maintenance", pause: None, done: &done, wait: asked.wait, output: asked.output };
     change(session, wish, |cluster| {
-        // One that is misspelt would not rest.
+        // Reject an unknown server. With a typo, the intended server would silently not be under maintenance.
         named::servers(cluster, server)?;
         Ok(json!(changes::maintenance(&cluster.spec.maintenance, server, entry.clone(), now)))
     })
     .await
 }
 
-/// Ends what is registered about a server: Baton leaves it alone for that, too.
+/// Removes the server's downtime and maintenance from the `MysqlRegistration`. Either would keep the server under
+/// maintenance.
 async fn end_registered(access: &Access, cluster: &str, server: &str, who: &str) -> Result<(), Fault> {
     let object: MysqlCluster = access.get(cluster).await?;
     let servers = named::servers(&object, server)?;
-    // Whoever may not read what is registered ends the rest.
+    // For a user who may not read the registration, this returns an empty one, so the command still updates
+    // `spec.maintenance`.
     let before = registrations::registered(&access.client, &access.namespace, cluster).await?;
     if !before.downtimes.iter().chain(&before.maintenance).any(|rest| servers.contains(&rest.server)) {
         return Ok(());

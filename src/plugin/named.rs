@@ -1,20 +1,20 @@
-//! What `CLUSTER|RECORD` on the command line names.
+//! Resolves command-line arguments to a cluster, a failover record or servers.
 
 use kube::ResourceExt;
 
 use super::{Access, Fault};
 use crate::api::{MysqlCluster, MysqlFailover};
 
-/// One of the two.
+/// The object that a `CLUSTER|RECORD` argument refers to.
 #[derive(Debug)]
 pub(super) enum Named {
-    /// A cluster, by its name.
+    /// Name of a `MysqlCluster`.
     Cluster(String),
-    /// A record.
+    /// A `MysqlFailover`.
     Record(Box<MysqlFailover>),
 }
 
-/// Finds it. `myc/NAME` and `myf/NAME` tell the two apart where both are there.
+/// Finds the cluster or record named `text`. If both exist, the prefix `myc/` or `myf/` is required.
 pub(super) async fn find(access: &Access, text: &str) -> Result<Named, Fault> {
     if let Some(name) = text.strip_prefix("myc/") {
         return access.get::<MysqlCluster>(name).await.map(|_| Named::Cluster(name.to_owned()));
@@ -37,8 +37,8 @@ pub(super) async fn find(access: &Access, text: &str) -> Result<Named, Fault> {
     }
 }
 
-/// The servers of a cluster that `text` means: one by its address, or those of a host. As long as none is known, it is
-/// taken as it is.
+/// Returns the addresses in `status.servers` that match `text`, which is `host:port` or a host. If the status lists no
+/// servers yet, returns `text` unchecked.
 pub(super) fn servers(cluster: &MysqlCluster, text: &str) -> Result<Vec<String>, Fault> {
     let known = cluster.status.as_ref().map_or(&[][..], |status| &status.servers);
     let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
@@ -60,7 +60,7 @@ pub(super) fn servers(cluster: &MysqlCluster, text: &str) -> Result<Vec<String>,
     Ok(found)
 }
 
-/// The one server that `text` means.
+/// Resolves `text` to exactly one server. Fails if it matches none or several.
 pub(super) fn server(cluster: &MysqlCluster, text: &str) -> Result<String, Fault> {
     match servers(cluster, text)?.as_slice() {
         [one] => Ok(one.clone()),

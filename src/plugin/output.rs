@@ -1,4 +1,4 @@
-//! Resources as programs read them (`-o`).
+//! Output formats (`-o`), and the serialization of resources for the machine-readable ones.
 
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 use super::{Fault, session::Kind};
 use crate::core::printable;
 
-/// How something is printed.
+/// Output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Output {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// For people with a wide screen.
+    /// Human-readable text with additional columns.
     Wide,
     /// The resource as JSON.
     Json,
@@ -23,45 +23,46 @@ pub enum Output {
 }
 
 impl Output {
-    /// Whether people read it.
+    /// Checks whether the format is human-readable text.
     pub(super) fn is_text(self) -> bool {
         matches!(self, Self::Text | Self::Wide)
     }
 }
 
-/// `mysqlcluster.mysql.baton.dev/shop`.
+/// Returns the object's name as `-o name` prints it, for example `mysqlcluster.mysql.baton.dev/shop`.
 pub(super) fn name<K: Kind>(object: &K) -> String {
     format!("{}.{}/{}", K::kind(&()).to_lowercase(), K::group(&()), object.name_any())
 }
 
-/// One object as it is stored, without what only the API server needs.
+/// Converts an object to JSON without `metadata.managedFields`.
 pub(super) fn value<K: Kind>(object: &K) -> Result<Value, Fault> {
     let mut object = object.clone();
     object.meta_mut().managed_fields = None;
     let mut value = serde_json::to_value(object).map_err(|error| Fault::Format(error.to_string()))?;
     if let Some(fields) = value.as_object_mut() {
-        // Items of a list come without.
+        // The items of a list response lack `apiVersion` and `kind`.
         fields.insert("apiVersion".to_owned(), json!(K::api_version(&())));
         fields.insert("kind".to_owned(), json!(K::kind(&())));
     }
     Ok(value)
 }
 
-/// As YAML.
+/// Serializes a value as YAML.
 pub(super) fn yaml(value: &Value) -> Result<String, Fault> {
     serde_saphyr::to_string(value).map_err(|error| Fault::Format(error.to_string()))
 }
 
-/// A value as JSON or YAML, without characters that a terminal interprets.
+/// Serializes a value as JSON or YAML, with terminal control characters escaped.
 pub(super) fn text(value: &Value, output: Output) -> Result<String, Fault> {
-    // The YAML writer leaves tabs and bidirectional controls as they are. JSON can escape them, and is valid YAML.
+    // The YAML writer does not escape tabs and bidirectional controls. In that case fall back to JSON, which can escape
+    // them and is valid YAML.
     match (output == Output::Yaml).then(|| yaml(value)).transpose()? {
         Some(yaml) if printable::is_plain(&yaml) => Ok(yaml),
         _ => Ok(printable::json(&format!("{value:#}"))),
     }
 }
 
-/// One object; `None`: people read it.
+/// Formats one object. Returns `None` for the text formats, which the caller renders.
 pub(super) fn object<K: Kind>(object: &K, output: Output) -> Result<Option<String>, Fault> {
     match output {
         Output::Text | Output::Wide => Ok(None),
@@ -70,7 +71,8 @@ pub(super) fn object<K: Kind>(object: &K, output: Output) -> Result<Option<Strin
     }
 }
 
-/// Several; `None`: people read them.
+/// Formats several objects as a `List`, or as one name per line. Returns `None` for the text formats, which the caller
+/// renders.
 pub(super) fn objects<K: Kind>(objects: &[K], output: Output) -> Result<Option<String>, Fault> {
     match output {
         Output::Text | Output::Wide => Ok(None),

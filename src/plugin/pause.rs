@@ -1,4 +1,4 @@
-//! `pause` and `resume`: no automatic action for a cluster, and its end.
+//! `kubectl baton pause` and `resume`: suspend and resume automatic actions for a cluster.
 
 use serde_json::json;
 
@@ -9,25 +9,25 @@ use super::{
 };
 use crate::{k8s::changes, words::cluster::holds};
 
-/// What is asked for.
+/// Arguments of `pause` and `resume`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// The cluster.
+    /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// Paused, or not.
+    /// `true` to pause, `false` to resume.
     pub paused: bool,
-    /// Why.
+    /// Reason to record in the pause annotation.
     pub reason: Option<String>,
-    /// Whether to wait until the operator knows.
+    /// Whether to wait until the operator has observed the change.
     pub wait: Wait,
-    /// How it is printed.
+    /// Output format.
     pub output: Output,
 }
 
-/// Sets `spec.paused`, and writes down who did it and why.
+/// Sets `spec.paused`, and records the user, time and reason in the pause annotation.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the cluster does not exist, or an API request or the output fails.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let (cluster, now) = (&asked.cluster, session.now());
     let pause = changes::pause(asked.paused, &session.user().await, now, asked.reason.as_deref());
@@ -40,11 +40,11 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     change(session, wish, |_| Ok(json!(asked.paused))).await
 }
 
-/// What the end of the pause comes to: something else may hold Baton back.
+/// Builds the message for `resume`, including any other setting or cooldown that still blocks automatic failover.
 async fn resumed(session: &Session, name: &str) -> Result<String, Fault> {
     let mut cluster = session.access.reader(Output::Text).cluster(name).await?;
     cluster.spec.paused = false;
-    // Who may not read them is told the rest.
+    // A user who may not read the records still gets the other reasons.
     let records = session.access.records(name).await.unwrap_or_default();
     let left = holds(&cluster, &records, session.now());
     Ok(match left.is_empty() {

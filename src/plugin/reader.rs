@@ -18,17 +18,18 @@ use crate::{
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reader<'a> {
     access: &'a Access,
-    /// Strings are left as they are stored.
+    /// Whether to return strings as stored, without escaping.
     exact: bool,
 }
 
 impl Access {
-    /// A reader for what is printed as `output`: exact for JSON and YAML, escaped for text.
+    /// Returns a reader for resources that will be printed as `output`. It escapes strings unless the format is JSON or
+    /// YAML.
     pub(super) fn reader(&self, output: Output) -> Reader<'_> {
         Reader { access: self, exact: matches!(output, Output::Json | Output::Yaml) }
     }
 
-    /// A reader for what is written back or saved to a file.
+    /// Returns a reader that does not escape, for resources that are written back or saved to a file.
     pub(super) fn exact(&self) -> Reader<'_> {
         Reader { access: self, exact: true }
     }
@@ -69,13 +70,14 @@ impl Reader<'_> {
         self.prepare(ask("list the resources", self.access.api::<K>().list(&params)).await?.items)
     }
 
-    /// The clusters of all namespaces.
+    /// Lists the clusters of all namespaces.
     pub(super) async fn clusters_everywhere(self) -> Result<Vec<MysqlCluster>, Fault> {
         let (api, params) = (Api::<MysqlCluster>::all(self.access.client.clone()), ListParams::default());
         self.prepare(ask("list the MysqlClusters", api.list(&params)).await?.items)
     }
 
-    /// A cluster, with the downtimes of its `MysqlRegistration` added to `spec.maintenance`.
+    /// Reads a cluster, and adds the downtimes and maintenance windows of its `MysqlRegistration` to
+    /// `spec.maintenance`.
     pub(super) async fn cluster(self, name: &str) -> Result<MysqlCluster, Fault> {
         let mut cluster: MysqlCluster = self.get(name).await?;
         // A user who may not read registrations still gets the cluster.
@@ -85,7 +87,7 @@ impl Reader<'_> {
         Ok(cluster)
     }
 
-    /// The failover records of a cluster.
+    /// Lists the failover records of a cluster.
     pub(super) async fn records(self, cluster: &str) -> Result<Vec<MysqlFailover>, Fault> {
         let mut all: Vec<MysqlFailover> = self.all().await?;
         all.retain(|record| record.spec.cluster_name == cluster);

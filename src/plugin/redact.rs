@@ -1,15 +1,17 @@
-//! Takes secrets out of what leaves the house. Secrets themselves are never read; this is about what people write into
-//! hooks, and what servers put into their errors.
+//! Redacts secrets from a support bundle.
+//!
+//! The plugin never reads Secret objects. This module covers the credentials that users put in hook definitions or that
+//! servers quote in error messages.
 
 use regex::{Captures, Regex};
 use serde_json::{Value, json};
 
-/// What stands where something was.
+/// Replacement for a redacted value.
 const GONE: &str = "REDACTED";
-/// The annotation in which kubectl keeps the whole object once more.
+/// Annotation in which `kubectl apply` stores a copy of the whole object, including any secrets in it.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// Finds secrets in texts.
+/// Redacts passwords, tokens and keys in free text by pattern matching.
 #[derive(Debug)]
 pub(super) struct Redactor {
     rules: Vec<(Regex, &'static str)>,
@@ -20,7 +22,7 @@ impl Redactor {
     pub(super) fn new() -> Result<Self, regex::Error> {
         let rules = [
             (r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\z)", GONE),
-            // The driver and mysql clients quote with either.
+            // The MySQL driver and other clients quote a password with either single or double quotes.
             (
                 r#"(?i)(identified\s+(?:with\s+\S+\s+)?(?:by|as)\s+(?:password\s+)?)('(?:[^'\\]|\\.|'')*'|"(?:[^"\\]|\\.)*")"#,
                 "${1}REDACTED",
@@ -36,11 +38,12 @@ impl Redactor {
         Ok(Self { rules, named: Regex::new(named)? })
     }
 
-    /// The text without secrets.
+    /// Returns `text` with all recognized secrets redacted.
     pub(super) fn text(&self, text: &str) -> String {
         let named = |found: &Captures<'_>| {
             let part = |index| found.get(index).map_or("", |part| part.as_str());
-            // "Access denied for user ... (using password: YES)", and flags in JSON, which must stay valid.
+            // Keep the "(using password: YES)" of an access-denied error. Keep JSON literals too, so that the JSON
+            // stays valid.
             if matches!(part(2), "YES" | "NO" | "true" | "false" | "null" | "REDACTED") {
                 part(0).to_owned()
             } else {
@@ -53,7 +56,8 @@ impl Redactor {
     }
 }
 
-/// The resource without what may hold secrets by its nature: what hooks send and run, and copies of it all.
+/// Redacts the fields of a resource that often hold secrets: headers, bodies, statements, commands, arguments,
+/// environment values and URL paths. Also removes kubectl's last-applied annotation.
 pub(super) fn resource(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(resource),
@@ -65,7 +69,7 @@ pub(super) fn resource(value: &mut Value) {
                     ("command" | "args", Value::Array(words)) => words.iter_mut().for_each(|word| *word = json!(GONE)),
                     ("env", Value::Array(variables)) => variables.iter_mut().for_each(variable),
                     ("body" | "statement", value) => *value = json!(GONE),
-                    // The path of a webhook is its password.
+                    // The path of a webhook URL often serves as its credential.
                     ("url", Value::String(url)) => *url = host(url),
                     (_, value) => resource(value),
                 }
@@ -75,7 +79,7 @@ pub(super) fn resource(value: &mut Value) {
     }
 }
 
-/// A URL as far as its host.
+/// Redacts everything after the host and port of a URL.
 fn host(url: &str) -> String {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     match rest.split_once(['/', '?', '#']) {

@@ -1,4 +1,5 @@
-//! `report`: everything about a cluster that somebody needs who cannot look at it, in one file, without secrets.
+//! `kubectl baton report`: writes a support bundle with a cluster's resources, Events and logs, for a reader who has no
+//! access to the cluster. Secrets are redacted.
 
 use std::{
     fs::{self, OpenOptions},
@@ -28,18 +29,19 @@ use crate::{
     core::printable,
 };
 
-/// What is asked for.
+/// Arguments of `report`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// The cluster.
+    /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// Where the operator runs.
+    /// Location of the operator's pods.
     pub operator: Operator,
-    /// How far back logs go.
+    /// Maximum age of the log lines to include.
     pub since: SignedDuration,
-    /// Hosts and addresses get other names.
+    /// Whether to replace host names and IP addresses with placeholders.
     pub anonymise: bool,
-    /// A file that ends with `.tar.gz`, or a folder; `None`: a file named after cluster and time.
+    /// Output path: a `.tar.gz` file or a directory. With `None`, an archive named after the cluster and the current
+    /// time.
     pub to: Option<PathBuf>,
 }
 
@@ -47,15 +49,15 @@ pub struct Ask {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct File {
     path: String,
-    /// What it is.
+    /// Description of the file in `CONTENTS.txt`.
     about: String,
     text: String,
 }
 
-/// Gathers and writes it.
+/// Collects, redacts and writes the bundle.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the cluster's resources cannot be read, or the output path exists or cannot be written.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let now = session.now();
     let (mut resources, texts) = gather(session, asked).await?;
@@ -72,7 +74,7 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     Ok(Ended::Done)
 }
 
-/// A resource, and where it goes.
+/// Path of a resource in the bundle, and the resource as JSON.
 type Found = (String, Value);
 
 fn add<K: Kind>(found: &mut Vec<Found>, folder: &str, objects: &[K]) -> Result<(), Fault> {
@@ -128,12 +130,14 @@ async fn gather(session: &Session, asked: &Ask) -> Result<(Vec<Found>, Vec<File>
     Ok((resources, texts))
 }
 
-/// `text` on one line. Control characters become spaces: an escape would hide the next word from the redaction.
+/// Returns `text` on one line. Control characters become spaces, because an escape such as `\n` would join the next
+/// word and hide it from the redaction patterns.
 fn flattened(text: &str) -> String {
     text.replace(printable::is_special, " ")
 }
 
-/// What cannot be found out is said: it tells something, too.
+/// Lists the versions of the plugin, Kubernetes and the operator. A failed lookup is listed with its error, which also
+/// helps with diagnosis.
 async fn versions(session: &Session, asked: &Ask) -> String {
     let mut text = format!("kubectl-baton {}\n", env!("CARGO_PKG_VERSION"));
     text += &match ask("read the version", session.access.client.apiserver_version()).await {
@@ -145,7 +149,7 @@ async fn versions(session: &Session, asked: &Ask) -> String {
             for pod in pods {
                 let first = pod.spec.as_ref().and_then(|spec| spec.containers.first());
                 let image = first.and_then(|first| first.image.as_deref()).unwrap_or("no image");
-                // Without the registry: that is nobody's business.
+                // Omit the registry, whose name may be private.
                 text += &format!("operator {}: {}\n", pod.name_any(), image.rsplit('/').next().unwrap_or(image));
             }
         }
@@ -154,7 +158,7 @@ async fn versions(session: &Session, asked: &Ask) -> String {
     text
 }
 
-/// Events about the objects `names`, oldest first.
+/// Formats the Events of the objects in `names` as a table, oldest first.
 fn events(mut events: Vec<Event>, names: &[String]) -> String {
     let about = |event: &Event| event.regarding.as_ref().and_then(|about| about.name.clone()).unwrap_or_default();
     let last = |event: &Event| {
@@ -171,7 +175,7 @@ fn events(mut events: Vec<Event>, names: &[String]) -> String {
     table(&["LAST-SEEN", "TYPE", "REASON", "OBJECT", "NOTE"], &events.iter().map(row).collect::<Vec<_>>())
 }
 
-/// Takes out secrets, and names where that is wished for.
+/// Redacts secrets, anonymizes hosts if requested, and returns the text files and the resources as bundle files.
 fn finish(resources: &mut [Found], mut texts: Vec<File>, asked: &Ask) -> Result<Vec<File>, Fault> {
     let wrong = |error: regex::Error| Fault::Format(error.to_string());
     let redactor = Redactor::new().map_err(wrong)?;
@@ -196,7 +200,7 @@ fn finish(resources: &mut [Found], mut texts: Vec<File>, asked: &Ask) -> Result<
     Ok(texts)
 }
 
-/// The file that says what is in the others.
+/// Builds `CONTENTS.txt`, which lists the other files and explains what was redacted.
 fn contents(files: &[File], asked: &Ask, now: Timestamp) -> File {
     let entry = |file: &File| {
         let about = if file.about.is_empty() { String::new() } else { format!(": {}", file.about) };
@@ -217,7 +221,7 @@ fn contents(files: &[File], asked: &Ask, now: Timestamp) -> File {
     File { path: "CONTENTS.txt".to_owned(), about: "this".to_owned(), text }
 }
 
-/// One archive, with a folder in it. Nothing is overwritten.
+/// Writes the files to a new `.tar.gz` archive, under the directory `folder`. Fails if `to` exists.
 fn pack(to: &Path, folder: &str, files: &[File], now: Timestamp) -> Result<(), Fault> {
     let target = OpenOptions::new().write(true).create_new(true).open(to)?;
     let mut archive = tar::Builder::new(GzEncoder::new(target, Compression::default()));
@@ -232,7 +236,7 @@ fn pack(to: &Path, folder: &str, files: &[File], now: Timestamp) -> Result<(), F
     Ok(())
 }
 
-/// A new folder with the files.
+/// Writes the files to a new directory. Fails if `to` exists.
 fn spread(to: &Path, files: &[File]) -> Result<(), Fault> {
     fs::create_dir(to)?;
     for file in files {

@@ -1,4 +1,4 @@
-//! What a command works with: the API server on one side, people on the other.
+//! The I/O context of a plugin command: a Kubernetes client and the user's terminal.
 
 use std::{
     fmt::{self, Debug},
@@ -23,18 +23,19 @@ use crate::{
     },
 };
 
-/// Longest wait for one answer. Longer than the operator's: people have VPNs, and lose nothing meanwhile.
+/// Timeout of one API request. It is longer than the operator's, because users may be on a slow VPN and waiting does no
+/// harm here.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Field manager of everything that is made or changed here.
+/// Field manager for all objects that the plugin creates or patches.
 pub(super) const MANAGER: &str = "kubectl-baton";
 
-/// Waits for `call`; `what` completes "cannot ...".
+/// Runs an API request with the plugin's timeout. `what` completes the error message "cannot ...".
 pub(super) async fn ask<T>(what: &'static str, call: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {
     within(PATIENCE, what, call).await
 }
 
-/// A resource that lives in a namespace.
+/// A namespaced Kubernetes resource type.
 pub(super) trait Kind:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
 {
@@ -45,23 +46,23 @@ impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Deb
 {
 }
 
-/// Which cluster of Kubernetes and which namespace, as kubectl's options say it.
+/// The values of `--kubeconfig`, `--context` and `--namespace`.
 #[derive(Debug, Clone, Default)]
 pub struct Target {
-    /// A kubeconfig instead of the usual one.
+    /// Path of a kubeconfig file that overrides the default one.
     pub kubeconfig: Option<PathBuf>,
-    /// A context instead of the current one.
+    /// Context that overrides the current one.
     pub context: Option<String>,
-    /// A namespace instead of the context's.
+    /// Namespace that overrides the context's.
     pub namespace: Option<String>,
 }
 
-/// The way to the API server.
+/// A Kubernetes client and the namespace that a command works in.
 #[derive(Clone)]
 pub struct Access {
-    /// Speaks with it.
+    /// Client for the API server.
     pub client: Client,
-    /// Where resources are looked for.
+    /// Namespace of the resources.
     pub namespace: String,
 }
 
@@ -72,10 +73,10 @@ impl Debug for Access {
 }
 
 impl Access {
-    /// As the user's kubeconfig says; within a pod as its ServiceAccount.
+    /// Creates a client from the user's kubeconfig, or from the ServiceAccount when running in a pod.
     ///
     /// # Errors
-    /// [`Fault::Kubeconfig`].
+    /// [`Fault::Kubeconfig`] if the configuration cannot be loaded or used.
     pub async fn new(target: Target) -> Result<Self, Fault> {
         let config = match (target.kubeconfig.as_deref(), target.context.as_deref()) {
             (None, None) => load::infer().await,
@@ -92,19 +93,19 @@ impl Access {
     }
 }
 
-/// The way to people.
+/// The user's terminal and clock. Tests replace each part.
 pub struct Terminal {
-    /// Takes what was asked for.
+    /// Standard output, for the command's result.
     pub out: Box<dyn Write>,
-    /// Takes everything else that is worth saying.
+    /// Standard error, for hints, warnings and progress messages.
     pub notes: Box<dyn Write>,
-    /// The time.
+    /// Returns the current time.
     pub now: fn() -> Timestamp,
-    /// Ends when the user wants no more.
+    /// Returns a future that completes when the user presses Ctrl-C.
     pub interrupted: fn() -> BoxFuture<'static, ()>,
-    /// Puts a question; `None`: nobody is there to answer.
+    /// Asks a yes/no question. Returns `None` if the session is not interactive.
     pub confirm: fn(&str) -> Option<bool>,
-    /// The name of the user on this machine.
+    /// Name of the local operating system user.
     pub user: String,
 }
 
@@ -114,12 +115,12 @@ impl Debug for Terminal {
     }
 }
 
-/// Both.
+/// API access and terminal of one command.
 #[derive(Debug)]
 pub struct Session {
-    /// The way to the API server.
+    /// Kubernetes client and namespace.
     pub access: Access,
-    /// The way to people.
+    /// The user's terminal.
     pub terminal: Terminal,
 }
 
@@ -143,7 +144,7 @@ impl Session {
         print(&mut self.terminal.notes, text)
     }
 
-    /// Who the API server says the user is, else the name on this machine.
+    /// Returns the Kubernetes user name from a `SelfSubjectReview`, or the local user name if that fails.
     pub(super) async fn user(&self) -> String {
         let api: Api<SelfSubjectReview> = Api::all(self.access.client.clone());
         let (params, review) = (PostParams::default(), SelfSubjectReview::default());

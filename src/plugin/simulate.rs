@@ -1,4 +1,4 @@
-//! `simulate`: what would happen if a server died now, as the operator itself foresees it.
+//! `kubectl baton simulate`: asks the operator to predict how it would react if a server died now.
 
 use serde_json::json;
 
@@ -13,23 +13,23 @@ use crate::{
     words::record,
 };
 
-/// What is asked for.
+/// Arguments of `simulate kill`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// The cluster.
+    /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// The server that would die, as host:port, or a host with one server.
+    /// Server whose failure to simulate, as `host:port`, or as a host that has only one server.
     pub server: String,
-    /// Where the operator runs.
+    /// Location of the operator's pods.
     pub operator: Operator,
-    /// How it is printed.
+    /// Output format.
     pub output: Output,
 }
 
-/// Foretells the death of a server. Nothing is done to it.
+/// Prints the operator's prediction for the failure of a server. The server is not changed.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the cluster or server is unknown, the operator cannot be queried, or the output cannot be written.
 pub async fn kill(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
     let server = named::server(&cluster, &asked.server)?;
@@ -39,7 +39,7 @@ pub async fn kill(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let told = session.access.reader(asked.output).prepare(told)?;
     let text = match asked.output {
         Output::Json | Output::Yaml => output::text(&json!(told), asked.output)?,
-        // There is no resource that could be named.
+        // The result is not a resource, so `-o name` prints text too.
         Output::Text | Output::Wide | Output::Name => foretold(&told.what),
     };
     session.say(&text)?;

@@ -1,4 +1,5 @@
-//! Changes `spec` of a `MysqlCluster`: only as it was read, with a hint where GitOps will change it back.
+//! Updates one field in the `spec` of a `MysqlCluster` by compare-and-swap, and warns if a GitOps tool may revert the
+//! change.
 
 use kube::{
     ResourceExt,
@@ -14,26 +15,26 @@ use super::{
 };
 use crate::{api::MysqlCluster, k8s::changes, words::gitops};
 
-/// Attempts; every failed one means that somebody else wrote.
+/// Maximum number of patch attempts. An attempt is repeated only after a conflict with a concurrent write.
 const SWAPS_MAX: u32 = 5;
 
-/// What is changed, and how that is told.
+/// A change to one spec field, and how to report it.
 pub(super) struct Change<'a> {
     /// Name of the cluster.
     pub cluster: &'a str,
-    /// The field of `spec`.
+    /// Name of the field in `spec`.
     pub field: &'a str,
-    /// What to write down about it in the annotation for pauses.
+    /// New value of the pause annotation, if it should change.
     pub pause: Option<String>,
-    /// What is done then, as a sentence.
+    /// Message to print after the update.
     pub done: &'a str,
-    /// Whether to wait until the operator knows of it.
+    /// Whether to wait until the operator has observed the change.
     pub wait: Wait,
-    /// How it is printed.
+    /// Output format.
     pub output: Output,
 }
 
-/// Sets the field to what `value` makes of the cluster.
+/// Sets the field to the result of `value`. After a conflict, reads the cluster again and recomputes the value.
 pub(super) async fn change(
     session: &mut Session,
     change: Change<'_>,
@@ -70,7 +71,7 @@ pub(super) async fn change(
     Ok(ended)
 }
 
-/// Whether the operator acts on what was written as this generation.
+/// Checks whether `status.observedGeneration` has reached `generation`.
 fn sight(cluster: &MysqlCluster, generation: Option<i64>) -> Sight {
     let seen = cluster.status.as_ref().and_then(|status| status.observed_generation);
     let known = seen >= generation;

@@ -1,4 +1,4 @@
-//! `status`: the clusters of a namespace, or all that is known of one.
+//! `kubectl baton status`: lists clusters, or shows one cluster in detail.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -20,21 +20,21 @@ use crate::{
     },
 };
 
-/// What is asked.
+/// Arguments of `status`.
 #[derive(Debug, Clone, Default)]
 pub struct Ask {
-    /// One cluster; `None`: all of the namespace.
+    /// Name of the cluster to show. `None` lists all clusters in the namespace.
     pub cluster: Option<String>,
-    /// All of all namespaces.
+    /// Whether to list the clusters of all namespaces.
     pub everywhere: bool,
-    /// How it is printed.
+    /// Output format.
     pub output: Output,
 }
 
-/// Answers.
+/// Prints the list of clusters or the details of one.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the resources cannot be read or the output cannot be written.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let reader = session.access.reader(asked.output);
     let text = match &asked.cluster {
@@ -61,7 +61,7 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     Ok(Ended::Done)
 }
 
-/// One line for each cluster.
+/// Formats a table with one row per cluster.
 fn list(clusters: &[MysqlCluster], asked: &Ask, now: Timestamp) -> String {
     let wide = asked.output == Output::Wide;
     let mut heads = vec!["NAME", "PRIMARY", "SERVERS", "READY", "FAILOVER-READY", "EPOCH", "WRONG", "LAST-FAILOVER"];
@@ -102,7 +102,8 @@ fn list(clusters: &[MysqlCluster], asked: &Ask, now: Timestamp) -> String {
     table(&heads, &clusters.iter().map(row).collect::<Vec<_>>())
 }
 
-/// Who is the primary, in a line.
+/// Formats a line with the cluster's name, primary, epoch and domain. For a paused cluster, the pause annotation
+/// follows.
 pub(super) fn headline(cluster: &MysqlCluster) -> String {
     let name = format!("{} in {}", cluster.name_any(), cluster.namespace().unwrap_or_default());
     let Some(status) = &cluster.status else {
@@ -117,7 +118,7 @@ pub(super) fn headline(cluster: &MysqlCluster) -> String {
     format!("{name}: {primary}{epoch}{domain}\n{pause}")
 }
 
-/// All that is known of one cluster.
+/// Formats one cluster's conditions, servers, problems, quarantined servers, and latest failover and switchover.
 fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> String {
     let status = cluster.status.clone().unwrap_or_default();
     let parts = [
@@ -154,7 +155,7 @@ fn servers(status: &MysqlClusterStatus) -> String {
     if rows.is_empty() { String::new() } else { table(&["SERVER", "ROLE", "VERSION", "STATE", "PROBLEMS"], &rows) }
 }
 
-/// What is wrong, and what to do about it: once for those of one code, which follow each other.
+/// Formats the analyses with advice. Consecutive analyses with the same code share one line of advice.
 pub(super) fn wrong(analyses: &[AnalysisStatus], now: Timestamp) -> String {
     let entry = |(index, one): (usize, &AnalysisStatus)| {
         let of = one.server.as_ref().map(|server| format!(" of {server}")).unwrap_or_default();
@@ -186,7 +187,7 @@ fn quarantined(servers: &[QuarantineStatus]) -> String {
     if entries.is_empty() { entries } else { format!("Kept out:\n{}", indented(&entries)) }
 }
 
-/// The newest failover and the newest switchover.
+/// Formats one line each for the latest failover and the latest switchover.
 fn last(records: &[MysqlFailover], now: Timestamp) -> String {
     let newest = |switchover: bool| {
         let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary;

@@ -1,4 +1,4 @@
-//! `switchover`: asks a healthy primary to hand over, and tells how it goes.
+//! `kubectl baton switchover`: requests a planned change of primary and prints its progress.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -19,31 +19,32 @@ use crate::{
     words::{record, times},
 };
 
-/// What is asked for.
+/// Arguments of `switchover`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// The cluster.
+    /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// The new primary; `None`: whom a failover would promote.
+    /// Server to promote. With `None`, the replica that a failover would promote.
     pub to: Option<String>,
-    /// Only the checks.
+    /// Whether to run only the checks.
     pub dry_run: bool,
-    /// Why.
+    /// Reason to record for the switchover.
     pub reason: Option<String>,
-    /// Longest time in which nobody can write.
+    /// Maximum time for which writes may be blocked.
     pub max_write_block: Option<Duration>,
-    /// When it begins at the earliest.
+    /// Earliest start time.
     pub not_before: Option<Timestamp>,
-    /// Whether it is followed.
+    /// Whether to wait for the switchover to finish.
     pub wait: Wait,
-    /// How it is printed.
+    /// Output format.
     pub output: Output,
 }
 
-/// Makes the `MysqlSwitchover` and follows it.
+/// Creates the `MysqlSwitchover` and prints its progress.
 ///
 /// # Errors
-/// [`Fault`]; after a timeout of the API server it may have been made.
+/// [`Fault`] if the arguments are invalid or an API request fails. If the create request timed out, the object may
+/// exist anyway.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
     let to = asked.to.as_ref().map(|to| named::server(&cluster, to)).transpose()?;
@@ -83,7 +84,7 @@ async fn look(access: &Access, name: &str, now: fn() -> Timestamp) -> Result<Sig
     Ok(sight(&switchover, record.as_ref(), now()))
 }
 
-/// The story of a switchover so far.
+/// Returns the switchover's progress lines so far, and its outcome once it has finished.
 fn sight(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: Timestamp) -> Sight {
     let Some((status, phase)) = switchover.status.as_ref().and_then(|status| Some((status, status.phase?))) else {
         return Sight { lines: waiting(switchover, now).into_iter().collect(), ended: None };
@@ -110,7 +111,8 @@ fn sight(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: Time
     Sight { lines, ended }
 }
 
-/// What there is to say before anybody has taken it up.
+/// Returns the message for a switchover that has not started: its scheduled start time, or a warning that no operator
+/// has picked it up.
 fn waiting(switchover: &MysqlSwitchover, now: Timestamp) -> Option<String> {
     let spec = &switchover.spec;
     if let Some(until) = spec.not_before.as_ref().filter(|until| until.0 > now) {

@@ -1,6 +1,6 @@
-//! Tables as kubectl prints them.
+//! Text layout: tables in kubectl's style, and indentation.
 
-/// Rows in columns below their heads. What is empty is a dash.
+/// Formats `rows` in aligned columns under the headers. An empty cell is shown as `-`.
 pub(super) fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
     let heads: Vec<String> = heads.iter().map(|head| (*head).to_owned()).collect();
     let all: Vec<_> = std::iter::once(&heads).chain(rows).collect();
@@ -16,7 +16,7 @@ pub(super) fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
     all.iter().map(line).collect()
 }
 
-/// The text with each line two spaces further in.
+/// Indents each line by two spaces.
 pub(super) fn indented(text: &str) -> String {
     text.lines().map(|line| format!("  {line}\n")).collect()
 }

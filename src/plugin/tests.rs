@@ -1,4 +1,4 @@
-//! Resources in the states that people meet, and a terminal that remembers what it was told.
+//! Fixtures for the plugin's tests: resources in typical states, and a terminal that captures output.
 
 use std::{
     io::{self, Write},
@@ -15,7 +15,7 @@ use crate::{
     testing::api_server::ApiServer,
 };
 
-/// The time in all texts here.
+/// Returns the fixed current time for rendering these fixtures.
 pub(super) fn now() -> Timestamp {
     "2026-12-20T10:18:00Z".parse().unwrap()
 }
@@ -31,7 +31,7 @@ fn condition(kind: &str, status: &str, reason: &str, message: &str) -> Value {
         "lastTransitionTime": "2026-12-18T10:00:00Z" })
 }
 
-/// A cluster of three that is well, as JSON.
+/// Returns a healthy cluster with three servers, as JSON.
 pub(super) fn healthy() -> Value {
     json!({
         "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster",
@@ -63,7 +63,7 @@ pub(super) fn set(cluster: &mut Value, kind: &str, status: &str, reason: &str, m
     *found = condition(kind, status, reason, message);
 }
 
-/// Something is broken; clients can write.
+/// Returns a writable cluster in which `db-3` has errant transactions and a stopped applier.
 pub(super) fn degraded() -> Value {
     let mut cluster = healthy();
     let problem = "its applier is stopped with error 1062";
@@ -86,7 +86,7 @@ pub(super) fn degraded() -> Value {
     cluster
 }
 
-/// The primary is dead; its place is being taken.
+/// Returns a cluster with a dead primary and a failover in progress.
 pub(super) fn failing_over() -> Value {
     let mut cluster = healthy();
     cluster["status"]["answering"] = json!("2/3");
@@ -101,7 +101,7 @@ pub(super) fn failing_over() -> Value {
     cluster
 }
 
-/// db-2 took the place of db-1, which does not answer yet; nobody took note.
+/// Returns a cluster after an unacknowledged failover from `db-1` to `db-2`. `db-1` is still unreachable.
 pub(super) fn after_failover() -> Value {
     let mut cluster = healthy();
     let status = &mut cluster["status"];
@@ -127,7 +127,7 @@ pub(super) fn after_failover() -> Value {
     cluster
 }
 
-/// The old primary is back, with transactions of its own.
+/// Returns a cluster whose old primary has come back with errant transactions.
 pub(super) fn quarantined() -> Value {
     let mut cluster = after_failover();
     cluster["status"]["servers"][2]["state"] = json!("Answering");
@@ -140,7 +140,7 @@ pub(super) fn quarantined() -> Value {
     cluster
 }
 
-/// Its owner wants nothing done.
+/// Returns a paused cluster with one active and one expired maintenance window.
 pub(super) fn paused() -> Value {
     let mut cluster = healthy();
     cluster["spec"]["paused"] = json!(true);
@@ -155,7 +155,7 @@ pub(super) fn paused() -> Value {
     cluster
 }
 
-/// A failover that went well, as JSON.
+/// Returns the record of a successful failover, as JSON.
 pub(super) fn succeeded() -> Value {
     let step = |step: &str, server: &str, started: i64, took: i64| json!({ "step": step, "server": server, "startedMs": started, "tookMs": took, "outcome": "Done" });
     let mut failed = step("Repoint", "db-3:3306", 1302, 12);
@@ -188,7 +188,7 @@ pub(super) fn succeeded() -> Value {
     })
 }
 
-/// One that could not be done.
+/// Returns the record of a failover that was refused because no replica could be promoted.
 pub(super) fn refused() -> Value {
     let mut record = succeeded();
     record["status"] = json!({
@@ -200,7 +200,7 @@ pub(super) fn refused() -> Value {
     record
 }
 
-/// A switchover that was carried out.
+/// Returns the record of a successful switchover.
 pub(super) fn handed_over() -> Value {
     let mut record = succeeded();
     record["metadata"]["name"] = json!("shop-6");
@@ -227,7 +227,7 @@ pub(super) fn record(value: Value) -> MysqlFailover {
     serde_json::from_value(value).unwrap()
 }
 
-/// What was said.
+/// Buffer that captures terminal output.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Screen(Arc<Mutex<Vec<u8>>>);
 
@@ -248,13 +248,14 @@ impl Write for Screen {
     }
 }
 
-/// A session of ada in the namespace prod, moments after what she makes, and all that she reads.
+/// Returns a session of the user `ada` in the namespace `prod`, and a buffer with its standard output and standard
+/// error.
 pub(super) fn session(server: &ApiServer) -> (Session, Screen) {
     let screen = Screen::default();
     let terminal = Terminal {
         out: Box::new(screen.clone()),
         notes: Box::new(screen.clone()),
-        // What the fake API server makes is of the first of January.
+        // The fake API server timestamps new objects at the start of 2026, so this is just after their creation.
         now: || "2026-01-01T00:00:02Z".parse().unwrap(),
         interrupted: || std::future::pending().boxed(),
         confirm: |_| None,
@@ -264,7 +265,7 @@ pub(super) fn session(server: &ApiServer) -> (Session, Screen) {
     (Session { access, terminal }, screen)
 }
 
-/// An API server with `cluster`.
+/// Returns a fake API server that contains `cluster`.
 pub(super) fn with(cluster: &Value) -> ApiServer {
     let server = ApiServer::new();
     server.put("mysqlclusters", cluster);

@@ -1,4 +1,4 @@
-//! `topology`: who replicates from whom, and how well at this moment.
+//! `kubectl baton topology`: shows the replication tree, with live lag and transaction counts.
 
 use super::{Ended, Fault, Output, Session, live, logs::Operator, output, status::headline, table::table};
 use crate::{
@@ -7,21 +7,22 @@ use crate::{
     words::tree::{self, Node},
 };
 
-/// What is asked for.
+/// Arguments of `topology`.
 #[derive(Debug, Clone)]
 pub struct Ask {
-    /// The cluster.
+    /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// Where the operator runs.
+    /// Location of the operator's pods.
     pub operator: Operator,
-    /// How it is printed; `Wide`: with regions, aliases and environments.
+    /// Output format. `Wide` adds each server's region, alias and environment.
     pub output: Output,
 }
 
-/// Draws the cluster. What changes all the time only the operator knows: without it the rest is drawn.
+/// Prints the replication tree. The live columns come from the operator, and are omitted with a warning if it cannot be
+/// queried.
 ///
 /// # Errors
-/// [`Fault`].
+/// [`Fault`] if the cluster cannot be read or the output cannot be written.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let cluster: MysqlCluster = session.access.reader(asked.output).get(&asked.cluster).await?;
     if let Some(text) = output::object(&cluster, asked.output)? {
@@ -76,7 +77,7 @@ fn draw(cluster: &MysqlCluster, live: Option<&Servers>, wide: bool) -> String {
     format!("{}\n{}", headline(cluster), table(&heads, &rows))
 }
 
-/// What changes all the time; empty: it is not known now.
+/// Returns a server's LAG, MISSING, ERRANT and SEMI-SYNC cells. A cell is empty if its value is unknown.
 fn numbers(live: &Servers, address: &str) -> [String; 4] {
     let known = address.parse().ok().and_then(|addr| live.servers.get(&addr).cloned());
     let Live { lag_s, missing, errant, semi_sync } = known.unwrap_or_default();

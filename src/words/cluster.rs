@@ -1,4 +1,4 @@
-//! How a cluster is, told from its resource.
+//! Describes the state of a cluster from its `MysqlCluster` resource.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -14,13 +14,13 @@ use crate::{
     k8s::records::history::history,
 };
 
-/// A condition of the cluster.
+/// Returns the cluster's condition of type `kind`.
 #[must_use]
 pub fn condition<'a>(cluster: &'a MysqlCluster, kind: &str) -> Option<&'a Condition> {
     cluster.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == kind)
 }
 
-/// The most urgent analysis, and how many more there are.
+/// Returns the code of the most urgent analysis and the number of further ones, for example `DeadPrimary +2`.
 #[must_use]
 pub fn worst(status: &MysqlClusterStatus) -> String {
     match status.analyses.as_slice() {
@@ -30,7 +30,8 @@ pub fn worst(status: &MysqlClusterStatus) -> String {
     }
 }
 
-/// What is wrong with a server; what an analysis of it says too, by its code alone.
+/// Joins a server's problems into one line. A problem that one of the server's analyses also reports is shortened to
+/// the analysis code.
 #[must_use]
 pub fn problems(status: &MysqlClusterStatus, server: &ServerStatus) -> String {
     let own = |one: &&AnalysisStatus| one.server.as_ref() == Some(&server.address);
@@ -39,7 +40,7 @@ pub fn problems(status: &MysqlClusterStatus, server: &ServerStatus) -> String {
     server.problems.iter().map(short).collect::<Vec<_>>().join("; ")
 }
 
-/// What a server in quarantine has alone.
+/// Describes a quarantined server's errant transactions, for example `3 transactions that the primary lacks`.
 #[must_use]
 pub fn extra(one: &QuarantineStatus) -> String {
     match one.extra.as_ref().map(|extra| extra.count) {
@@ -49,7 +50,7 @@ pub fn extra(one: &QuarantineStatus) -> String {
     }
 }
 
-/// Why a server is in quarantine.
+/// Explains why a server is quarantined, and whether its errant transactions may have been confirmed to clients.
 #[must_use]
 pub fn kept_out(one: &QuarantineStatus) -> String {
     let told = match one.acknowledged {
@@ -59,25 +60,26 @@ pub fn kept_out(one: &QuarantineStatus) -> String {
     format!("{} has {}; {told}: {}", one.address, extra(one), one.reason)
 }
 
-/// What a person does about the analysis `code`.
+/// Returns the recommended action for the analysis `code`.
 #[must_use]
 pub fn advice(code: &str) -> &'static str {
     let known = Code::ALL.iter().find(|known| known.name() == code);
     known.map_or("see docs/analyses.md of the operator's version", |known| known.row().advice)
 }
 
-/// What would happen if the primary died now.
+/// Prediction of what Baton would do if the primary died now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// Whether Baton would fail over, as the beginning of a sentence.
+    /// Heading that states whether Baton would fail over.
     pub would: String,
-    /// Who would be promoted and what would be lost, or what is in the way.
+    /// Details: the candidate and the possible data loss, or the obstacles to a failover.
     pub reasons: Vec<String>,
-    /// The operator has not seen the newest version of the object yet.
+    /// Whether the prediction is based on an older generation of the `MysqlCluster`.
     pub stale: bool,
 }
 
-/// Whether a failover would succeed now; `None`: nobody has looked yet.
+/// Derives the prediction from the `FailoverReady` condition. Returns `None` if the operator has not set that condition
+/// yet.
 #[must_use]
 pub fn verdict(cluster: &MysqlCluster) -> Option<Verdict> {
     let ready = condition(cluster, "FailoverReady")?;
@@ -94,13 +96,15 @@ pub fn verdict(cluster: &MysqlCluster) -> Option<Verdict> {
     Some(Verdict { would, reasons, stale: ready.observed_generation < cluster.metadata.generation })
 }
 
-/// That all clusters are paused, this one too, with who did that and how it ends; `None`: they are not.
+/// Returns the message of the `Paused` condition if the operator-wide pause is active. The message says who paused all
+/// clusters and how to resume them.
 #[must_use]
 pub fn switched_off(cluster: &MysqlCluster) -> Option<String> {
     condition(cluster, "Paused").filter(|found| found.reason == "AllPaused").map(|found| found.message.clone())
 }
 
-/// What keeps Baton from acting by itself, and how to lift it.
+/// Lists the pauses, `DetectOnly` settings, maintenance windows and cooldowns that block automatic failover. Pauses and
+/// cooldowns come with the command that clears them.
 #[must_use]
 pub fn holds(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<String> {
     let (name, spec) = (cluster.name_any(), &cluster.spec);

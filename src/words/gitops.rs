@@ -1,18 +1,18 @@
-//! Who else writes an object: what GitOps applies, it applies again.
+//! Detects whether Argo CD or Flux manages a `MysqlCluster`, and may therefore revert a manual change to its spec.
 
 use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::api::MysqlCluster;
 
-/// What the parts of Argo CD and Flux are called that apply objects, by their names as field managers.
+/// Field manager names of the Argo CD and Flux controllers, each with the product name.
 const APPLIERS: [(&str, &str); 4] = [
     ("argocd-controller", "Argo CD"),
     ("argocd-application-controller", "Argo CD"),
     ("kustomize-controller", "Flux"),
     ("helm-controller", "Flux"),
 ];
-/// Labels and annotations that they leave.
+/// Labels and annotations that Argo CD and Flux set on the objects they manage, each with the product name.
 const MARKS: [(&str, &str); 4] = [
     ("argocd.argoproj.io/tracking-id", "Argo CD"),
     ("argocd.argoproj.io/instance", "Argo CD"),
@@ -20,7 +20,8 @@ const MARKS: [(&str, &str); 4] = [
     ("helm.toolkit.fluxcd.io/name", "Flux"),
 ];
 
-/// A hint for whoever has changed `field` of `spec`, where `cluster` is the object as it was before.
+/// Returns a warning if Argo CD or Flux may revert a change to `field` of `spec`. `cluster` must be the object from
+/// before the change, because the change takes over the field's ownership.
 #[must_use]
 pub fn hint(cluster: &MysqlCluster, field: &str) -> Option<String> {
     let name = cluster.name_any();

@@ -1,4 +1,4 @@
-//! The past of a cluster, and one recovery in the order in which it happened.
+//! Builds a cluster's history of failovers and switchovers, and the timeline of one recovery.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -16,36 +16,37 @@ use crate::{
     core::recovery::SWITCHOVER,
 };
 
-/// One failover or switchover in brief. Texts are empty where there is nothing to say yet.
+/// Summary of one failover or switchover. A string is empty if its value is not known yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// The record; a switchover that came to none goes by its own name.
+    /// Name of the `MysqlFailover`, or `mys/NAME` for a switchover that has none.
     pub name: String,
-    /// Whether there is a record of that name.
+    /// Whether `name` refers to a `MysqlFailover`.
     pub recorded: bool,
-    /// When it began.
+    /// Start time.
     pub began: Option<Timestamp>,
-    /// Code of the analysis, `Forced` or `Switchover`.
+    /// Analysis code, `Forced` or `Switchover`.
     pub cause: String,
-    /// The old primary.
+    /// Address of the old primary.
     pub from: String,
-    /// The new primary.
+    /// Address of the new primary.
     pub to: String,
-    /// How long nobody could write, in milliseconds.
+    /// Time for which clients could not write, in milliseconds.
     pub block_ms: Option<i64>,
-    /// What is known about lost transactions.
+    /// Data loss assessment, such as `none` or `3 or more`.
     pub lost: String,
-    /// How far it is.
+    /// Current phase, or `waiting` before the operator has set one.
     pub outcome: String,
-    /// Who took note of it.
+    /// User who acknowledged the recovery, with their comment.
     pub noted: String,
-    /// Why, for people.
+    /// Free-text reason from the spec.
     pub reason: String,
-    /// Why it is not as it was asked for.
+    /// Status message, which explains a wait, failure or refusal.
     pub message: String,
 }
 
-/// Switchovers of which no record tells; dry runs are none.
+/// Returns the switchovers that have no `MysqlFailover` in `records`, because it was never created or has been deleted.
+/// Skips dry runs.
 pub fn unrecorded<'a>(
     records: &'a [MysqlFailover],
     asked: &'a [MysqlSwitchover],
@@ -56,7 +57,8 @@ pub fn unrecorded<'a>(
     })
 }
 
-/// All of them, newest first. Switchovers that came to no record are told by their own objects.
+/// Returns all failovers and switchovers, newest first. A switchover without a record is summarized from its
+/// `MysqlSwitchover`.
 #[must_use]
 pub fn entries(records: &[MysqlFailover], asked: &[MysqlSwitchover]) -> Vec<Entry> {
     let of_switchovers = unrecorded(records, asked).map(of_switchover);
@@ -103,33 +105,33 @@ fn of_switchover(asked: &MysqlSwitchover) -> Entry {
     }
 }
 
-/// Something that happened in a recovery.
+/// An entry in the timeline of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moment {
-    /// When, in milliseconds since the first sign of the failure.
+    /// Time in milliseconds since the first sign of the failure.
     pub at_ms: i64,
-    /// How long it took, in milliseconds; 0 for what only happened.
+    /// Duration of a step in milliseconds. 0 for an observation or a milestone.
     pub took_ms: i64,
-    /// What kind.
+    /// Type of the entry.
     pub kind: Kind,
-    /// One sentence.
+    /// One-line description.
     pub what: String,
 }
 
-/// What happened.
+/// Type of a timeline entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A server saw or showed something.
+    /// An observation on a server.
     Seen,
-    /// Something was done to a server.
+    /// A step that succeeded.
     Done,
-    /// That was tried.
+    /// A step that failed.
     Failed,
-    /// Something is reached.
+    /// A milestone, such as the new primary becoming writable.
     Reached,
 }
 
-/// Evidence, milestones and steps by the time since the first sign.
+/// Returns a record's observations, milestones and steps in chronological order.
 #[must_use]
 pub fn moments(found: &MysqlFailover) -> Vec<Moment> {
     let Some(status) = &found.status else { return Vec::new() };

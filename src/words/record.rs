@@ -1,4 +1,4 @@
-//! One failover, switchover or relocation, told from its record.
+//! Describes a failover, switchover or relocation of replicas from its record.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -20,13 +20,16 @@ use crate::{
     k8s::records::translate::recovery_of,
 };
 
-/// Longest reason of a failover, in characters.
+/// Maximum length of a `MysqlFailover`'s `spec.cause.reason`, in characters.
 const REASON_LEN_MAX: usize = 256;
-/// Longest text about who wants one, in characters.
+/// Maximum length of the requester's name within that reason, in characters.
 const WHO_LEN_MAX: usize = 128;
 
-/// The reason of a failover that somebody forces, whose object has no other place for who that is: `new disk (ada)`. It is
-/// not refused because it is long, and still is where there is none.
+/// Builds `spec.cause.reason` for a forced failover, for example `new disk (ada)`. The requester is appended because
+/// the spec has no field for it.
+///
+/// The text is truncated so that the API server does not reject it as too long. An empty reason stays empty, so that
+/// the API server still rejects the request.
 #[must_use]
 pub fn reason(why: &str, who: &str) -> String {
     if why.is_empty() {
@@ -37,19 +40,20 @@ pub fn reason(why: &str, who: &str) -> String {
     format!("{why:.room$}{who}")
 }
 
-/// How far it is; `None`: nobody has taken it up.
+/// Returns the record's phase, or `None` if no operator has picked it up yet.
 #[must_use]
 pub fn phase(record: &MysqlFailover) -> Option<FailoverPhase> {
     record.status.as_ref()?.phase
 }
 
-/// Whether a healthy primary handed over.
+/// Checks whether the record belongs to a switchover.
 #[must_use]
 pub fn hands_over(record: &MysqlFailover) -> bool {
     record.spec.cause.analysis == SWITCHOVER
 }
 
-/// How long nobody could write, in milliseconds: in a failover since the first sign of the failure.
+/// Returns the time for which clients could not write, in milliseconds. For a failover, it is measured from the first
+/// sign of the failure.
 #[must_use]
 pub fn block_ms(record: &MysqlFailover) -> Option<i64> {
     if hands_over(record) {
@@ -59,7 +63,7 @@ pub fn block_ms(record: &MysqlFailover) -> Option<i64> {
     record.status.as_ref()?.timings.as_ref()?.writable
 }
 
-/// What is known about lost transactions, in a word or two; empty: nothing yet.
+/// Summarizes the data loss, for example `none` or `3 or more`. Empty if it has not been assessed yet.
 #[must_use]
 pub fn lost(record: &MysqlFailover) -> String {
     let Some(lost) = record.status.as_ref().and_then(|status| status.lost.as_ref()) else { return String::new() };
@@ -71,7 +75,7 @@ pub fn lost(record: &MysqlFailover) -> String {
     }
 }
 
-/// Who took note of it, and what they said; empty: nobody.
+/// Returns the user who acknowledged the record and their comment, or an empty string if there is no such annotation.
 #[must_use]
 pub fn noted(record: &MysqlFailover) -> String {
     let comment = record.annotations().get(ANNOTATION_ACKNOWLEDGED_COMMENT);
@@ -79,7 +83,7 @@ pub fn noted(record: &MysqlFailover) -> String {
     record.acknowledger().map(|who| format!("{who}{comment}")).unwrap_or_default()
 }
 
-/// Why it was done: `DeadPrimary of db-1:3306`.
+/// Describes the cause, for example `DeadPrimary of db-1:3306`.
 #[must_use]
 pub fn cause(record: &MysqlFailover) -> String {
     let cause = &record.spec.cause;
@@ -91,7 +95,7 @@ pub fn cause(record: &MysqlFailover) -> String {
     format!("{what}{of}{reason}")
 }
 
-/// What it came to, as a sentence.
+/// Describes the record's progress or result in one sentence.
 #[must_use]
 pub fn result(record: &MysqlFailover) -> String {
     let Some((status, phase)) = record.status.as_ref().zip(phase(record)) else {
@@ -112,7 +116,8 @@ pub fn result(record: &MysqlFailover) -> String {
     }
 }
 
-/// Who accepts writes now, since when, and at what cost.
+/// Describes a completed promotion: the new primary, the time without writes and the data loss. For a relocation, names
+/// the replicas' new source.
 fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
     let (old, new) = (status.old_primary.as_deref(), status.new_primary.as_deref());
     let (old, new) = (old.unwrap_or("the old primary"), new.unwrap_or("nobody"));
@@ -134,7 +139,7 @@ fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
     format!("{new} accepted writes{after}{}", lost.unwrap_or_default())
 }
 
-/// What is being done in a phase.
+/// Returns a short description of a phase.
 #[must_use]
 pub fn doing(phase: FailoverPhase) -> &'static str {
     match phase {
@@ -150,14 +155,14 @@ pub fn doing(phase: FailoverPhase) -> &'static str {
     }
 }
 
-/// One line: what, when, and what it came to.
+/// Summarizes a record in one line: name, age, cause and result.
 #[must_use]
 pub fn brief(record: &MysqlFailover, now: Timestamp) -> String {
     let ago = record.began().map(|began| format!(", {} ago", times::age(began, now))).unwrap_or_default();
     format!("{}{ago}: {}; {}", record.name_any(), cause(record), result(record))
 }
 
-/// What was done to a server: `StopReceiver on db-2:3306 done in 8 ms`.
+/// Describes a step, for example `StopReceiver on db-2:3306 done in 8 ms`.
 #[must_use]
 pub fn step(step: &StepStatus) -> String {
     let took = times::took(step.took_ms);
@@ -170,7 +175,7 @@ pub fn step(step: &StepStatus) -> String {
     format!("{} on {} {ended}", step.step, step.server)
 }
 
-/// What was decided about a candidate: `db-2:3306 was chosen: it is the most advanced`.
+/// Describes the verdict on a candidate, for example `db-2:3306 was chosen: it is the most advanced`.
 #[must_use]
 pub fn judged(candidate: &CandidateStatus) -> String {
     let verdict = match candidate.verdict {
@@ -181,7 +186,7 @@ pub fn judged(candidate: &CandidateStatus) -> String {
     format!("{} {verdict}: {}", candidate.server, candidate.reason)
 }
 
-/// What would be decided about a candidate: `would be chosen`.
+/// Describes the predicted verdict on a candidate, for example `would be chosen`.
 #[must_use]
 pub fn foretold(candidate: &CandidateRecord) -> &'static str {
     match candidate.verdict {
@@ -191,7 +196,7 @@ pub fn foretold(candidate: &CandidateRecord) -> &'static str {
     }
 }
 
-/// What became of a hook.
+/// Describes a hook run: name, event, outcome, Job and message.
 #[must_use]
 pub fn hook(hook: &HookStatus) -> String {
     let message = hook.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
@@ -199,13 +204,13 @@ pub fn hook(hook: &HookStatus) -> String {
     format!("{} on {:?}: {:?}{job}{message}", hook.name, hook.on, hook.outcome)
 }
 
-/// Whether a step came to nothing.
+/// Checks whether a step failed.
 #[must_use]
 pub fn failed(step: &StepStatus) -> bool {
     step.outcome == StepOutcome::Failed
 }
 
-/// What a switchover or its dry run came to, as a sentence.
+/// Describes the progress or result of a switchover or its dry run in one sentence.
 #[must_use]
 pub fn handover(switchover: &MysqlSwitchover) -> String {
     let Some((status, phase)) = switchover.status.as_ref().and_then(|status| Some((status, status.phase?))) else {

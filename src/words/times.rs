@@ -1,14 +1,15 @@
-//! Times as people say them.
+//! Formats ages and durations for display.
 
 use jiff::Timestamp;
 
-/// How long ago it was, as kubectl has it: `45s`, `12m`, `5h`, `3d`. What is to come: how long until then.
+/// Formats the time between `then` and `now` like kubectl's AGE column: `45s`, `12m`, `5h`, `3d`. `then` may be in the
+/// future.
 #[must_use]
 pub fn age(then: Timestamp, now: Timestamp) -> String {
     span(now.as_second().abs_diff(then.as_second()))
 }
 
-/// So many seconds, in one unit.
+/// Formats seconds in a single unit, rounded down.
 #[must_use]
 pub fn span(seconds: u64) -> String {
     match seconds {
@@ -19,7 +20,7 @@ pub fn span(seconds: u64) -> String {
     }
 }
 
-/// A length of time: `84 ms`, `1.24 s`.
+/// Formats milliseconds, for example as `84 ms` or `1.24 s`.
 #[must_use]
 pub fn took(ms: i64) -> String {
     match ms {

@@ -1,24 +1,25 @@
-//! Who replicates from whom, as a tree.
+//! Lays out a cluster's replication topology as a tree.
 
 use std::collections::BTreeSet;
 
 use super::cluster;
 use crate::api::{MysqlClusterStatus, mysql_cluster::ServerStatus};
 
-/// A server in its place.
+/// A server and its position in the tree.
 #[derive(Debug)]
 pub struct Node<'a> {
-    /// What is drawn before it.
+    /// Line-drawing prefix of the server's row, such as `└─ `.
     pub branch: String,
-    /// Servers above it.
+    /// Number of ancestors in the tree.
     pub depth: usize,
-    /// The server.
+    /// Status of the server.
     pub server: &'a ServerStatus,
-    /// It replicates from a server that is drawn elsewhere, or not at all.
+    /// Source of a root node, which the tree cannot show as its parent. The source is part of a replication ring or is
+    /// not a known server.
     pub also: Option<&'a str>,
 }
 
-/// All servers of a cluster, each below the one that it replicates from, the primary first.
+/// Returns all servers in depth-first order, each below its source, starting with the primary.
 #[must_use]
 pub fn nodes(status: &MysqlClusterStatus) -> Vec<Node<'_>> {
     let mut tree = Tree { status, drawn: BTreeSet::new(), nodes: Vec::new() };
@@ -26,7 +27,8 @@ pub fn nodes(status: &MysqlClusterStatus) -> Vec<Node<'_>> {
     let primary = servers.iter().filter(|server| Some(&server.address) == status.primary.as_ref());
     let known = |source: &String| servers.iter().any(|server| server.address == *source);
     let tops = servers.iter().filter(|server| !server.source.as_ref().is_some_and(known));
-    // What is left replicates in a ring that the primary is no part of.
+    // Any server that is still undrawn after the primary and the other roots is in or below a replication ring that
+    // excludes the primary.
     for top in primary.chain(tops).chain(servers) {
         if !tree.drawn.contains(top.address.as_str()) {
             tree.add(top, (String::new(), 0), "", top.source.as_deref());
@@ -35,7 +37,7 @@ pub fn nodes(status: &MysqlClusterStatus) -> Vec<Node<'_>> {
     tree.nodes
 }
 
-/// What else there is to say of a server: where it replicates from, unless the tree shows that, and what is wrong.
+/// Returns the notes for a server: its source unless the tree shows it, its quarantine, and its problems.
 #[must_use]
 pub fn notes(status: &MysqlClusterStatus, node: &Node<'_>) -> String {
     let alone = node.server.source.is_none() && node.server.role != "Primary";
@@ -56,7 +58,7 @@ struct Tree<'a> {
 }
 
 impl<'a> Tree<'a> {
-    /// Draws `server` at `branch`, and what follows it behind `below`.
+    /// Adds `server` with the prefix `branch`, then recursively adds its replicas, whose prefixes start with `below`.
     fn add(&mut self, server: &'a ServerStatus, (branch, depth): (String, usize), below: &str, also: Option<&'a str>) {
         self.drawn.insert(&server.address);
         self.nodes.push(Node { branch, depth, server, also });

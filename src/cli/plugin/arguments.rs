@@ -1,4 +1,4 @@
-//! What each command of `kubectl baton` takes.
+//! Subcommands and arguments of `kubectl baton`.
 
 mod operator;
 
@@ -14,62 +14,63 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Show the clusters of a namespace, or all that is known of one, with what to do about it.
+    /// List the clusters of a namespace, or show one cluster's conditions, servers and problems.
     Status(Status),
-    /// Draw who replicates from whom, with lag and transactions as the operator sees them now.
+    /// Show the replication tree, with each server's current lag and its missing and errant transactions.
     Topology(Topology),
-    /// Say whether Baton would fail over now and why, and what it did last.
+    /// Explain whether Baton would fail over now, what blocks a failover, and how the last one went.
     Explain {
-        /// Name of the cluster.
+        /// Name of the MysqlCluster.
         cluster: String,
         #[command(flatten)]
         print: Print,
     },
-    /// Say what would happen; nothing is done.
+    /// Predict how Baton would react to a failure, without changing anything.
     #[command(subcommand)]
     Simulate(Simulate),
-    /// List what stands in the way of a failover or of durability, each with the statements that mend it; exit code 1: there
-    /// is something.
+    /// List the problems that endanger failover or durability, with the statements that fix them. Exits with 1 if there
+    /// are any.
     Doctor {
-        /// Name of the cluster; all of the namespace when not given.
+        /// Name of the MysqlCluster. Default: all clusters in the namespace.
         cluster: Option<String>,
         #[command(flatten)]
         print: Print,
     },
-    /// Have a healthy primary hand over; taken back if it fails.
+    /// Move the primary role from a healthy primary to a replica. Rolls back if it fails before the promotion.
     Switchover(Switchover),
-    /// Force another server into the place of a primary that is not well.
+    /// Force a failover from an unhealthy primary. For a healthy primary, use switchover.
     Failover(Failover),
-    /// Have Baton do nothing by itself for a cluster.
+    /// Suspend all automatic actions for a cluster, including failover.
     Pause(Pause),
-    /// End a pause.
+    /// Resume automatic actions for a paused cluster.
     Resume(Pause),
-    /// Have Baton leave a server alone for a while.
+    /// Start or end maintenance of a server. Baton does not promote, repair or automatically fail over a server under
+    /// maintenance.
     Maintenance(Maintenance),
-    /// Take note of failovers, so that they do not hold the next one back.
+    /// Acknowledge failovers, which ends the cooldown that blocks the next automatic failover.
     Ack(Ack),
-    /// List failovers and switchovers, newest first, or tell one of them in order.
+    /// List a cluster's failovers and switchovers, newest first, or show the timeline of one.
     History {
-        /// Name of a cluster or of a record.
+        /// Name of a MysqlCluster or a MysqlFailover. If both exist, use myc/NAME or myf/NAME.
         target: String,
         #[command(flatten)]
         print: Print,
     },
-    /// Print what the operator and its Jobs say about a cluster, or about one failover.
+    /// Print the logs of the operator and its Jobs for a cluster or a failover.
     Logs(Logs),
-    /// Gather everything about a cluster in one file, without secrets.
+    /// Collect a cluster's resources, Events and logs in a support bundle, with secrets redacted.
     Report(Report),
-    /// Print the completion script of a shell for `kubectl-baton`.
+    /// Print a shell completion script for `kubectl-baton`.
     Completion {
-        /// The shell.
+        /// Shell to generate the script for.
         shell: clap_complete::Shell,
     },
 }
 
-/// How something is printed.
+/// The `--output` flag.
 #[derive(Debug, Args)]
 pub(super) struct Print {
-    /// How it is printed; as text for people when not given.
+    /// Output format. Default: human-readable text.
     #[arg(short, long)]
     output: Option<Form>,
 }
@@ -99,20 +100,21 @@ fn exact(duration: Duration) -> std::time::Duration {
 }
 
 fn back(duration: Duration) -> SignedDuration {
-    // Longer than there is a calendar for: everything.
+    // Cap the duration at 100 years, so that subtracting it from the current time cannot overflow. That still covers
+    // all logs.
     SignedDuration::from_millis(i64::try_from(duration.as_ms()).unwrap_or(i64::MAX).min(3_600_000 * 24 * 365 * 100))
 }
 
-/// For what is followed unless one says no.
+/// Wait flags of `switchover` and `failover`, which follow the progress by default.
 #[derive(Debug, Args)]
 pub(super) struct Followed {
-    /// Follow it until it has ended; that is the default.
+    /// Print the progress until the request has finished. This is the default.
     #[arg(long)]
     wait: bool,
-    /// Do not follow it.
+    /// Return as soon as the request is created.
     #[arg(long, conflicts_with = "wait")]
     no_wait: bool,
-    /// Follow it for so long at most, for instance 5m.
+    /// Stop waiting after this time, for example 5m. The request is not canceled. Default: no limit.
     #[arg(long, conflicts_with = "no_wait")]
     timeout: Option<Duration>,
 }
@@ -123,13 +125,14 @@ impl Followed {
     }
 }
 
-/// For what is done at once, and known to the operator a moment later.
+/// Wait flags of the commands that only update an object and by default return before the operator has observed the
+/// update.
 #[derive(Debug, Args)]
 pub(super) struct Known {
-    /// Wait until the operator knows.
+    /// Wait until the operator has observed the change.
     #[arg(long)]
     wait: bool,
-    /// For so long at most.
+    /// Time limit for --wait.
     #[arg(long, default_value = "1m")]
     timeout: Duration,
 }
@@ -142,9 +145,9 @@ impl Known {
 
 #[derive(Debug, Args)]
 pub(super) struct Status {
-    /// Name of the cluster; all of the namespace when not given.
+    /// Name of the MysqlCluster. Default: all clusters in the namespace.
     cluster: Option<String>,
-    /// The clusters of all namespaces.
+    /// List the clusters of all namespaces.
     #[arg(short = 'A', long, conflicts_with = "cluster")]
     all_namespaces: bool,
     #[command(flatten)]
@@ -159,21 +162,21 @@ impl From<Status> for status::Ask {
 
 #[derive(Debug, Args)]
 pub(super) struct Switchover {
-    /// Name of the cluster.
+    /// Name of the MysqlCluster.
     cluster: String,
-    /// The new primary; whom a failover would promote when not given.
+    /// Server to promote, as host or host:port. Default: the replica that a failover would promote.
     #[arg(long, value_name = "SERVER")]
     to: Option<String>,
-    /// Only check whether it could be done now.
+    /// Only run the checks, without changing any server.
     #[arg(long)]
     dry_run: bool,
-    /// Why, for people.
+    /// Reason to record for the switchover.
     #[arg(long)]
     reason: Option<String>,
-    /// Longest time in which nobody can write, for instance 500ms; 3s when not given.
+    /// Maximum time for which writes may be blocked before Baton rolls back, for example 500ms. Default: 3s.
     #[arg(long, value_name = "DURATION")]
     max_write_block: Option<Duration>,
-    /// Not before this time, for instance 2026-12-24T02:00:00+01:00.
+    /// Earliest start time in RFC 3339 format, for example 2026-12-24T02:00:00+01:00.
     #[arg(long, value_name = "TIME")]
     not_before: Option<Timestamp>,
     #[command(flatten)]
@@ -199,21 +202,22 @@ impl From<Switchover> for switchover::Ask {
 
 #[derive(Debug, Args)]
 pub(super) struct Failover {
-    /// Name of the cluster.
+    /// Name of the MysqlCluster.
     cluster: String,
-    /// Why, for people.
+    /// Reason to record for the failover.
     #[arg(long)]
     reason: String,
-    /// The new primary; Baton chooses when not given.
+    /// Server to promote, as host or host:port. Default: Baton chooses.
     #[arg(long, value_name = "SERVER")]
     candidate: Option<String>,
-    /// A server that is gone for good: nobody waits for it, and what it alone had acknowledged is lost. For several, say it again.
+    /// Declare a server permanently lost, so that the failover does not wait for it. Confirmed commits that only this
+    /// server had are lost. Repeat the flag for several servers.
     #[arg(long, value_name = "SERVER")]
     gone: Vec<String>,
-    /// Run no hook.
+    /// Do not run any hooks.
     #[arg(long)]
     skip_hooks: bool,
-    /// Do not ask whether it is meant.
+    /// Skip the confirmation prompt.
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -239,9 +243,9 @@ impl From<Failover> for failover::Ask {
 
 #[derive(Debug, Args)]
 pub(super) struct Pause {
-    /// Name of the cluster.
+    /// Name of the MysqlCluster.
     cluster: String,
-    /// Why, for people.
+    /// Reason to record in the cluster's pause annotation.
     #[arg(long)]
     reason: Option<String>,
     #[command(flatten)]
@@ -259,17 +263,17 @@ impl Pause {
 
 #[derive(Debug, Args)]
 pub(super) struct Maintenance {
-    /// Name of the cluster.
+    /// Name of the MysqlCluster.
     cluster: String,
-    /// The server as host:port, or a host: each of its servers.
+    /// Server as host:port. A host without a port means all servers on that host.
     server: String,
-    /// For how long, for instance 2h.
+    /// Duration of the maintenance, for example 2h. Requires --reason.
     #[arg(long = "for", value_name = "DURATION", required_unless_present = "end", requires = "reason")]
     length: Option<Duration>,
-    /// Why, for people.
+    /// Reason to record for the maintenance.
     #[arg(long)]
     reason: Option<String>,
-    /// End it now.
+    /// End the server's maintenance now, including downtimes set through the orchestrator-compatible API.
     #[arg(long, conflicts_with_all = ["length", "reason"])]
     end: bool,
     #[command(flatten)]
@@ -292,9 +296,9 @@ impl From<Maintenance> for maintenance::Ask {
 
 #[derive(Debug, Args)]
 pub(super) struct Ack {
-    /// Name of a record, or of a cluster: all of its failovers.
+    /// Name of a MysqlFailover, or of a MysqlCluster to acknowledge all its failovers.
     target: String,
-    /// What else there is to say about it.
+    /// Comment to record with the acknowledgment.
     #[arg(long)]
     comment: Option<String>,
     #[command(flatten)]

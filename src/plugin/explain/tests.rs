@@ -1,4 +1,4 @@
-//! Why Baton would act or not, in each state.
+//! Tests the output of `kubectl baton explain` for each cluster state.
 
 use serde_json::{Value, json};
 

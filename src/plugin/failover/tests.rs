@@ -1,4 +1,4 @@
-//! Failovers that people force: asked about, followed, refused.
+//! Tests the confirmation prompt and the progress output of `kubectl baton failover`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The past of a cluster, and one record in order.
+//! Tests the list and the timeline that `kubectl baton history` prints.
 
 use serde_json::json;
 

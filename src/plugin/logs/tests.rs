@@ -1,4 +1,4 @@
-//! Logs of several pods as one story.
+//! Tests how `kubectl baton logs` merges and follows the logs of several pods.
 
 use serde_json::json;
 
@@ -27,7 +27,7 @@ fn pod(server: &ApiServer, namespace: &str, name: &str, labels: &serde_json::Val
     server.set_log(namespace, name, log);
 }
 
-/// Two replicas of the operator, a Job of the failover, and a database.
+/// Returns a fake API server with a cluster, a failover record, and the logs of two operator pods and one hook Job.
 pub(in crate::plugin) fn spoken() -> ApiServer {
     let server = with(&healthy());
     server.put("mysqlfailovers", &succeeded());

@@ -1,4 +1,4 @@
-//! Every command, run on resources whose free text has line breaks and escape sequences.
+//! Runs every command on resources whose free-text fields contain line breaks and terminal escape sequences.
 
 use jiff::SignedDuration;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! A bundle has everything but secrets, and says what it has.
+//! Tests the contents, redaction and anonymization of the bundle that `kubectl baton report` writes.
 
 use std::{io::Read, path::Path};
 
@@ -36,7 +36,7 @@ fn server() -> ApiServer {
     server
 }
 
-/// Path and text of every file in an archive.
+/// Returns the path and content of every file in an archive.
 fn unpacked(path: &Path) -> Vec<(String, String)> {
     let mut archive = tar::Archive::new(GzDecoder::new(fs::File::open(path).unwrap()));
     let read = |entry: std::io::Result<tar::Entry<'_, GzDecoder<fs::File>>>| {

@@ -1,4 +1,4 @@
-//! What is told of a death that has not happened.
+//! Tests the predictions that `kubectl baton simulate kill` prints.
 
 use serde_json::json;
 
@@ -14,7 +14,8 @@ use crate::{
     testing::snapshot::{Cluster, addr, policy},
 };
 
-/// A primary, an intermediate one with a replica, and a server that cannot become the primary.
+/// Builds the state of a cluster with the primary `p` and its replicas `r1` to `r3`. `r2` is an intermediate primary
+/// with the replica `r4`, and `r3` cannot be promoted because its binary log is off.
 pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> Picture {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.add("r4");

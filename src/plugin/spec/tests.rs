@@ -1,4 +1,4 @@
-//! Pauses, maintenance and acknowledgements: what is written, and when it is known.
+//! Tests what `pause`, `resume`, `maintenance` and `ack` write, and how they wait for the operator.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn pause(paused: bool, wait: Wait) -> pause::Ask {
     pause::Ask { cluster: "shop".to_owned(), paused, reason: Some("move".to_owned()), wait, output: Output::Text }
 }
 
-/// What is registered of the shop.
+/// Returns a `MysqlRegistration` with this spec for the cluster `shop`.
 fn registered(spec: &Value) -> Value {
     json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlRegistration", "spec": spec,
         "metadata": { "name": "shop", "namespace": "prod" } })

@@ -1,4 +1,4 @@
-//! What people read about clusters in each state.
+//! Tests the output of `kubectl baton status` for each cluster state.
 
 use serde_json::{Value, json};
 

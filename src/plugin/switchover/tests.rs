@@ -1,4 +1,4 @@
-//! Switchovers that are followed to their end, refused, taken back, not taken up, and left.
+//! Tests `kubectl baton switchover`: success, refusal, rollback, timeout, Ctrl-C and a missing operator.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::{
     testing::api_server::{ApiServer, Fault as Broken, Verb},
 };
 
-/// The name that the fake API server makes up.
+/// Name that the fake API server generates for the `MysqlSwitchover`.
 const NAME: &str = "shop-switchover-00003";
 
 fn asked() -> Ask {
@@ -36,7 +36,7 @@ fn checks(last: bool) -> Value {
     ])
 }
 
-/// What an operator writes, one status a second.
+/// Simulates the operator by writing one of `statuses` every second.
 async fn operate(server: &ApiServer, statuses: &[Value]) {
     for status in statuses {
         sleep(Duration::from_secs(1)).await;

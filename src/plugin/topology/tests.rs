@@ -1,4 +1,4 @@
-//! Trees as people see them.
+//! Tests the replication trees that `kubectl baton topology` prints.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! What the commands take that ask the operator itself, or read what its pods say.
+//! Arguments of the `kubectl baton` commands that query the operator's pods or read their logs.
 
 use std::path::PathBuf;
 
@@ -10,13 +10,13 @@ use crate::{
     plugin::{logs, report, simulate, topology},
 };
 
-/// Where the operator runs.
+/// Flags that locate the operator's pods.
 #[derive(Debug, Args)]
 pub(in crate::cli::plugin) struct Operator {
-    /// Namespace of the operator; it is looked for in all when not given.
+    /// Namespace of the operator's pods. Default: search all namespaces.
     #[arg(long, value_name = "NAMESPACE")]
     operator_namespace: Option<String>,
-    /// Labels of its pods.
+    /// Label selector for the operator's pods.
     #[arg(
         long,
         value_name = "SELECTOR",
@@ -33,7 +33,7 @@ impl From<Operator> for logs::Operator {
 
 #[derive(Debug, Args)]
 pub(in crate::cli::plugin) struct Topology {
-    /// Name of the cluster.
+    /// Name of the MysqlCluster.
     cluster: String,
     #[command(flatten)]
     operator: Operator,
@@ -49,16 +49,16 @@ impl From<Topology> for topology::Ask {
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli::plugin) enum Simulate {
-    /// If the process of a server ended now: what would be found wrong, who would be promoted and why nobody else, what
-    /// might be lost.
+    /// Predict the result if a server's mysqld died now: the detected problems, the promoted replica, why others are
+    /// not chosen, and possible data loss.
     Kill(Kill),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli::plugin) struct Kill {
-    /// Name of the cluster.
+    /// Name of the MysqlCluster.
     cluster: String,
-    /// The server as host:port, or a host with one server.
+    /// Server as host:port. The port can be omitted if the host has only one server.
     server: String,
     #[command(flatten)]
     operator: Operator,
@@ -75,12 +75,12 @@ impl From<Kill> for simulate::Ask {
 
 #[derive(Debug, Args)]
 pub(in crate::cli::plugin) struct Logs {
-    /// Name of a cluster, or of a record: from a minute before it began.
+    /// Name of a MysqlCluster or a MysqlFailover. For a failover, the logs begin one minute before its start.
     target: String,
-    /// Go on with what comes.
+    /// Keep printing new log lines.
     #[arg(short, long)]
     follow: bool,
-    /// How far back, for a cluster.
+    /// Maximum age of the log lines. Ignored for a MysqlFailover.
     #[arg(long, default_value = "1h")]
     since: Duration,
     #[command(flatten)]
@@ -95,15 +95,16 @@ impl From<Logs> for logs::Ask {
 
 #[derive(Debug, Args)]
 pub(in crate::cli::plugin) struct Report {
-    /// Name of the cluster.
+    /// Name of the MysqlCluster.
     cluster: String,
-    /// Replace the names and addresses of servers, the same one by the same everywhere.
+    /// Replace host names and IP addresses with placeholders that are consistent across the bundle.
     #[arg(long)]
     anonymise: bool,
-    /// A file that ends with .tar.gz, or a folder, that is not there yet; a file here when not given.
+    /// Output path, which must not exist yet: a .tar.gz file or a directory. Default: baton-report-CLUSTER-TIME.tar.gz
+    /// in the current directory.
     #[arg(long, value_name = "PATH")]
     to: Option<PathBuf>,
-    /// How far back logs go.
+    /// Maximum age of the log lines to include.
     #[arg(long, default_value = "24h")]
     since: Duration,
     #[command(flatten)]
