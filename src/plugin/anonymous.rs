@@ -52,8 +52,8 @@ impl Anonymous {
                 for (field, value) in fields {
                     match (field.as_str(), value) {
                         ("host" | "domain" | "alias", Value::String(host)) => self.host(host),
-                        // Hooks and objects have names too, and servers have zones. Only a value with a dot is treated
-                        // as a DNS name.
+                        // Outside the DNS settings, `name` and `zone` also hold object names and failure domains. Treat
+                        // only a value with a dot as a DNS name.
                         ("name" | "zone", Value::String(name)) if name.contains('.') => self.host(name),
                         (_, value) => self.learn(value),
                     }

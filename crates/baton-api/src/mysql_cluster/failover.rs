@@ -133,7 +133,8 @@ pub struct Failover {
     pub mode: Mode,
 
     /// Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic (default):
-    /// Baton moves its replicas to another source. DetectOnly: Baton only reports the failure.
+    /// Baton moves its replicas to another source, even if mode is DetectOnly. DetectOnly: Baton only reports the
+    /// failure.
     #[serde(default)]
     pub intermediate: Mode,
 
@@ -181,8 +182,8 @@ pub struct Failover {
     pub detach_lost: bool,
 
     /// Handling of the old primary after a failover. Rejoin (default): Baton fences it (offline_mode, super_read_only)
-    /// and makes it a replica unless it has errant transactions. Fence: Baton only fences it. Leave: Baton does not
-    /// fence or rejoin it when it comes back.
+    /// and makes it a replica unless it has errant transactions. Fence: Baton only fences it. Leave: Baton does
+    /// neither.
     #[serde(default)]
     pub old_primary: OldPrimary,
 
@@ -287,7 +288,7 @@ pub enum OldPrimary {
     Rejoin,
     /// Only fence the old primary.
     Fence,
-    /// Neither fence nor rejoin the old primary when it comes back.
+    /// Neither fence nor rejoin the old primary.
     Leave,
 }
 

@@ -140,7 +140,7 @@ pub struct ServerStatus {
     pub discovered: bool,
 
     /// Role in the topology: Primary, Replica, IntermediatePrimary (a replica with replicas of its own), CoPrimary
-    /// (replicates to and from the primary), Detached (outside the primary's replication tree) or Unknown.
+    /// (replicates to and from the primary), Detached (has no source in this cluster) or Unknown.
     pub role: String,
 
     /// Address of the server's replication source.
