@@ -1,5 +1,5 @@
-//! The Kubernetes side: resources in, status, records, routing and Events out. It says how; what is
-//! said is decided elsewhere.
+//! Kubernetes adapter. Reads the custom resources and writes their status, recovery records, Services, Jobs and Events.
+//! The decisions behind these writes are made in the core and the engine.
 
 pub mod apply;
 pub mod asked;

@@ -1,5 +1,5 @@
-//! Server-side apply with the one field manager: what Baton wants of an object it owns, whole, every
-//! time. Doing it twice is doing it once.
+//! Server-side apply under Baton's field manager. Each call sends the complete desired state of an object that Baton
+//! owns, so it is idempotent.
 
 use std::fmt::Debug;
 
@@ -16,10 +16,10 @@ use crate::{
     core::id::ClusterKey,
 };
 
-/// Applies `object` and answers with what the API server made of it.
+/// Applies `object`, forcing field conflicts, and returns the object as the API server stored it.
 ///
 /// # Errors
-/// [`CallError`]; after a timeout it may have been done.
+/// [`CallError`]. After a timeout the write may still have been applied.
 pub async fn apply<K>(api: &Api<K>, name: &str, what: &'static str, object: &K) -> Result<K, CallError>
 where
     K: Resource + Clone + Serialize + DeserializeOwned + Debug,
@@ -28,7 +28,7 @@ where
     call(what, api.patch(name, &params, &Patch::Apply(object))).await
 }
 
-/// The reference that makes an object go when its `MysqlCluster` goes.
+/// Returns an owner reference to the `MysqlCluster`, so that Kubernetes deletes the dependent object together with it.
 #[must_use]
 pub fn owned_by(key: &ClusterKey, uid: &str) -> OwnerReference {
     OwnerReference {

@@ -1,4 +1,5 @@
-//! Objects by which something is asked for on behalf of whoever called the API, followed to their end.
+//! Creates a `MysqlOperation`, `MysqlSwitchover` or `MysqlFailover` on behalf of a caller of the HTTP API, and waits
+//! for its result.
 
 use std::{fmt::Debug, time::Duration};
 
@@ -17,15 +18,15 @@ use crate::api::{
     mysql_failover::status::FailoverPhase, mysql_operation::OperationPhase, mysql_switchover::SwitchoverPhase,
 };
 
-/// Longest wait for its end; what was asked for goes on without whoever asked.
+/// Longest wait for a request to finish. The request continues after the caller has stopped waiting.
 const LIMIT: Duration = Duration::from_secs(600);
-/// Pause after the API server was away.
+/// Delay before a failed watch is retried.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Something with a server's replication.
+/// Creates a `MysqlOperation` and waits until it has finished.
 ///
 /// # Errors
-/// Why it was not done, as a sentence.
+/// A message for the user if the operation did not succeed, or if its result is unknown.
 pub async fn operation(client: &Client, namespace: &str, spec: MysqlOperationSpec) -> Result<(), String> {
     operation_steps(client, namespace, spec).await.map(drop)
 }
@@ -45,10 +46,10 @@ pub(crate) async fn operation_steps(
     if done { Ok(status.steps.len()) } else { Err(why(status.message)) }
 }
 
-/// Another primary in place of a healthy one: its record.
+/// Creates a `MysqlSwitchover`, waits until it has succeeded, and returns the `MysqlFailover` that records it.
 ///
 /// # Errors
-/// Why it was not done, as a sentence.
+/// A message for the user if the switchover did not succeed, or if its result is unknown.
 pub async fn switchover(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) -> Result<MysqlFailover, String> {
     let prefix = spec.cluster_name.clone();
     let phase = |object: &MysqlSwitchover| object.status.as_ref()?.phase;
@@ -61,10 +62,11 @@ pub async fn switchover(client: &Client, namespace: &str, spec: MysqlSwitchoverS
     call("read the record", api.get(&record)).await.map_err(|error| error.to_string())
 }
 
-/// A dry run with all its checks; nothing is left of it.
+/// Creates a dry-run `MysqlSwitchover` and returns it with the results of its checks. The object is deleted afterwards,
+/// on a best-effort basis.
 ///
 /// # Errors
-/// Why nobody knows, as a sentence.
+/// A message for the user if the dry run produced no result.
 pub async fn check(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) -> Result<MysqlSwitchover, String> {
     let prefix = spec.cluster_name.clone();
     let over = |object: &MysqlSwitchover| {
@@ -78,10 +80,10 @@ pub async fn check(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) 
     Ok(ended)
 }
 
-/// Another primary, whatever the old one is like: its record, as soon as clients can write.
+/// Creates a `MysqlFailover` to force a failover, and returns it as soon as the new primary is writable.
 ///
 /// # Errors
-/// Why it was not done, as a sentence.
+/// A message for the user if no server was promoted, or if the result is unknown.
 pub async fn failover(client: &Client, namespace: &str, spec: MysqlFailoverSpec) -> Result<MysqlFailover, String> {
     let prefix = spec.cluster_name.clone();
     let phase = |object: &MysqlFailover| object.status.as_ref()?.phase;
@@ -95,7 +97,7 @@ fn why(message: Option<String>) -> String {
     message.unwrap_or_else(|| "no reason is written down".to_owned())
 }
 
-/// Makes the object and waits until it is over.
+/// Creates `object` with a generated name and watches it until `over` returns true.
 async fn follow<K>(
     client: &Client,
     namespace: &str,

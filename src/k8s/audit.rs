@@ -9,20 +9,20 @@ use crate::api::{MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchov
 /// Longest value of a log field, in characters. An annotation can be much longer.
 const FIELD_LEN_MAX: usize = 256;
 
-/// One entry of the audit.
+/// One audit entry.
 #[derive(Debug, PartialEq, Eq, Default)]
 pub(super) struct Entry {
     action: String,
     server: String,
     author: String,
     reason: String,
-    /// The time that the entry itself states.
+    /// Timestamp as stated in the entry.
     at: String,
 }
 
 /// A kind of object that holds audit entries.
 pub(super) trait Audited: Resource<DynamicType = ()> {
-    /// The name of the object's `MysqlCluster`, and its entries.
+    /// Returns the name of the object's `MysqlCluster`, and the object's audit entries.
     fn entries(&self) -> (String, Vec<Entry>);
 }
 
@@ -110,7 +110,8 @@ mod tests {
     use super::*;
     use crate::telemetry::logging::tests::Lines;
 
-    /// Message, action and author of each line that the change logs. `null` stands for no object.
+    /// Returns the message, action and author of each line that the change logs. `null` means that the object does not
+    /// exist.
     fn logged<K: Audited + DeserializeOwned>(before: &Value, after: &Value) -> Vec<String> {
         let read = |value: &Value| {
             (!value.is_null()).then(|| DeserializeGuard::<K>(Ok(serde_json::from_value(value.clone()).unwrap())))

@@ -1,4 +1,5 @@
-//! What people change about clusters and records: the same patches from a terminal and from the web page.
+//! Patches for a user's changes to a `MysqlCluster` or `MysqlFailover`: pause, maintenance, and acknowledging a
+//! recovery. The kubectl plugin and the web page share them.
 
 use std::net::Ipv6Addr;
 
@@ -19,12 +20,13 @@ use crate::{
     core::id::ServerAddr,
 };
 
-/// Attempts; every failed one means that somebody else wrote.
+/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const SWAPS_MAX: u32 = 5;
-/// Field manager of what is changed on behalf of whoever uses the web page.
+/// Field manager for changes made on behalf of users of the web page.
 const MANAGER: &str = "baton-web-page";
 
-/// Sets `field` of `spec`, only on the object as it was read. `pause`: what to write down in the annotation for pauses.
+/// Builds a merge patch that sets `field` of the spec. The patch carries the `resourceVersion` of `before`, so it fails
+/// if the object has changed. `pause` is the new value of the pause annotation, if any.
 #[must_use]
 pub fn spec(before: &MysqlCluster, field: &str, value: &Value, pause: Option<&str>) -> Value {
     let mut metadata = json!({ "resourceVersion": before.metadata.resource_version });
@@ -34,7 +36,7 @@ pub fn spec(before: &MysqlCluster, field: &str, value: &Value, pause: Option<&st
     json!({ "metadata": metadata, "spec": { field: value } })
 }
 
-/// What is written down about a pause, or its end.
+/// Formats the value of the pause annotation: the user who paused or resumed the cluster, the time and the reason.
 #[must_use]
 pub fn pause(paused: bool, who: &str, now: Timestamp, reason: Option<&str>) -> String {
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
@@ -42,20 +44,21 @@ pub fn pause(paused: bool, who: &str, now: Timestamp, reason: Option<&str>) -> S
     format!("{word} by {who} at {now:.0}{reason}")
 }
 
-/// Takes note of a record.
+/// Builds the merge patch that acknowledges a recovery by annotating its `MysqlFailover`.
 #[must_use]
 pub fn acknowledgement(who: &str, comment: Option<&str>) -> Value {
     let annotations = json!({ ANNOTATION_ACKNOWLEDGED_BY: who, ANNOTATION_ACKNOWLEDGED_COMMENT: comment });
     json!({ "metadata": { "annotations": annotations } })
 }
 
-/// Maintenance of one server.
+/// Builds a `spec.maintenance` entry for one server.
 #[must_use]
 pub fn rest(server: &str, until: Timestamp, reason: String, owner: String) -> Maintenance {
     Maintenance { servers: vec![server.to_owned()], until: Time(until), reason, owner: Some(owner) }
 }
 
-/// Host and port of a server as people write it; without a port all servers of the host are meant.
+/// Splits a server address entered by a user into host and port. An address without a port means all servers on that
+/// host.
 fn place(server: &str) -> (String, Option<u16>) {
     match server.parse::<ServerAddr>() {
         Ok(addr) if server.parse::<Ipv6Addr>().is_err() => (addr.host().to_owned(), Some(addr.port())),
@@ -63,8 +66,11 @@ fn place(server: &str) -> (String, Option<u16>) {
     }
 }
 
-/// The entries with `entry` for `server` instead of what there was about it, and without those that are over. What
-/// begins for one server ends nothing for others of its host; its end is also that of an entry for the whole host.
+/// Returns the new `spec.maintenance`, in which `entry` replaces the existing entries for `server` and expired entries
+/// are dropped. An `entry` of `None` ends the maintenance.
+///
+/// Starting maintenance for one `host:port` keeps an entry for the whole host, which may cover other servers. Ending it
+/// also removes that entry.
 #[must_use]
 pub fn maintenance(
     before: &[Maintenance],
@@ -84,7 +90,7 @@ pub fn maintenance(
     kept.filter(|old| !old.servers.is_empty()).chain(entry).collect()
 }
 
-/// Sets `field` of a cluster's `spec` to what `value` makes of the object.
+/// Sets `field` of a cluster's spec to the result of calling `value` on the current object. Retries on a conflict.
 ///
 /// # Errors
 /// [`CallError`].
@@ -108,7 +114,7 @@ pub async fn change(
     }
 }
 
-/// Takes note of a record.
+/// Acknowledges a recovery on behalf of the user `who` by annotating its `MysqlFailover`.
 ///
 /// # Errors
 /// [`CallError`].

@@ -9,8 +9,10 @@ use kube::Config;
 
 use crate::core::election::Timing;
 
-/// The settings of a client that only keeps the Lease: nothing is repeated behind the elector's back, and
-/// nothing waits longer than an attempt or, for a watch without events, than a lease.
+/// Adapts `config` for the client that is used only for the leader election Lease.
+///
+/// Automatic retries are off, because the elector must know about every request. Connecting and writing time out after
+/// one retry period. Reading times out after one lease duration, which allows for a watch without events.
 #[must_use]
 pub fn lease_config(mut config: Config, timing: Timing) -> Config {
     let attempt = Duration::from_millis(timing.retry_ms());
@@ -18,7 +20,7 @@ pub fn lease_config(mut config: Config, timing: Timing) -> Config {
     config.connect_timeout = Some(attempt);
     config.write_timeout = Some(attempt);
     config.read_timeout = Some(Duration::from_millis(timing.lease_ms()));
-    // Otherwise the idle time of a pooled connection counts against the next answer on it.
+    // Without this, the idle time of a pooled connection counts toward the read timeout of the next response.
     config.reset_reader_on_write = true;
     config
 }

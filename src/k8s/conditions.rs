@@ -1,35 +1,36 @@
-//! Conditions as Kubernetes means them: `lastTransitionTime` moves only when the status does.
+//! Renders status conditions by the Kubernetes convention: `lastTransitionTime` changes only when `status` changes.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::api::common::Truth;
 
-/// Longest message the API accepts, in bytes (`metav1.Condition`).
+/// Longest message that `metav1.Condition` allows, in bytes.
 const MESSAGE_LEN_MAX: usize = 32768;
 
-/// A condition that is to hold.
+/// Desired content of a condition, without its transition time and generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
-    /// Its type, for instance `Ready`.
+    /// Condition type, for example `Ready`.
     pub type_: &'static str,
-    /// Whether it holds.
+    /// Condition status: true, false or unknown.
     pub truth: Truth,
-    /// One word in camel case.
+    /// Machine-readable reason in CamelCase.
     pub reason: String,
-    /// One sentence; may be empty.
+    /// Human-readable message. May be empty.
     pub message: String,
 }
 
 impl Wanted {
-    /// A condition.
+    /// Creates a condition.
     #[must_use]
     pub fn new(type_: &'static str, truth: Truth, reason: &str, message: &str) -> Self {
         Self { type_, truth, reason: reason.to_owned(), message: message.to_owned() }
     }
 }
 
-/// What is told of something that is done once. `succeeded`: how it ended; `None`: it is under way.
+/// Returns the `Ready`, `Reconciling` and `Stalled` conditions of a resource that runs once, such as a failover.
+/// `succeeded` is the result, or `None` while it is still running.
 #[must_use]
 pub fn once(phase: &impl std::fmt::Debug, succeeded: Option<bool>, message: &str) -> [Wanted; 3] {
     let reason = format!("{phase:?}");
@@ -41,15 +42,15 @@ pub fn once(phase: &impl std::fmt::Debug, succeeded: Option<bool>, message: &str
     ]
 }
 
-/// `text` cut to at most `len` bytes at a character boundary.
+/// Truncates `text` to at most `len` bytes, at a character boundary.
 #[must_use]
 pub fn cut(text: &str, len: usize) -> &str {
     let end = (0..=len.min(text.len())).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
     text.get(..end).unwrap_or_default()
 }
 
-/// The conditions `wanted`, in their order, with the transition times of `previous` where the status is
-/// the same. Conditions of other types are kept: somebody else may have put them there.
+/// Renders the conditions `wanted` in the given order. A condition whose status is unchanged keeps its transition time
+/// from `previous`. Conditions of other types are kept, because another controller may have added them.
 #[must_use]
 pub fn render(previous: &[Condition], wanted: &[Wanted], generation: Option<i64>, now: Timestamp) -> Vec<Condition> {
     let render = |wanted: &Wanted| {

@@ -1,5 +1,5 @@
-//! Controllers: one folder of steps per kind. What needs the API server (dereference, write) and what
-//! does not (validate, render) are different files.
+//! The `MysqlCluster` controller. Steps that call the API server (reading references, writing the status) are in
+//! separate files from the pure steps (validation, rendering the status).
 
 pub mod change;
 pub mod claims;

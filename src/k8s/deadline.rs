@@ -1,45 +1,46 @@
-//! A deadline around every call to the API server.
+//! Deadlines for calls to the API server.
 //!
-//! The client library waits without limit for an answer and silently retries calls, POST included, for
-//! minutes; neither may happen to an operator that has a second. [`configure`] turns the retries off,
-//! [`within`] bounds the wait. A call that ended without an answer may still have been done: callers
-//! read again and compare, and use names that are the same every time.
+//! By default, the client library waits indefinitely for a response and silently retries calls, including POST, for
+//! minutes. A failover cannot wait that long. [`configure`] turns the retries off, and [`within`] limits the wait.
+//!
+//! A call that timed out may still have taken effect. Callers therefore use deterministic object names, and read the
+//! object again to find out.
 
 use std::{future::Future, time::Duration};
 
 /// Longest wait for one call.
 pub const CALL: Duration = Duration::from_secs(5);
-/// Longest wait for all pages of a list that no failover waits for.
+/// Longest wait for all pages of a list that is not on the failover path.
 pub(super) const LIST: Duration = Duration::from_secs(60);
-/// How long one watch lasts before it is begun anew.
+/// Duration of one watch request. The watch is restarted after that.
 pub const WATCH: Duration = Duration::from_secs(60);
-/// Longest silence on a connection: longer than a watch lasts, so that only a dead one is cut.
+/// Read timeout of a connection. It is longer than a watch request, so that it closes only dead connections.
 const SILENCE: Duration = Duration::from_secs(75);
-/// Longest wait for a connection.
+/// Timeout for establishing a connection.
 const CONNECT: Duration = Duration::from_secs(2);
 
-/// A call that did not succeed.
+/// A failed call to the API server.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// No answer in time: whether it was done is unknown.
+    /// The call timed out. It may or may not have taken effect.
     #[error("cannot {what}: the api server did not answer within {ms} ms")]
     Timeout {
-        /// What was to be done.
+        /// The attempted action, for example "read the Lease".
         what: &'static str,
-        /// How long it was waited, in milliseconds.
+        /// Time waited, in milliseconds.
         ms: u128,
     },
-    /// An answer other than success, or no connection.
+    /// The API server returned an error, or the connection failed.
     #[error("cannot {what}: {}", in_words(error))]
     Api {
-        /// What was to be done.
+        /// The attempted action, for example "read the Lease".
         what: &'static str,
-        /// Why not.
+        /// The underlying error.
         error: kube::Error,
     },
 }
 
-/// The API server's own words where it answered.
+/// Formats an error, using the API server's message and status code if it responded.
 fn in_words(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
@@ -48,7 +49,7 @@ fn in_words(error: &kube::Error) -> String {
 }
 
 impl CallError {
-    /// The API server's status, where it answered.
+    /// Returns the API server's `Status` response, if there was one.
     fn status(&self) -> Option<&kube::core::Status> {
         match self {
             Self::Api { error: kube::Error::Api(status), .. } => Some(status),
@@ -56,45 +57,46 @@ impl CallError {
         }
     }
 
-    /// The object is not there.
+    /// Checks whether the object does not exist.
     #[must_use]
     pub fn is_not_found(&self) -> bool {
         self.status().is_some_and(kube::core::Status::is_not_found)
     }
 
-    /// An object of this name is there already.
+    /// Checks whether an object with this name already exists.
     #[must_use]
     pub fn is_already_exists(&self) -> bool {
         self.status().is_some_and(kube::core::Status::is_already_exists)
     }
 
-    /// The object was changed since it was read.
+    /// Checks whether the write conflicted with a change made since the object was read.
     #[must_use]
     pub fn is_conflict(&self) -> bool {
         !self.is_already_exists() && self.status().is_some_and(kube::core::Status::is_conflict)
     }
 
-    /// Baton lacks the permission.
+    /// Checks whether the API server denied permission (403).
     #[must_use]
     pub fn is_forbidden(&self) -> bool {
         self.status().is_some_and(kube::core::Status::is_forbidden)
     }
 
-    /// It was surely not done, and doing it again would not help: the request itself was refused.
+    /// Checks whether the API server rejected the request with a 4xx status other than 429. The request then had no
+    /// effect, and repeating it unchanged would not help.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         self.status().is_some_and(|status| (400..500).contains(&status.code) && status.code != 429)
     }
 }
 
-/// Makes a client configuration fit for an operator: no hidden retries, no endless waits.
+/// Disables the client's automatic retries, and sets its connect and read timeouts.
 pub fn configure(config: &mut kube::Config) {
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT);
     config.read_timeout = Some(SILENCE);
 }
 
-/// Waits for `call` at most `budget`. `what` completes "cannot ...".
+/// Waits at most `budget` for `call`. `what` completes the error message "cannot ...".
 ///
 /// # Errors
 /// [`CallError`].
@@ -109,7 +111,7 @@ pub async fn within<T>(
     }
 }
 
-/// [`within`] the usual time, [`CALL`].
+/// Calls [`within`] with the default deadline, [`CALL`].
 ///
 /// # Errors
 /// [`CallError`].

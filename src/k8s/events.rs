@@ -1,9 +1,10 @@
-//! Events on objects, for the people who read `kubectl describe`.
+//! Publishes Kubernetes Events, which users see in `kubectl describe`.
 //!
-//! They are published by a task of their own through a bounded queue: telling never holds up what is
-//! told, and when the API server is slow the newest Events are dropped, not kept without limit. The API
-//! aggregates Events that differ in their note only, so an Event on a cluster names the record it is
-//! about as its second object.
+//! A separate task sends them from a bounded queue, so publishing never delays the caller. If the API server is slow
+//! and the queue is full, new Events are dropped.
+//!
+//! Events that differ only in their note are aggregated into one. An Event on a cluster therefore names its
+//! `MysqlFailover` as the related object, which keeps the Events of different recoveries apart.
 
 use std::{fmt, future::Future, time::Duration};
 
@@ -21,11 +22,11 @@ use crate::{
     telemetry::event::{self as fact, KubernetesEvent},
 };
 
-/// Events that may wait.
+/// Capacity of the queue of unsent Events.
 const QUEUE: usize = 1024;
-/// What happened is told a moment later: meanwhile a failover needs the API server for what clients wait for.
+/// Delay before a batch of Events is sent, so that Events do not compete with the API calls of a running failover.
 const REST: Duration = Duration::from_millis(500);
-/// The longest word the API takes, in bytes.
+/// Longest reason, action or reporting instance that the API server accepts, in bytes.
 const WORD_LEN_MAX: usize = 128;
 
 /// Publishes Events. Clones publish to the same queue.
@@ -40,7 +41,7 @@ impl fmt::Debug for Events {
     }
 }
 
-/// An object as Events name it.
+/// Builds the reference by which an Event names one of Baton's custom resources.
 #[must_use]
 pub fn reference(kind: &str, namespace: &str, name: &str, uid: Option<&str>) -> ObjectReference {
     ObjectReference {
@@ -54,8 +55,8 @@ pub fn reference(kind: &str, namespace: &str, name: &str, uid: Option<&str>) -> 
 }
 
 impl Events {
-    /// A publisher and the task that does its work, which ends with the last publisher. `instance` is
-    /// this process' identity.
+    /// Returns a publisher and the future that sends its Events. The future ends after the last clone of the publisher
+    /// is dropped. `instance` identifies this process.
     pub fn new(client: &Client, instance: &str) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (queue, mut waiting) = mpsc::channel::<(Event, ObjectReference)>(QUEUE);
         let instance = super::conditions::cut(instance, WORD_LEN_MAX).to_owned();
@@ -76,7 +77,7 @@ impl Events {
         (Self { queue }, work)
     }
 
-    /// Publishes what happened to `about`, and with it to `related`.
+    /// Queues an Event on the object `about`, with an optional `related` object. Drops the Event if the queue is full.
     pub fn publish(&self, about: ObjectReference, related: Option<ObjectReference>, event: &KubernetesEvent) {
         let word = |text: &str| super::conditions::cut(text, WORD_LEN_MAX).to_owned();
         let event = Event {
@@ -94,12 +95,12 @@ impl Events {
         }
     }
 
-    /// Publishes a fact of a cluster.
+    /// Queues an Event on a `MysqlCluster`.
     pub fn cluster(&self, cluster: &ClusterKey, uid: &str, event: &KubernetesEvent) {
         self.publish(reference("MysqlCluster", &cluster.namespace, &cluster.name, Some(uid)), None, event);
     }
 
-    /// Publishes a fact of the recovery `record` on the cluster and on the record.
+    /// Queues an Event about a recovery, on both the `MysqlCluster` and the `MysqlFailover` named `record`.
     pub fn recovery(&self, cluster: &ClusterKey, uid: &str, record: &str, event: &KubernetesEvent) {
         let of_record = reference("MysqlFailover", &cluster.namespace, record, None);
         let of_cluster = reference("MysqlCluster", &cluster.namespace, &cluster.name, Some(uid));

@@ -1,5 +1,5 @@
-//! The Jobs that save what a server in quarantine has alone (`baton job export`), as the owner wishes for in
-//! `failover.export`.
+//! Jobs that export the errant transactions of a quarantined server (`baton job export`), as configured in
+//! `spec.failover.export`.
 
 use std::collections::BTreeMap;
 
@@ -24,24 +24,25 @@ use crate::{
     },
 };
 
-/// Longest time that saving may take, in seconds; the program gives up before Kubernetes ends it.
+/// Deadline of the export Job, in seconds. The program has a shorter deadline, so that it exits before Kubernetes kills
+/// it.
 const DEADLINE_S: i64 = 3600;
 const PROGRAM_DEADLINE_S: i64 = 3000;
-/// Attempts after the first.
+/// Number of retries after the first attempt (`backoffLimit`).
 const RETRIES: i32 = 3;
-/// How long a Job is kept after its end, in seconds: then one that failed is made again.
+/// Time for which a finished Job is kept, in seconds. After that, a failed export gets a new Job.
 const KEEP_S: i32 = 86_400;
-/// Longest set that fits into a Job, in bytes.
+/// Longest GTID set that can be passed to a Job, in bytes.
 const SET_MAX: usize = 32_768;
-/// Where the volume is mounted in the Job.
+/// Mount path of the export volume.
 const FOLDER: &str = "/export";
 
-/// Where it is saved.
+/// Destination of an export.
 #[derive(Debug, Clone, PartialEq)]
 enum Target {
-    /// In the volume of this claim.
+    /// The PersistentVolumeClaim with this name.
     Claim(String),
-    /// In a bucket.
+    /// An S3 bucket.
     S3(S3Export),
 }
 
@@ -51,8 +52,8 @@ impl Target {
         claim.or_else(|| wish.s3.clone().map(Self::S3))
     }
 
-    /// Tells it from any other place, the same in every version: what was saved there is found again. With which account
-    /// a bucket is written to does not matter for that.
+    /// Returns a string that identifies the destination. It must stay the same across versions of Baton, so that
+    /// earlier exports are found again. The S3 credentials are not part of it.
     fn identity(&self) -> String {
         match self {
             Self::Claim(name) => name.clone(),
@@ -64,7 +65,7 @@ impl Target {
         }
     }
 
-    /// As people name it.
+    /// Returns the destination as shown to users: the name of the PersistentVolumeClaim, or an `s3://` URL.
     fn folder(&self) -> String {
         match self {
             Self::Claim(name) => name.clone(),
@@ -73,7 +74,7 @@ impl Target {
         }
     }
 
-    /// The volume that the Job writes to; what goes to a bucket is written to the node's disk first.
+    /// Returns the volume that the Job writes to. An export to S3 is staged in an `emptyDir` on the node's disk.
     fn volume(&self) -> Volume {
         let volume = Volume { name: "export".to_owned(), ..Volume::default() };
         match self {
@@ -100,17 +101,17 @@ impl Target {
     }
 }
 
-/// Where the owner wants what is saved, and how servers are reached.
+/// Export settings of a cluster: the destination, and how the Job connects to MySQL.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Wish {
     target: Target,
     credentials: String,
     tls: Tls,
-    /// Names that certificates are made out to, of servers that are known by IP address.
+    /// Host names for certificate verification, for servers that are addressed by IP.
     names: BTreeMap<ServerAddr, String>,
 }
 
-/// What the owner wishes for; `None`: nothing.
+/// Returns the export settings, or `None` if the spec configures no destination.
 #[must_use]
 pub fn wish(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<Wish> {
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
@@ -122,7 +123,7 @@ pub fn wish(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> 
     })
 }
 
-/// Servers whose transactions are saved, with the Job that did it: so it is written down.
+/// Returns the servers whose export has succeeded according to the status, with the name of each export Job.
 #[must_use]
 pub fn saved(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, String> {
     let saved = status.quarantined.iter().filter_map(|one| {
@@ -132,19 +133,21 @@ pub fn saved(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, String> {
     saved.collect()
 }
 
-/// One thing to save: the same Job and the same file, whoever leads.
+/// One export of errant transactions. The Job name and file name are deterministic, so every leader derives the same
+/// ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Export {
     /// Name of the Job.
     pub job: String,
-    /// The claim and the file in its volume, or the URL of the object.
+    /// Destination: the PersistentVolumeClaim and the file in it, or the URL of the S3 object.
     pub place: String,
     file: String,
     set: String,
 }
 
 impl Export {
-    /// What `one` has alone; `None`: it may still become more.
+    /// Describes the export of the errant transactions of the server `one`. Returns `None` while their GTID set can
+    /// still grow.
     #[must_use]
     pub fn of(key: &ClusterKey, uid: &str, wish: &Wish, one: &Quarantined) -> Option<Self> {
         let set = one.extra.as_ref()?.to_string();
@@ -160,13 +163,13 @@ impl Export {
         Some(Self { job: format!("baton-export-{digest}"), place, file, set })
     }
 
-    /// Why no Job can do it.
+    /// Returns the reason why no Job can perform this export, if there is one.
     #[must_use]
     pub fn impossible(&self) -> Option<&'static str> {
         (self.set.len() > SET_MAX).then_some("the set is too long for a Job: follow the instructions")
     }
 
-    /// The Job.
+    /// Builds the definition of the export Job.
     #[must_use]
     pub fn task<'a>(&self, key: &'a ClusterKey, uid: &'a str, wish: &Wish, one: &'a Quarantined) -> Task<'a> {
         let mut env = vec![

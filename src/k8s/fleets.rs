@@ -1,4 +1,4 @@
-//! `MysqlFleet`: what it says, with its Secrets read, and its status.
+//! Reads `MysqlFleet` objects and the Secrets of their inventory sources, and writes their status.
 
 pub mod members;
 
@@ -29,52 +29,53 @@ use crate::{
     },
 };
 
-/// Least time between two looks at an inventory.
+/// Minimum time between two reads of an inventory.
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// Longest problem in the status, in bytes. An error of the API server can quote the whole template.
 const PROBLEM_LEN_MAX: usize = 2048;
-/// Reasons that may pass without anybody's help.
+/// Condition reasons of transient failures, which can clear without user action.
 const PASSING: [&str; 2] = ["SourceFailed", "ApiUnavailable"];
-/// The key of a Secret for requests that is no header.
+/// The CA certificate's key in a source's Secret. For an HTTP source, all other keys are sent as headers.
 const CA: &str = "ca.crt";
 
-/// Where an inventory is, with all that is needed to read it; never printed, for it has secrets.
+/// The source of a fleet's inventory, with the credentials to read it. `Debug` prints none of it, because it contains
+/// secrets.
 #[derive(Clone)]
 pub enum Source {
-    /// A query on a database.
+    /// A SQL query on a MySQL database.
     Sql {
         /// Host name or IP address.
         host: String,
         /// TCP port.
         port: u16,
-        /// Account.
+        /// User name.
         user: String,
-        /// Its password.
+        /// Password.
         password: SecretString,
-        /// The database.
+        /// Default database.
         database: Option<String>,
-        /// The authority that the server's certificate must be of, as PEM.
+        /// CA certificate for verifying the server, as PEM.
         ca: Option<Vec<u8>>,
-        /// The query.
+        /// Query that returns the inventory rows.
         query: String,
     },
-    /// A request.
+    /// An HTTP request.
     Http {
-        /// What is asked for.
+        /// Request URL.
         url: String,
-        /// Where the lines are in the answer, as a JSON pointer; empty: it is them.
+        /// JSON pointer to the rows in the response. Empty if the response itself is the list of rows.
         pointer: String,
-        /// Headers that are nobody's business.
+        /// Request headers from the Secret. Their values are confidential.
         headers: BTreeMap<String, String>,
-        /// The only authority that is trusted, as PEM.
+        /// CA certificate as PEM. If set, no other authority is trusted.
         ca: Option<Vec<u8>>,
     },
-    /// The lines themselves.
+    /// Rows listed in the spec (`source.seeds`).
     Rows(Vec<Row>),
 }
 
 impl Source {
-    /// The password or the header values that are sent to the inventory.
+    /// Returns the password or the header values that are sent to the inventory, for redaction.
     pub(crate) fn secrets(&self) -> Vec<SecretString> {
         match self {
             Self::Sql { user, password, .. } => {
@@ -94,66 +95,67 @@ impl std::fmt::Debug for Source {
     }
 }
 
-/// One fleet.
+/// A `MysqlFleet` object.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Fleet {
     object: MysqlFleet,
 }
 
 impl Fleet {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     #[must_use]
     pub fn key(&self) -> ClusterKey {
         ClusterKey { namespace: self.object.namespace().unwrap_or_default(), name: self.object.name_any() }
     }
 
-    /// Its generation.
+    /// Returns `metadata.generation`.
     #[must_use]
     pub fn generation(&self) -> Option<i64> {
         self.object.metadata.generation
     }
 
-    /// Its UID.
+    /// Returns `metadata.uid`.
     #[must_use]
     pub fn uid(&self) -> String {
         self.object.uid().unwrap_or_default()
     }
 
-    /// Nobody has compared the inventory with what it wishes now, as far as its status tells.
+    /// Checks whether the status does not reflect the current generation of the spec yet.
     #[must_use]
     pub fn is_new(&self) -> bool {
         self.object.status.as_ref().and_then(|status| status.observed_generation) != self.object.metadata.generation
     }
 
-    /// The same wishes as another one's.
+    /// Checks whether `other` has the same spec.
     #[must_use]
     pub fn wishes_as(&self, other: &Self) -> bool {
         self.object.spec == other.object.spec
     }
 
-    /// Time between two looks at its inventory.
+    /// Returns the time between two reads of the inventory.
     #[must_use]
     pub fn interval(&self) -> Duration {
         Duration::from_millis(self.object.spec.interval.as_ms()).max(INTERVAL_MIN)
     }
 
-    /// What its clusters have in common.
+    /// Returns `spec.template`, the spec fields that all clusters of the fleet share.
     #[must_use]
     pub fn template(&self) -> &Map<String, Value> {
         &self.object.spec.template
     }
 
-    /// The limit that its template exceeds, as a message. [`Fleet::template`] is empty in that case.
+    /// Returns a message that names the size limit that the template exceeds, if any. [`Fleet::template`] is empty in
+    /// that case.
     pub(crate) fn excess(&self) -> Option<&str> {
         cache::excess(&self.object.metadata)
     }
 
-    /// Whether the paging fields of an HTTP source are ignored.
+    /// Checks whether the paging fields in the response of an HTTP source are ignored.
     pub(crate) fn single_page(&self) -> bool {
         self.object.spec.source.http.as_ref().is_some_and(|http| http.single_page == Some(true))
     }
 
-    /// When objects go.
+    /// Returns the rules for deleting `MysqlCluster` objects that the inventory no longer lists.
     #[must_use]
     pub fn prune(&self) -> Prune {
         let prune = &self.object.spec.prune;
@@ -164,7 +166,7 @@ impl Fleet {
         }
     }
 
-    /// Where its inventory is.
+    /// Returns the inventory source, with the credentials read from its Secret.
     ///
     /// # Errors
     /// [`SecretError`].
@@ -181,7 +183,7 @@ impl Fleet {
 
 fn row(seed: &Seed) -> Row {
     let pairs = [("name", seed.name.clone()), ("host", seed.host.clone())];
-    // The API server fills in the default, which must not contradict a port in `host`.
+    // Omit the default port. The API server fills it in, and it must not contradict a port given in `host`.
     let port = (seed.port != crate::api::mysql_cluster::MYSQL_PORT).then(|| ("port", seed.port.to_string()));
     let domain = seed.domain.clone().map(|domain| ("domain", domain));
     pairs.into_iter().chain(port).chain(domain).map(|(column, value)| (column.to_owned(), value)).collect()
@@ -220,23 +222,23 @@ async fn request(secrets: &Api<Secret>, http: &HttpSource) -> Result<Source, Sec
     Ok(Source::Http { url: http.url.clone(), pointer, headers, ca })
 }
 
-/// How a fleet is.
+/// Result of one synchronization of a fleet with its inventory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Found {
-    /// Clusters that the inventory lists; `None`: it was not read.
+    /// Number of clusters in the inventory. `None` if the inventory could not be read.
     pub clusters: Option<usize>,
-    /// Objects whose cluster it does not list.
+    /// Number of the fleet's `MysqlCluster` objects that the inventory does not list.
     pub missing: usize,
-    /// What is wrong, most important first.
+    /// Error messages, most important first.
     pub problems: Vec<String>,
     /// Parts of the inventory that were ignored or guessed.
     pub warnings: Vec<String>,
-    /// One word for the condition.
+    /// Condition reason in CamelCase.
     pub reason: &'static str,
 }
 
 impl Found {
-    /// The same without `secrets` in its problems and warnings, which quote the inventory's errors and values.
+    /// Redacts `secrets` from the problems and warnings, which quote the inventory's errors and values.
     pub(crate) fn redacted(self, secrets: &[SecretString]) -> Self {
         let redacted = |problem: &String| redact(problem, secrets.iter().map(ExposeSecret::expose_secret));
         let [problems, warnings] = [&self.problems, &self.warnings].map(|list| list.iter().map(redacted).collect());
@@ -244,7 +246,7 @@ impl Found {
     }
 }
 
-/// All fleets of some namespaces.
+/// API access to the `MysqlFleet` objects of the watched namespaces.
 #[derive(Clone)]
 pub struct Fleets {
     apis: Vec<Api<DeserializeGuard<MysqlFleet>>>,
@@ -258,7 +260,7 @@ impl std::fmt::Debug for Fleets {
 }
 
 impl Fleets {
-    /// Those of `namespaces`; of all where there are none.
+    /// Creates the client for `namespaces`. An empty list means all namespaces.
     #[must_use]
     pub fn new(client: &Client, namespaces: &[String]) -> Self {
         let apis = match namespaces {
@@ -268,10 +270,10 @@ impl Fleets {
         Self { apis, client: client.clone() }
     }
 
-    /// All that there are now. A namespace that is gone, or may not be read, has none.
+    /// Lists the fleets. Skips a namespace for which the list is forbidden or not found.
     ///
     /// # Errors
-    /// [`CallError`], also when all are like that.
+    /// [`CallError`] if a list fails for another reason, or if every namespace was skipped.
     pub async fn all(&self) -> Result<Vec<Fleet>, CallError> {
         let (mut all, mut closed) = (Vec::new(), Vec::new());
         for api in &self.apis {
@@ -285,8 +287,8 @@ impl Fleets {
         closed.pop().filter(|_| all_closed).map_or(Ok(all), Err)
     }
 
-    /// Writes how a fleet is, where that is not what its status says; `None`: its inventory is still to be read for what it wishes
-    /// now.
+    /// Writes the status of a fleet if it has changed. `found` is `None` while the inventory has not been read for the
+    /// current spec.
     ///
     /// # Errors
     /// [`CallError`].
@@ -347,7 +349,7 @@ mod tests {
     use super::*;
     use crate::testing::api_server::{ApiServer, Fault};
 
-    /// `type status reason` of each condition.
+    /// Returns `type status reason` for each condition.
     fn told(status: &MysqlFleetStatus) -> Vec<String> {
         let told = |one: &Condition| format!("{} {} {}", one.type_, one.status, one.reason);
         status.conditions.iter().map(told).collect()

@@ -1,4 +1,4 @@
-//! The hooks of a cluster as Jobs. What happened reaches them as environment variables only.
+//! Builds the Jobs that run a cluster's hooks. A hook receives the details of its event only as environment variables.
 
 mod references;
 
@@ -26,14 +26,14 @@ use crate::{
     },
 };
 
-/// How long a Job can be looked at after its end, in seconds.
+/// Time for which a finished hook Job is kept for inspection, in seconds.
 const KEEP_S: i32 = 86_400;
-/// Kubernetes' longest pause before another pod is started for one that failed, in seconds.
+/// Time allowed for Kubernetes' backoff before it replaces a failed pod, in seconds.
 const PAUSE_S: i64 = 60;
-/// Where the Secret of an `http` hook is mounted.
+/// Mount path of the Secret of an `http` hook.
 const SECRET: &str = "/secret";
 
-/// Each event in the words of the resource and of the core.
+/// Each hook event in its API form and its core form.
 const EVENTS: [(HookEvent, Event); 8] = [
     (HookEvent::OnFailureDetection, Event::OnFailureDetection),
     (HookEvent::PreSwitchover, Event::PreSwitchover),
@@ -45,19 +45,19 @@ const EVENTS: [(HookEvent, Event); 8] = [
     (HookEvent::PostSwitchover, Event::PostSwitchover),
 ];
 
-/// The core's word for an event.
+/// Converts a hook event from its API form to its core form.
 #[must_use]
 pub fn read_event(on: HookEvent) -> Event {
     EVENTS.iter().find(|(word, _)| *word == on).map_or(Event::OnFailureDetection, |(_, event)| *event)
 }
 
-/// The resource's word for an event.
+/// Converts a hook event from its core form to its API form.
 #[must_use]
 pub fn event_of(on: Event) -> HookEvent {
     EVENTS.iter().find(|(_, event)| *event == on).map_or(HookEvent::OnFailureDetection, |(word, _)| *word)
 }
 
-/// The owner's hooks as the core wants them.
+/// Converts `spec.hooks` to the core's hook settings.
 #[must_use]
 pub fn wanted(hooks: &[Hook]) -> Vec<Wanted> {
     let wanted = |hook: &Hook| Wanted {
@@ -70,12 +70,13 @@ pub fn wanted(hooks: &[Hook]) -> Vec<Wanted> {
     hooks.iter().map(wanted).collect()
 }
 
-/// The reason why a hook is never run, if there is one.
+/// Returns the reason why a hook must never be run, if there is one.
 pub(crate) fn refusal(hook: &Hook) -> Option<String> {
     super::names::invalid_in_hook(hook).or_else(|| unsafe_line(hook))
 }
 
-/// What no rule of the API server finds: a variable that there is not.
+/// Returns an error message if a SQL or HTTP hook refers to an unknown variable. The CRD's validation rules cannot
+/// detect that.
 #[must_use]
 pub fn problem(hook: &Hook) -> Option<String> {
     let unknown = |name: &&str| !variables::NAMES.contains(name);
@@ -85,9 +86,10 @@ pub fn problem(hook: &Hook) -> Option<String> {
     Some(format!("hook {}: there is no variable {unknown}", hook.name))
 }
 
-/// Why a hook is never run: its `sh -c` script has `$(NAME)` where `"$NAME"` is meant.
+/// Returns the reason why a hook must never be run if its `sh -c` script uses `$(NAME)` where `"$NAME"` is meant.
 ///
-/// Only the common forms are recognised. Safety does not depend on that: a reference never yields shell syntax.
+/// Only the common forms are recognized. Safety does not depend on this check, because a `$(NAME)` reference always
+/// expands to text without shell syntax.
 #[must_use]
 pub fn unsafe_line(hook: &Hook) -> Option<String> {
     let name =
@@ -95,8 +97,8 @@ pub fn unsafe_line(hook: &Hook) -> Option<String> {
     Some(format!("a shell would run what $({name}) says: write \"${name}\", in quotes"))
 }
 
-/// The line that a shell would run, as after `sh -c` and `bash -euo pipefail -c`, also behind `env` or `timeout 5`. The words after
-/// it are only its arguments.
+/// Returns the script that a shell would run, as in `sh -c SCRIPT` or `bash -euo pipefail -c SCRIPT`, also after a
+/// wrapper such as `env` or `timeout 5`. The words after the script are only its arguments.
 fn script(job: &JobHook) -> Option<&str> {
     let words = || job.command.iter().chain(&job.args).map(String::as_str);
     let is_shell = |word: &str| matches!(word.rsplit('/').next(), Some("sh" | "bash" | "dash" | "ash" | "zsh" | "ksh"));
@@ -106,7 +108,8 @@ fn script(job: &JobHook) -> Option<&str> {
     loop {
         let word = words.next()?;
         let Some(flags) = word.strip_prefix('-') else { return reads_line.then_some(word) };
-        // Without a command the image says what is started: it may be no shell, and have flags such as `-cluster`.
+        // No shell is named, so the program may be the image's entrypoint. Flags that a shell does not have, such as
+        // `-cluster`, show that it is not a shell.
         if shell.is_none() && !flags.chars().all(|flag| "ceiloux".contains(flag)) {
             return None;
         }
@@ -119,12 +122,12 @@ fn script(job: &JobHook) -> Option<&str> {
     }
 }
 
-/// The names in `$(NAME)` of a text.
+/// Returns the names of all `$(NAME)` references in `text`.
 fn named(text: &str) -> impl Iterator<Item = &str> {
     text.split("$(").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0))
 }
 
-/// The pod that the hook's `podTemplateName` names; `None`: it names none.
+/// Reads the PodTemplate that the hook's `podTemplateName` names. Returns `None` if that field is not set.
 ///
 /// # Errors
 /// [`CallError`].
@@ -134,44 +137,46 @@ pub async fn template(client: &Client, key: &ClusterKey, hook: &Hook) -> Result<
     call("read the PodTemplate", api.get(name)).await.map(|found| found.template)
 }
 
-/// Whether what a run is for happened so long ago that its Job may have been removed, though the recovery goes on.
-/// `now_ms`: what the calendar shows.
+/// Checks whether the event `on` of a running recovery is so old that Kubernetes may already have deleted its hook Job.
+/// A missing Job then does not prove that the hook has not run. `now_ms` is the wall-clock time.
 #[must_use]
 pub fn outlived(recovery: &Recovery, on: Event, now_ms: u64) -> bool {
     let after_ms = match on {
         Event::OnFailureDetection | Event::PreFailover => Some(0),
         Event::PostPrimaryFailover => recovery.timings.writable,
-        // The others are before it, or end it.
+        // The other events occur before the recovery starts or when it ends.
         _ => None,
     };
     let happened_ms = recovery.began_ms.zip(after_ms).map(|(began_ms, after_ms)| began_ms.saturating_add(after_ms));
     happened_ms.is_some_and(|at_ms| now_ms.saturating_sub(at_ms) / 1000 >= u64::from(KEEP_S.unsigned_abs()))
 }
 
-/// Which run of which hook a Job is.
+/// Identifies one run of one hook, and so its Job.
 #[derive(Debug, Clone, Copy)]
 pub struct Occasion<'a> {
-    /// The cluster.
+    /// Namespace and name of the `MysqlCluster`.
     pub key: &'a ClusterKey,
-    /// Its UID.
+    /// UID of the `MysqlCluster`.
     pub uid: &'a str,
-    /// Name of the record that calls for it, or of the switchover that is about to be begun.
+    /// Name of the `MysqlFailover` that triggers the hook. If there is no record, the name of the `MysqlSwitchover` or
+    /// of the cluster.
     pub record: &'a str,
-    /// Tells that from an object which had the same name before.
+    /// Value that distinguishes `record` from an earlier object with the same name, such as its epoch or UID.
     pub mark: &'a str,
-    /// The run.
+    /// Hook name and event.
     pub run: &'a Run,
 }
 
 impl Occasion<'_> {
-    /// Name of the Job: the same whoever leads.
+    /// Returns the name of the Job. Every leader derives the same name.
     #[must_use]
     pub fn job(&self) -> String {
         let Self { uid, mark, run, .. } = self;
         jobs::name(&format!("{uid}/{mark}/{}/{:?}", run.hook, run.on), self.record, "hook")
     }
 
-    /// The Job that runs `hook`. `template`: the pod that `podTemplateName` names.
+    /// Builds the Job that runs `hook`. `told` holds the event's variables. `template` is the pod that
+    /// `podTemplateName` names.
     #[must_use]
     pub fn task(&self, hook: &Hook, told: &[(&'static str, String)], template: Option<PodTemplateSpec>) -> Task<'_> {
         let timeout_s = i64::try_from(hook.timeout.as_ms().div_ceil(1000)).unwrap_or(i64::MAX).max(1);
@@ -196,7 +201,8 @@ impl Occasion<'_> {
             work,
             hook: Some(&self.run.hook),
             run_s: Some(timeout_s),
-            // What waits for it waits no longer, however often it is tried.
+            // If the hook can abort a failover or switchover, that recovery waits for it. All attempts then share one
+            // timeout.
             deadline_s: if gates { timeout_s } else { timeout_s.saturating_add(PAUSE_S).saturating_mul(runs) },
             retries: i32::try_from(hook.retries).unwrap_or(i32::MAX),
             keep_s: KEEP_S,
@@ -204,13 +210,14 @@ impl Occasion<'_> {
     }
 }
 
-/// Kubernetes replaces `$(NAME)` in values: what comes from servers and people must not name other variables.
+/// Escapes `$`. Kubernetes expands `$(NAME)` in environment values, and text from servers or users must not be able to
+/// refer to other variables.
 fn literal(value: &str) -> String {
     value.replace('$', "$$")
 }
 
 fn work(hook: &Hook, mut env: Vec<EnvVar>, timeout_s: i64, template: Option<PodTemplateSpec>) -> Work {
-    // The program gives up before Kubernetes ends it, and says why.
+    // The program times out shortly before Kubernetes kills it, so that it can report the reason.
     env.push(variable("BATON_TIMEOUT_SECONDS", timeout_s.saturating_sub(1).max(1).to_string()));
     let program = |what: &str, env, volumes| {
         Work::Program(Program { args: vec!["hook".to_owned(), what.to_owned()], env, volumes, token: false })
@@ -278,7 +285,8 @@ fn of_dns(dns: &Rfc2136) -> Vec<EnvVar> {
     env
 }
 
-/// A container of the owner's, as confined as the operator's own. What it writes goes to `/tmp`.
+/// Builds the pod of a `job` hook. The user's container runs as non-root without capabilities, like the operator, and
+/// gets a writable `/tmp`.
 fn of_job(job: &JobHook, mut env: Vec<EnvVar>) -> PodSpec {
     env.extend(job.env.iter().cloned());
     let empty = Some(EmptyDirVolumeSource::default());
@@ -307,13 +315,15 @@ fn of_job(job: &JobHook, mut env: Vec<EnvVar>) -> PodSpec {
     }
 }
 
-/// The owner's pod as it is, told what happened. It gets a token only where the owner asks for one.
+/// Prepares a user's PodTemplate for a hook Job by adding the event's variables. The pod gets a ServiceAccount token
+/// only if the template names a ServiceAccount or asks for a token.
 fn of_template(mut template: PodTemplateSpec, told: &[EnvVar]) -> PodTemplateSpec {
     let pod = template.spec.get_or_insert_default();
     for container in pod.containers.iter_mut().chain(pod.init_containers.iter_mut().flatten()) {
         let own = container.env.take().unwrap_or_default();
         container.env = Some(told.iter().cloned().chain(own).collect());
-        // What is stored says `File` where the owner said nothing. With this the file still comes first.
+        // The API server defaults this field to `File`, so always override it. With `FallbackToLogsOnError`, the
+        // termination message file still takes precedence.
         container.termination_message_policy = Some("FallbackToLogsOnError".to_owned());
     }
     pod.restart_policy = Some("Never".to_owned());

@@ -1,7 +1,7 @@
-//! Jobs that Baton runs: how their pods are confined, named and cleaned up, the same for every purpose.
+//! Naming, creation and cleanup of all Jobs that Baton runs.
 //!
-//! The name follows from cluster, record and purpose, so a Job exists once whoever asks for it and however
-//! often (I10). It goes with its cluster, and some time after its end by itself.
+//! A Job's name is derived from its cluster, record and purpose. The Job therefore exists at most once, however many
+//! leaders try to create it (I10). Kubernetes deletes it together with its cluster, or some time after it has finished.
 
 pub mod options;
 pub mod pod;
@@ -29,64 +29,66 @@ use crate::{
     core::id::ClusterKey,
 };
 
-/// Longest wait for the creation of a Job: a failover may wait for it.
+/// Deadline for each API call about a Job. It is short, because a failover may be waiting for the call.
 const BUDGET: std::time::Duration = std::time::Duration::from_secs(2);
 /// Longest label value.
 const LABEL_LEN_MAX: usize = 63;
-/// Of a Job's name the part that people read; with purpose and number it stays below 63 bytes.
+/// Maximum length of the readable prefix of a Job's name. With the purpose and the hash, the name stays within 63
+/// bytes.
 const READABLE_LEN_MAX: usize = 34;
 
-/// One Job.
+/// Definition of one Job.
 #[derive(Debug, Clone)]
 pub struct Task<'a> {
-    /// The cluster that it is about.
+    /// Namespace and name of the `MysqlCluster` that owns the Job.
     pub key: &'a ClusterKey,
-    /// Its UID.
+    /// UID of the `MysqlCluster`.
     pub uid: &'a str,
-    /// Its name: the same for the same purpose, see [`name`].
+    /// Deterministic name of the Job. See [`name`].
     pub name: String,
-    /// The record that it is about; empty: none.
+    /// Name of the related `MysqlFailover`, or empty if there is none.
     pub record: &'a str,
-    /// What its pod does.
+    /// Content of the Job's pod.
     pub work: Work,
-    /// The hook that it runs. What that does may be something else each time: name and owner alone tell the Job.
+    /// Name of the hook that the Job runs, if any. A hook's pod can differ each time it is built, so an existing hook
+    /// Job is matched by name and owner only.
     pub hook: Option<&'a str>,
-    /// Each pod is ended after so many seconds; `None`: only the Job is.
+    /// `activeDeadlineSeconds` of each pod. With `None`, only the Job has a deadline.
     pub run_s: Option<i64>,
-    /// The whole Job is ended after so many seconds.
+    /// `activeDeadlineSeconds` of the Job.
     pub deadline_s: i64,
-    /// Pods that are started after one failed.
+    /// `backoffLimit`: the number of retries after a pod has failed.
     pub retries: i32,
-    /// It is removed so many seconds after its end.
+    /// `ttlSecondsAfterFinished`: the time until a finished Job is deleted.
     pub keep_s: i32,
 }
 
-/// What the pod of a Job does.
+/// Content of a Job's pod.
 #[derive(Debug, Clone)]
 pub enum Work {
-    /// The operator's image does something.
+    /// A subcommand of the operator's image.
     Program(Program),
-    /// Whatever the owner of the cluster wants.
+    /// A user's PodTemplate.
     Owners(Box<PodTemplateSpec>),
     /// The user's container of a `job` hook, in a pod that Baton defines.
     HookContainer(Box<PodSpec>),
 }
 
-/// How far a Job is.
+/// Progress of a Job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// No pod runs yet.
+    /// No pod is running.
     Pending,
-    /// It runs.
+    /// The Job has an active pod.
     Running,
-    /// It succeeded.
+    /// The Job succeeded.
     Succeeded,
-    /// It failed for good, with the reason that Kubernetes gives.
+    /// The Job failed permanently, for the given reason.
     Failed(String),
 }
 
-/// The name of a Job: the same for everybody, another for each object with UID `uid`, record and purpose, which has at
-/// most 10 letters.
+/// Returns the deterministic name of a Job. It is unique for each combination of the owner's `uid`, `record` and
+/// `purpose`. `purpose` must have at most 10 letters.
 #[must_use]
 pub fn name(uid: &str, record: &str, purpose: &str) -> String {
     let mut number = Fnv(0xcbf2_9ce4_8422_2325);
@@ -98,7 +100,7 @@ pub fn name(uid: &str, record: &str, purpose: &str) -> String {
     format!("{}-{purpose}-{:016x}", readable.trim_end_matches('-'), number.finish())
 }
 
-/// FNV-1a: unlike the standard library's hash it is the same in every version of the program.
+/// FNV-1a hash. Unlike the standard library's hasher, it gives the same result in every build.
 struct Fnv(u64);
 
 impl Hasher for Fnv {
@@ -113,13 +115,13 @@ impl Hasher for Fnv {
     }
 }
 
-/// The value of a label that says `text`.
+/// Truncates `text` to a valid length and ending for a label value.
 #[must_use]
 pub fn label(text: &str) -> String {
     cut(text, LABEL_LEN_MAX).trim_end_matches(['.', '-']).to_owned()
 }
 
-/// The object.
+/// Builds the Job object for `task`.
 #[must_use]
 pub fn job(setup: &Setup, task: &Task<'_>) -> Job {
     let labels = [(LABEL_CLUSTER, task.key.name.as_str()), (LABEL_RECORD, task.record)];
@@ -170,16 +172,16 @@ impl std::fmt::Debug for Jobs {
 }
 
 impl Jobs {
-    /// Jobs that are set up so.
+    /// Creates a client whose Jobs use the settings in `setup`.
     #[must_use]
     pub fn new(client: &Client, setup: Setup) -> Self {
         Self { client: client.clone(), setup }
     }
 
-    /// Creates a Job; that it is there already is as good. Whether it was not.
+    /// Creates a Job. Returns `false` if a Job with that name already exists.
     ///
     /// # Errors
-    /// [`CallError`]; after a timeout it may be there.
+    /// [`CallError`]. After a timeout the Job may exist.
     pub async fn create(&self, task: &Task<'_>) -> Result<bool, CallError> {
         let api: Api<Job> = Api::namespaced(self.client.clone(), &task.key.namespace);
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
@@ -190,10 +192,10 @@ impl Jobs {
         }
     }
 
-    /// Sees to it that a Job is there and tells how far it is. Doing it twice is doing it once.
+    /// Creates the Job if it does not exist, and returns its progress. Idempotent.
     ///
     /// # Errors
-    /// [`CallError`]; after a timeout it may be there.
+    /// [`CallError`]. After a timeout the Job may exist.
     pub async fn ensure(&self, task: &Task<'_>) -> Result<Outcome, CallError> {
         match self.find(task).await? {
             Some((outcome, _)) => Ok(outcome),
@@ -201,8 +203,8 @@ impl Jobs {
         }
     }
 
-    /// How far a Job is, with its UID; `None`: there is none. One of the name that belongs to another object, or does something
-    /// else, has failed.
+    /// Returns the progress and the UID of the Job, or `None` if it does not exist. A Job with the right name but
+    /// another owner or different work is reported as failed.
     ///
     /// # Errors
     /// [`CallError`].
@@ -217,8 +219,8 @@ impl Jobs {
     }
 }
 
-/// Whether a Job belongs to whom it should and does what it should, where it should. Image and resources may be those of
-/// another version of Baton.
+/// Checks whether `found` has the same owner, volumes, command and environment as `wanted`. If `varies` is set, only
+/// the owner is compared. Image and resources are ignored, because another version of Baton may have created the Job.
 fn same(found: &Job, wanted: &Job, varies: bool) -> bool {
     let owners = |job: &Job| {
         let owners = job.metadata.owner_references.iter().flatten();
@@ -234,7 +236,7 @@ fn same(found: &Job, wanted: &Job, varies: bool) -> bool {
     };
     let work = |pod: &PodSpec| {
         let work = |one: &Container| {
-            // The API server leaves out what is empty.
+            // The API server omits empty values.
             let env = one.env.iter().flatten();
             let env: Vec<_> = env.map(|env| (env.name.clone(), env.value.clone().unwrap_or_default())).collect();
             let mounts = one.volume_mounts.iter().flatten();
@@ -250,7 +252,7 @@ fn same(found: &Job, wanted: &Job, varies: bool) -> bool {
     owners(found) == owners(wanted) && claims(&is) == claims(&should) && work(&is) == work(&should)
 }
 
-/// How far a Job is.
+/// Derives the progress of a Job from its status.
 #[must_use]
 pub fn outcome(job: &Job) -> Outcome {
     let Some(status) = &job.status else { return Outcome::Pending };

@@ -1,7 +1,8 @@
-//! Keeps the Lease: performs what [`Election`] wants and publishes until when this process leads.
+//! Runs the leader election. Performs the Lease requests that [`Election`] asks for, and publishes the time until which
+//! this process is the leader. All decisions are made by the election state machine.
 //!
-//! One task. Every request ends within a retry period, answered or not; the task ends when leadership is
-//! lost, and the process is expected to follow it. Nothing here decides who leads.
+//! One task does this. Every request completes or times out within one retry period. The task ends when leadership is
+//! lost, and the process is then expected to exit.
 
 mod handover;
 mod released;
@@ -25,47 +26,48 @@ use crate::{
     engine::ports::{Clock, Leadership},
 };
 
-/// Which Lease, who wants it, and how patiently.
+/// Settings of the leader election.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Namespace of the Lease.
     pub namespace: String,
     /// Name of the Lease.
     pub name: String,
-    /// Who this process is, unique to this start of it; see [`identity`].
+    /// Holder identity, unique to this run of the process. See [`identity`].
     pub identity: String,
-    /// The three durations.
+    /// Lease duration, renewal deadline and retry period.
     pub timing: Timing,
 }
 
-/// An identity for this start of the process: names of pods come back, so a name alone is not enough.
+/// Returns a holder identity that is unique to this run of the process. The pod name alone is not enough, because a
+/// restarted process can have the same one.
 #[must_use]
 pub fn identity(pod_name: &str) -> String {
-    // The standard library's hash keys are the operating system's randomness.
+    // `RandomState` is seeded from the operating system's random number generator.
     let number = RandomState::new().hash_one(pod_name);
     format!("{pod_name}_{number:016x}")
 }
 
-/// The name of the pod in an identity.
+/// Extracts the pod name from a holder identity.
 #[must_use]
 pub fn pod(identity: &str) -> &str {
     identity.rsplit_once('_').map_or(identity, |(pod, _)| pod)
 }
 
-/// What is known about the leadership; for reading by anybody, at any time.
+/// Current state of the leader election, which any task can read at any time.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Standing {
-    /// Until when this process leads, on its own clock.
+    /// Time until which this process is the leader, on its monotonic clock. `None` if it is not the leader.
     pub leader_until: Option<Mono>,
-    /// Who holds the Lease, as last read.
+    /// Holder of the Lease at the last read.
     pub holder: Option<String>,
-    /// How often the Lease changed its holder.
+    /// Number of times that the Lease has changed its holder.
     pub transitions: i32,
-    /// This process holds it, and somebody wants another one to.
+    /// This process holds the Lease, and a user has asked it to give up leadership.
     pub unwanted: bool,
 }
 
-/// This process' leadership as the rest of it sees it.
+/// Handle through which the rest of the process reads its leadership state.
 #[derive(Debug, Clone)]
 pub struct Leader {
     standing: watch::Receiver<Standing>,
@@ -74,13 +76,13 @@ pub struct Leader {
 }
 
 impl Leader {
-    /// What is known now.
+    /// Returns the current state of the election.
     #[must_use]
     pub fn standing(&self) -> Standing {
         self.standing.borrow().clone()
     }
 
-    /// Waits until something is known that was not when this handle last waited; `false`: nothing will be.
+    /// Waits for a state that this handle has not seen yet. Returns `false` if the elector has ended.
     pub async fn changed(&mut self) -> bool {
         self.standing.changed().await.is_ok()
     }
@@ -92,7 +94,7 @@ impl Leadership for Leader {
     }
 }
 
-/// Why a request brought no answer that can be used.
+/// Reasons why a Lease request produced no usable response.
 #[derive(Debug, thiserror::Error)]
 enum CallError {
     #[error("no answer within {0} ms")]
@@ -105,23 +107,23 @@ enum CallError {
     Api(#[from] kube::Error),
 }
 
-/// The task that keeps the Lease.
+/// The task that acquires and renews the Lease.
 #[derive(Debug)]
 pub struct Elector<C> {
     api: Api<Lease>,
     settings: Settings,
     clock: Arc<C>,
     machine: Election,
-    /// The object as last read or written, for what the election does not care about.
+    /// The Lease as last read or written. Used to preserve the fields that the election does not manage.
     last: Option<Lease>,
     standing: watch::Sender<Standing>,
-    /// While standing by.
+    /// Watch for a release of the Lease. Set only while this process is a standby.
     releases: Option<Releases>,
     failing: bool,
 }
 
 impl<C: Clock> Elector<C> {
-    /// A contender and the handle that says whether it leads. `client` should be made of a
+    /// Creates an elector and the handle that reports whether it is the leader. `client` should be built from a
     /// [`lease_config`](super::client::lease_config).
     #[must_use]
     pub fn new(client: Client, settings: Settings, clock: Arc<C>) -> (Self, Leader) {
@@ -135,12 +137,13 @@ impl<C: Clock> Elector<C> {
         (elector, leader)
     }
 
-    /// Contends for the Lease and keeps it, until leadership is lost or `end` is cancelled. Cancel it when
-    /// everything this process did as the leader has ended: the Lease is then given up at once. Drop the
-    /// task instead to let the Lease expire.
+    /// Acquires and renews the Lease until leadership is lost or `end` is cancelled.
+    ///
+    /// Cancelling `end` releases the Lease immediately, so cancel it only after all work of this leader has finished.
+    /// Drop the future instead to let the Lease expire.
     ///
     /// # Errors
-    /// [`Lost`] when this process led and does no more: it must stop acting and exit.
+    /// [`Lost`] if this process was the leader and no longer is. It must stop acting and exit.
     pub async fn run(mut self, end: CancellationToken) -> Result<Outcome, Lost> {
         let mut ending = false;
         let mut input = Input::Tick;
@@ -148,7 +151,8 @@ impl<C: Clock> Elector<C> {
             let mut effect = self.step(input);
             if !ending && end.is_cancelled() && !matches!(effect, Effect::Stop(_)) {
                 ending = true;
-                // What was wanted and is not begun counts as begun and unanswered; that is never wrong.
+                // The pending request is discarded. The state machine treats it as sent and unanswered, which is always
+                // safe.
                 effect = self.step(Input::Shutdown);
             }
             input = match effect {
@@ -167,7 +171,8 @@ impl<C: Clock> Elector<C> {
         }
     }
 
-    /// Feeds the machine and publishes what follows, before anything is done about it.
+    /// Passes `input` to the state machine and publishes the new leadership state. This happens before the returned
+    /// effect is performed.
     fn step(&mut self, input: Input) -> Effect {
         let effect = self.machine.step(self.clock.now(), input);
         let lease = self.machine.lease();
@@ -181,7 +186,7 @@ impl<C: Clock> Elector<C> {
         let led = self.standing.borrow().leader_until.is_some();
         self.standing.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
         if leads && !led {
-            // Nobody but us will release it now.
+            // Only the leader releases the Lease, so the leader does not need the watch.
             self.releases = None;
         }
         effect
@@ -199,7 +204,7 @@ impl<C: Clock> Elector<C> {
         result.unwrap_or(Input::Failed)
     }
 
-    /// Waits; less when the Lease is given up by somebody, or when `end` is cancelled, which it tells.
+    /// Sleeps for `ms`, or until the Lease is released or `end` is cancelled. Returns whether `end` was cancelled.
     async fn sleep(&mut self, ms: u64, end: &CancellationToken) -> bool {
         let releases = &mut self.releases;
         let released = async {
@@ -216,7 +221,7 @@ impl<C: Clock> Elector<C> {
         }
     }
 
-    /// One request, within one retry period.
+    /// Performs one request, with a timeout of one retry period.
     async fn call(&mut self, effect: Effect) -> Result<Input, CallError> {
         let limit_ms = self.settings.timing.retry_ms();
         let (reads, replaces) = (matches!(effect, Effect::Get), matches!(effect, Effect::Replace { .. }));
@@ -243,7 +248,8 @@ impl<C: Clock> Elector<C> {
         }
     }
 
-    /// Takes `&mut self` because a stream that is only `Send` cannot be shared with another thread.
+    /// Sends the request for `effect`. Takes `&mut self` because the watch stream is `Send` but not `Sync`, so a future
+    /// that holds `&self` would not be `Send`.
     async fn request(&mut self, effect: Effect) -> Result<Option<Lease>, CallError> {
         let Settings { namespace, name, .. } = &self.settings;
         let (wall_ms, parameters) = (self.clock.wall_ms(), PostParams::default());

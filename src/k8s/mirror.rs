@@ -1,5 +1,5 @@
-//! A copy of the objects that a watch is about, as a plain value fed with the watch's events. It changes
-//! in whole lists: after a gap it never shows half of one.
+//! An in-memory copy of the objects of one watch, updated from its events. After a watch restarts, the previous objects
+//! stay visible until the new list is complete.
 
 use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 
@@ -30,7 +30,7 @@ impl<K> Default for Mirror<K> {
 }
 
 impl<K: ResourceExt> Mirror<K> {
-    /// Takes in one event. Answers whether there may be something new to see.
+    /// Applies one watch event. Returns whether the visible objects may have changed.
     pub fn apply(&mut self, event: Event<K>) -> bool {
         let key = |object: &K| (object.namespace().unwrap_or_default(), object.name_any());
         match event {
@@ -67,19 +67,20 @@ impl<K: ResourceExt> Mirror<K> {
         }
     }
 
-    /// Whether a whole list was seen; nothing may be concluded before.
+    /// Checks whether a complete list has been received. Before that, the absence of an object means nothing.
     #[must_use]
     pub fn complete(&self) -> bool {
         self.complete
     }
 
-    /// The objects by namespace and name.
+    /// Returns the objects, ordered by namespace and name.
     pub fn objects(&self) -> impl Iterator<Item = &K> {
         self.objects.values()
     }
 }
 
-/// Waits between attempts to watch: short, because the operator sees nothing meanwhile.
+/// Exponential backoff for restarting a watch. The delays are short, because the operator sees no changes in the
+/// meantime.
 #[derive(Debug, Clone)]
 struct Retry {
     next: Duration,
@@ -106,7 +107,7 @@ impl Backoff for Retry {
     }
 }
 
-/// Watches forever; errors are passed on and the watch goes on by itself.
+/// Starts an endless watch. Errors are yielded to the caller, and the watch then restarts automatically.
 pub fn watch<K>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, watcher::Result<Event<K>>>
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,

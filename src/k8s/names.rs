@@ -9,7 +9,8 @@ const NAME_LEN_MAX: usize = 253;
 /// A field and the name that it holds, if any.
 type Reference<'a> = (&'static str, Option<&'a String>);
 
-/// Whether `name` is a DNS subdomain, as Kubernetes requires of Secrets, ConfigMaps, claims, ServiceAccounts and PodTemplates.
+/// Checks whether `name` is a DNS subdomain, as Kubernetes requires of Secrets, ConfigMaps, PersistentVolumeClaims,
+/// ServiceAccounts and PodTemplates.
 pub(crate) fn is_valid(name: &str) -> bool {
     let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let is_label = |label: &str| {
@@ -90,7 +91,7 @@ mod tests {
         assert!(!is_valid(&"a".repeat(254)));
     }
 
-    /// One part of a spec for each field that names an object.
+    /// Returns a spec fragment for each field that names an object.
     fn fields(name: &str) -> Vec<(&'static str, Value)> {
         let hook =
             |kind: &str, value: Value| json!({ "hooks": [{ "name": "h", "on": ["PostFailover"], kind: value }] });

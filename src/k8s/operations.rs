@@ -1,4 +1,4 @@
-//! What a `MysqlOperation` asks for, and what it tells.
+//! Converts `MysqlOperation` objects to requests for the engine, and writes their status.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -21,12 +21,12 @@ use crate::{
     engine::ports::JournalError,
 };
 
-/// Compare-and-swap attempts before giving up.
+/// Maximum number of compare-and-swap attempts.
 const SWAPS_MAX: u32 = 5;
 /// Longest message, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
-/// What people ask of a cluster and has not ended, oldest first.
+/// Returns the unfinished operations of `cluster`, oldest first.
 #[must_use]
 pub fn open(operations: &[MysqlOperation], cluster: &str) -> Vec<Operation> {
     let mut open: Vec<_> =
@@ -43,7 +43,7 @@ fn is_over(asked: &MysqlOperation) -> bool {
     phase(asked).is_some_and(|phase| phase != OperationPhase::Running)
 }
 
-/// Those of `cluster` that are over, with their conditions.
+/// Returns the finished operations of `cluster`, each with its conditions.
 #[must_use]
 pub fn over<'a>(operations: &'a [MysqlOperation], cluster: &str) -> Vec<(&'a MysqlOperation, &'a [Condition])> {
     let own = operations.iter().filter(|asked| asked.spec.cluster_name == cluster && is_over(asked));
@@ -64,10 +64,10 @@ fn operation(asked: &MysqlOperation) -> Operation {
     }
 }
 
-/// What is asked for, and of which server.
+/// Parses a spec into the target server and the task to perform on it.
 ///
 /// # Errors
-/// Which field cannot be read.
+/// A message that names the field with an invalid address.
 pub fn wanted(spec: &MysqlOperationSpec) -> Result<(ServerAddr, Task), String> {
     let read = |name: &str, text: &str| text.parse::<ServerAddr>().map_err(|error| format!("spec.{name}: {error}"));
     let source = spec.source.as_deref().map(|text| read("source", text)).transpose()?;
@@ -127,16 +127,17 @@ pub struct Operations {
 }
 
 impl Operations {
-    /// Those of a namespace.
+    /// Creates the client for one namespace.
     #[must_use]
     pub fn new(client: &Client, namespace: &str) -> Self {
         Self { api: Api::namespaced(client.clone(), namespace) }
     }
 
-    /// Writes how far an operation is.
+    /// Writes the progress of an operation to its status.
     ///
     /// # Errors
-    /// [`JournalError::Lost`]: it is over or gone. [`JournalError::Unavailable`]: it is not known whether it was written.
+    /// [`JournalError::Lost`] if the operation has finished or was deleted, or if the API server rejects the write.
+    /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn report(&self, report: &Report) -> Result<(), JournalError> {
         let unavailable = |error: &CallError| JournalError::Unavailable(error.to_string());
         let name = &report.name;
@@ -152,7 +153,7 @@ impl Operations {
             let put = self.api.replace_status(name, &params, &object);
             match call("write the MysqlOperation", put).await {
                 Err(error) if error.is_conflict() => {}
-                // It would be refused again.
+                // A retry would be rejected too.
                 Err(error) if error.is_refusal() => return Err(JournalError::Lost(error.to_string())),
                 written => return written.map(drop).map_err(|error| unavailable(&error)),
             }

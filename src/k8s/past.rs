@@ -1,4 +1,4 @@
-//! Removes objects that are over.
+//! Garbage-collects finished switchovers, operations and recovery records.
 
 use std::fmt::Debug;
 
@@ -12,13 +12,16 @@ use serde::de::DeserializeOwned;
 
 use super::deadline::{CallError, call};
 
-/// Removals at a time; what they change brings the next ones.
+/// Maximum number of deletions per call. Their watch events trigger the next call.
 const REMOVALS_MAX: usize = 20;
-/// Whoever waits for an object reads how it ended within this time.
+/// Minimum time for which a finished object is kept, so that a client that waits for it can read the result.
 const READ: SignedDuration = SignedDuration::from_mins(15);
 
-/// Of objects that are over, each with the conditions of its status, those that nobody named, beyond the `keep` that ended
-/// last: whoever names an object may apply it again, and it would be done again.
+/// Selects the finished objects to delete: those with a `generateName`, except the `keep` most recently finished ones
+/// and any that finished in the last 15 minutes. `over` pairs each object with its status conditions.
+///
+/// An object that a user named explicitly is never deleted. Applying its manifest again would recreate it and repeat
+/// the action.
 #[must_use]
 pub fn surplus<'a, K: ResourceExt>(over: &[(&'a K, &[Condition])], keep: u32, now: Timestamp) -> Vec<&'a K> {
     let unnamed = |object: &K| object.meta().generate_name.as_ref().is_some_and(|begun| !begun.is_empty());
@@ -30,10 +33,10 @@ pub fn surplus<'a, K: ResourceExt>(over: &[(&'a K, &[Condition])], keep: u32, no
     beyond.filter(|(ended, _)| now.duration_since(*ended) > READ).map(|(_, object)| object).collect()
 }
 
-/// Removes objects, each if it is still the same one, some at a time.
+/// Deletes a limited number of `objects`. A UID precondition protects an object that was recreated with the same name.
 ///
 /// # Errors
-/// [`CallError`]; those that are gone already are no error.
+/// [`CallError`]. An object that is already gone is not an error.
 pub async fn remove<K>(api: &Api<K>, objects: &[&K]) -> Result<(), CallError>
 where
     K: ResourceExt + Clone + DeserializeOwned + Debug,

@@ -12,14 +12,14 @@ use serde::Serialize;
 use super::{Trim, metadata};
 use crate::api::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover};
 
-/// Size of the spec of a `MysqlCluster`, and of the template of a `MysqlFleet`, in bytes of JSON.
+/// Maximum size of the spec of a `MysqlCluster`, and of the template of a `MysqlFleet`, in bytes of JSON.
 const SPEC_MAX: usize = 256 * 1024;
-/// Size of `spec.podSelector`, and of the labels of a selected pod, in bytes of JSON.
+/// Maximum size of `spec.podSelector`, and of the labels of a selected pod, in bytes of JSON.
 const LABELS_MAX: usize = 16 * 1024;
-/// Size of the tags and pools of a `MysqlRegistration`, in bytes of JSON.
+/// Maximum size of the tags and pools of a `MysqlRegistration`, in bytes of JSON.
 const TAGS_MAX: usize = 256 * 1024;
 
-/// Counts the bytes written to it.
+/// Writer that counts bytes and discards them.
 struct Counter(usize);
 
 impl io::Write for Counter {

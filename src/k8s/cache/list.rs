@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 /// Objects per page while they are of ordinary size.
 const OBJECTS_MAX: u32 = 500;
-/// Size of a page in bytes. It is above that of any one object that the API server stores.
+/// Maximum size of a page in bytes. It exceeds the size of any single object that the API server stores.
 const BYTES_MAX: u64 = 4 << 20;
 
 /// Lists all objects, and keeps only what `keep` returns for each. An oversized page is requested again with fewer objects.

@@ -30,12 +30,14 @@ pub(super) fn set_excess(meta: &mut ObjectMeta, message: String) {
     meta.annotations.get_or_insert_default().insert(EXCESS.to_owned(), message);
 }
 
-/// The limit that a cached pod or fleet exceeds, as a message. Such an object is incomplete and must not be used.
+/// Returns a message that names the size limit that a cached pod or fleet exceeds. Such an object is incomplete and
+/// must not be used.
 pub(in crate::k8s) fn excess(meta: &ObjectMeta) -> Option<&str> {
     meta.annotations.as_ref()?.get(EXCESS).map(String::as_str)
 }
 
-/// Whether the cache has dropped finalizers. The object must be read again before its finalizers are patched.
+/// Checks whether the cache has dropped some of the object's finalizers. If so, the object must be read again before
+/// its finalizers are patched.
 pub(in crate::k8s) fn lacks_finalizers(meta: &ObjectMeta) -> bool {
     meta.finalizers.iter().flatten().any(|name| name == OMITTED)
 }
@@ -61,7 +63,8 @@ fn known_entries(all: BTreeMap<String, String>) -> BTreeMap<String, String> {
     known.map(|(key, value)| (key, value.chars().take(VALUE_LEN_MAX).collect())).collect()
 }
 
-/// Reduces an entry to the top-level fields of the spec and the known annotations that it owns. `None` if it owns neither.
+/// Reduces a `managedFields` entry to the top-level spec fields and the known annotations that its manager owns.
+/// Returns `None` if it owns neither.
 fn field_manager(mut entry: ManagedFieldsEntry) -> Option<ManagedFieldsEntry> {
     let fields = &mut entry.fields_v1.as_mut()?.0;
     let spec = keys(fields.get("f:spec"), |_| true).map(|spec| ("f:spec".to_owned(), spec));
@@ -76,7 +79,7 @@ fn field_manager(mut entry: ManagedFieldsEntry) -> Option<ManagedFieldsEntry> {
     Some(entry)
 }
 
-/// The wanted keys of a field set, without their children. `None` if there are none.
+/// Returns the keys of a `fieldsV1` set that `wanted` accepts, without their children, or `None` if there are none.
 fn keys(fields: Option<&Value>, wanted: fn(&str) -> bool) -> Option<Value> {
     let keys = fields?.as_object()?.keys();
     let keys = keys.filter(|key| key.len() <= KEY_LEN_MAX && key.strip_prefix("f:").is_some_and(wanted));

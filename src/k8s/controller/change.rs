@@ -1,4 +1,4 @@
-//! What the controller tells the engine's side: one message per change of a cluster.
+//! Messages from the controller to the engine, one for each change to a cluster.
 
 use super::{status::Problem, validate::Desired};
 use crate::{
@@ -6,45 +6,46 @@ use crate::{
     core::id::ClusterKey,
 };
 
-/// One change of one cluster.
+/// A change to one cluster.
 #[derive(Debug)]
 pub struct ClusterChange {
-    /// Which.
+    /// Namespace and name of the cluster.
     pub key: ClusterKey,
-    /// What.
+    /// Content of the change.
     pub what: Change,
 }
 
-/// What changed.
+/// Content of a change to a cluster.
 #[derive(Debug)]
 pub enum Change {
-    /// What the engine is to work by, from now on.
+    /// New desired state for the engine.
     Desired(Box<Desired>),
-    /// The object cannot be served as it is. What was desired before, if anything, stays in force; the
-    /// reason is to be shown.
+    /// The current version of the `MysqlCluster` is rejected, and its status must report the reason. The previous
+    /// desired state, if any, stays in force unless the refusal sets `stop`.
     Invalid(Refusal),
-    /// All records of the cluster, whenever one of them changes.
+    /// All `MysqlFailover` records of the cluster. Sent whenever one of them changes.
     Records(Vec<MysqlFailover>),
-    /// All switchovers of the cluster, whenever one of them changes.
+    /// All `MysqlSwitchover` objects of the cluster. Sent whenever one of them changes.
     Switchovers(Vec<MysqlSwitchover>),
-    /// All operations of the cluster, whenever one of them changes.
+    /// All `MysqlOperation` objects of the cluster. Sent whenever one of them changes.
     Operations(Vec<MysqlOperation>),
-    /// The object is gone.
+    /// The `MysqlCluster` was deleted.
     Gone,
 }
 
-/// Why an object cannot be served.
+/// Rejection of one version of a `MysqlCluster`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Refusal {
-    /// Generation that this is about.
+    /// The rejected `metadata.generation`.
     pub generation: Option<i64>,
-    /// Name of the cluster for people.
+    /// Display name of the cluster.
     pub cluster_name: String,
-    /// The reason.
+    /// Reason for the rejection.
     pub problem: Problem,
-    /// Whether what was desired before must not stay in force either: somebody else has the name or the
-    /// servers.
+    /// Whether the previous desired state must be dropped too. True if another `MysqlCluster` owns the cluster name, a
+    /// server or a route.
     pub stop: bool,
-    /// What people had changed of the cluster: the audit tells that all the same.
+    /// Audit entries from the cluster's `MysqlRegistration`. The audit trail includes them even while the cluster is
+    /// rejected.
     pub changes: Vec<Deed>,
 }

@@ -1,10 +1,11 @@
-//! Decides which `MysqlCluster` of a namespace gets a cluster name, a server address or a route that several specs list.
+//! Decides which `MysqlCluster` of a namespace owns a cluster name, a server address or a route that several specs
+//! list.
 //!
-//! The object that holds a claim keeps it. Among objects that are not served yet, the oldest wins. The loser is not served
-//! at all, because two policies on one server would undo each other, and it claims nothing.
+//! An object that already owns one keeps it. Among objects that the operator does not manage yet, the oldest wins. The
+//! loser is not managed at all, because two policies on one server would undo each other, and it owns nothing.
 //!
-//! Claims never cross namespaces, because anyone can write anything into a spec. Between namespaces, [`super::ownership`]
-//! and `route_claims` decide from what the servers and the proxies report.
+//! These ownership claims never cross namespaces, because a user can write anything into a spec. Between namespaces,
+//! [`super::ownership`] and `route_claims` decide from what the servers and the proxies report.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,52 +17,52 @@ use tokio::sync::watch;
 
 use crate::core::id::{ClusterKey, ServerAddr};
 
-/// What one object wants for itself.
+/// The cluster name, servers and routes that one `MysqlCluster` asks to own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claimant {
-    /// When it was created.
+    /// Creation time of the object.
     pub created: Timestamp,
-    /// Its UID.
+    /// UID of the object.
     pub uid: String,
-    /// Its name for people.
+    /// Display name of the cluster.
     pub cluster_name: String,
-    /// Its servers: named, selected or found.
+    /// Addresses of the servers that the spec lists or selects.
     pub servers: BTreeSet<ServerAddr>,
-    /// Its routes, by names that are unique in the namespace.
+    /// Routes of the cluster, each identified by a name that must be unique in the namespace.
     pub routes: BTreeSet<String>,
 }
 
-/// A claim that another object of the namespace holds.
+/// A cluster name, server or route that another `MysqlCluster` of the namespace already owns.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Duplicate {
-    /// The name.
+    /// Another object owns the cluster name.
     #[error("cluster name {name} already belongs to {owner}: give this cluster another name")]
     Name {
-        /// The name.
+        /// Cluster name.
         name: String,
-        /// Whose it is.
+        /// Object that owns the name.
         owner: ClusterKey,
     },
-    /// A server.
+    /// Another object owns one of the servers.
     #[error("server {server} already belongs to {owner}: a server can be in one cluster only")]
     Server {
-        /// The server.
+        /// Server address.
         server: ServerAddr,
-        /// Whose it is.
+        /// Object that owns the server.
         owner: ClusterKey,
     },
-    /// What leads clients to it.
+    /// Another object owns one of the routes: a Service, DNS name, proxy target or Consul key.
     #[error("{route} already belongs to {owner}: choose another one")]
     Route {
-        /// Its name.
+        /// Name of the route.
         route: String,
-        /// Whose it is.
+        /// Object that owns the route.
         owner: ClusterKey,
     },
 }
 
 impl Duplicate {
-    /// One word for conditions, Events and metrics.
+    /// Returns the CamelCase reason for conditions, Events and metrics.
     #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
@@ -72,7 +73,8 @@ impl Duplicate {
     }
 }
 
-/// The objects that must not be served, with the reason, if none of them holds a claim yet.
+/// Grants ownership by age within each namespace, as if no object owned anything yet. Returns the rejected objects with
+/// the reason.
 #[must_use]
 pub fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterKey, Duplicate> {
     let mut by_age: Vec<_> = claimants.iter().collect();
@@ -80,7 +82,7 @@ pub fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterK
     by_age.chunk_by(|(one, _), (other, _)| one.namespace == other.namespace).flat_map(grant_in_order).collect()
 }
 
-/// Grants the claims of the objects of one namespace in the given order. Returns the objects that are refused.
+/// Grants names, servers and routes to the objects of one namespace in the given order. Returns the rejected objects.
 fn grant_in_order(claimants: &[(&ClusterKey, &Claimant)]) -> BTreeMap<ClusterKey, Duplicate> {
     let mut names: BTreeMap<&String, &ClusterKey> = BTreeMap::new();
     let mut servers: BTreeMap<&ServerAddr, &ClusterKey> = BTreeMap::new();
@@ -108,39 +110,40 @@ fn grant_in_order(claimants: &[(&ClusterKey, &Claimant)]) -> BTreeMap<ClusterKey
     refused
 }
 
-/// The claims of all objects that the operator serves. Clones share their state.
+/// Ownership of cluster names, servers and routes, for every `MysqlCluster`. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Claims {
     namespaces: Arc<Mutex<BTreeMap<String, Namespace>>>,
     version: watch::Sender<u64>,
 }
 
-/// The claims in one namespace.
+/// Ownership claims in one namespace.
 #[derive(Debug, Default)]
 struct Namespace {
     claimants: BTreeMap<ClusterKey, Claimant>,
-    /// The objects that are served according to their status. The status carries a claim across an operator restart, and
-    /// makes all operator replicas agree.
+    /// The objects that the operator manages according to their status. The status preserves ownership across an
+    /// operator restart, and makes all operator replicas agree.
     served: BTreeSet<ClusterKey>,
-    /// Cached, because every object repeats its claim every few seconds.
+    /// The rejected objects. Cached, because every object repeats its ownership claim every few seconds.
     refused: BTreeMap<ClusterKey, Duplicate>,
 }
 
-/// The order in which claims are granted.
+/// Order in which objects are granted their names, servers and routes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Precedence {
-    /// Served, and holds what it claims.
+    /// The object is managed and owns everything that it asks for.
     Holder,
-    /// Served, and has just changed its claims.
+    /// The object is managed and has just changed what it asks for.
     ChangedHolder,
-    /// Served according to its status, but holds nothing in this process.
+    /// The object is managed according to its status, but owns nothing in this process.
     Recorded,
-    /// Not served.
+    /// The object is not managed.
     Applicant,
 }
 
 impl Namespace {
-    /// Grants all claims again and returns the refusals. `precedence` applies to the object `changed`, if it is served.
+    /// Grants all ownership claims again and returns the rejected objects. `precedence` applies to the object
+    /// `changed`, if it is managed.
     fn grant(&self, changed: &ClusterKey, precedence: Precedence) -> BTreeMap<ClusterKey, Duplicate> {
         let precedence_of = |key: &ClusterKey| match () {
             () if !self.served.contains(key) => Precedence::Applicant,
@@ -165,7 +168,8 @@ impl Claims {
         self.namespaces.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records what an object wants. Returns the reason if the object cannot have it.
+    /// Records the name, servers and routes that an object asks for. Returns the conflict if another object owns one of
+    /// them.
     #[must_use]
     pub fn claim(&self, key: &ClusterKey, wanted: Claimant) -> Option<Duplicate> {
         let mut namespaces = self.lock();
@@ -177,7 +181,7 @@ impl Claims {
         namespace.refused.get(key).cloned()
     }
 
-    /// Records whether the status of an object shows it as served.
+    /// Records whether the status of an object shows that the operator manages it.
     pub(super) fn set_served(&self, key: &ClusterKey, served: bool) {
         let mut namespaces = self.lock();
         let namespace = namespaces.entry(key.namespace.clone()).or_default();
@@ -195,7 +199,7 @@ impl Claims {
         }
     }
 
-    /// Releases the claims of an object that is deleted or cannot be served.
+    /// Releases the name, servers and routes of an object that is deleted or invalid.
     pub fn release(&self, key: &ClusterKey) {
         let mut namespaces = self.lock();
         let Some(namespace) = namespaces.get_mut(&key.namespace) else { return };
@@ -208,7 +212,7 @@ impl Claims {
         }
     }
 
-    /// Changes whenever an object gains or loses a refusal.
+    /// Returns a receiver that is notified whenever the rejected objects, or the reasons, change.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.version.subscribe()

@@ -1,5 +1,5 @@
-//! What a `MysqlCluster` refers to, read: Secrets by name, pods by selector with the place of their
-//! nodes. The only step before validation that talks to the API server.
+//! Resolves the references of a `MysqlCluster`: Secrets by name, and selected pods with the zone and region of their
+//! nodes. This is the only step before validation that calls the API server.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,10 @@ use crate::{
 
 /// The keys of the credentials Secret.
 const ACCOUNT_KEYS: [&str; 4] = ["username", "password", "replication-username", "replication-password"];
-/// Total size of those keys, in bytes.
+/// Maximum total size of the keys in the credentials Secret, in bytes.
 const ACCOUNTS_MAX: usize = 16 * 1024;
-/// Size of `ca.crt`, and of `tls.crt` and `tls.key` together, in bytes. A bundle of all public authorities fits.
+/// Maximum size of `ca.crt`, and of `tls.crt` and `tls.key` together, in bytes. A bundle of all public certificate
+/// authorities fits.
 const PEM_MAX: usize = 256 * 1024;
 
 /// The Secrets of a cluster.
@@ -32,10 +33,10 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Reads them all, side by side.
+    /// Reads all Secrets that `spec` names, concurrently.
     ///
     /// # Errors
-    /// [`SecretError`] of the first that cannot be read.
+    /// The [`SecretError`] of the first Secret that cannot be read.
     pub async fn read(api: &Api<Secret>, spec: &MysqlClusterSpec) -> Result<Self, SecretError> {
         let optional = |name: Option<String>, keys: &'static [&'static str]| async move {
             match name {
@@ -50,7 +51,7 @@ impl Secrets {
         Ok(Self { credentials, ca, client })
     }
 
-    /// Whether these are the Secrets that `spec` names.
+    /// Checks whether these are the Secrets that `spec` names.
     #[must_use]
     pub fn are_of(&self, spec: &MysqlClusterSpec) -> bool {
         let name = |loaded: &Option<Loaded>| loaded.as_ref().map(|loaded| loaded.name().to_owned());
@@ -60,7 +61,7 @@ impl Secrets {
     }
 }
 
-/// Where a node is.
+/// Zone and region of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Place {
     /// `topology.kubernetes.io/zone`.
@@ -69,11 +70,11 @@ pub struct Place {
     pub region: Option<String>,
 }
 
-/// Places by node.
+/// Zone and region by node name.
 pub type Places = BTreeMap<String, Place>;
 
 impl Place {
-    /// The place that a node's labels name.
+    /// Reads the zone and region from a node's labels.
     #[must_use]
     pub fn of(labels: &BTreeMap<String, String>) -> Self {
         let label = |name: &str| labels.get(&format!("topology.kubernetes.io/{name}")).cloned();
@@ -81,19 +82,20 @@ impl Place {
     }
 }
 
-/// A server that is a pod.
+/// A MySQL server that runs in a selected pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodServer {
-    /// What is known of it.
+    /// Zone, region and labels of the server.
     pub facts: ServerFacts,
-    /// Its name in DNS where it has one that lasts: what its certificate can be made out to.
+    /// Stable DNS name of the pod, for verifying its TLS certificate. `None` unless the pod has a hostname and a
+    /// subdomain.
     pub tls_name: Option<String>,
-    /// UID of the pod, while that is being deleted.
+    /// UID of the pod if it is being deleted, otherwise `None`.
     pub leaving: Option<String>,
 }
 
-/// The servers that the selected pods are. A pod that has ended, or has no address yet, is none; one
-/// that is being deleted still is.
+/// Converts the selected pods to servers. Skips pods that have terminated or have no IP address yet. A pod that is
+/// being deleted still counts as a server.
 #[must_use]
 pub fn servers_of<'a>(
     pods: impl IntoIterator<Item = &'a Pod>,
@@ -117,7 +119,7 @@ pub fn servers_of<'a>(
     pods.into_iter().filter_map(server).collect()
 }
 
-/// Namespace and name of an object.
+/// Returns the namespace and name of a `MysqlCluster`.
 #[must_use]
 pub fn key_of(cluster: &MysqlCluster) -> crate::core::id::ClusterKey {
     crate::core::id::ClusterKey { namespace: cluster.namespace().unwrap_or_default(), name: cluster.name_any() }

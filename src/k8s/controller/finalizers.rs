@@ -133,7 +133,7 @@ impl Finalizers {
 }
 
 impl Tracked {
-    /// The objects whose finalizer is wrong at `now`.
+    /// Returns the objects whose recovery finalizer must be added or removed at `now`.
     fn corrections(&self, now: Timestamp) -> BTreeMap<Correction, ObjectMeta> {
         let mut found = BTreeMap::new();
         let mut check = |kind, meta: &ObjectMeta, limit: Option<SignedDuration>| {

@@ -22,9 +22,9 @@ const BATCH: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(super) struct Grouped {
     reported: BTreeMap<ClusterKey, Reported>,
-    /// The objects that cannot be read and were logged.
+    /// The objects that cannot be parsed and have already been logged.
     unreadable: BTreeSet<ClusterKey>,
-    /// When the first batched change is due.
+    /// Time at which the first batched change is due.
     due: Option<Instant>,
 }
 

@@ -1,8 +1,8 @@
-//! The controller of `MysqlCluster`: watches objects, records and nodes, keeps one
-//! [`super::reconcile::Reconciler`] per object, and tells the engine what changed on one bounded channel.
+//! The `MysqlCluster` controller. Watches the custom resources and the nodes, runs one [`super::reconcile::Reconciler`]
+//! per cluster, and sends all changes to the engine on one bounded channel.
 //!
-//! An object that is being deleted is served until its finalizer is removed (see [`super::finalizers`]). While the API
-//! server is unavailable, the last reported state stays in force and the watches reconnect by themselves.
+//! A cluster that is being deleted is managed until its finalizer is removed (see [`super::finalizers`]). While the API
+//! server is unavailable, the last reported state stays in force and the watches reconnect automatically.
 
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
@@ -38,19 +38,19 @@ use crate::{
     },
 };
 
-/// Requests to read Secrets again that may wait.
+/// Capacity of the queue of requests to read a cluster's Secrets again.
 const REREADS_MAX: usize = 64;
 
-/// Where the operator looks for objects.
+/// The namespaces that the operator watches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Scope {
-    /// In every namespace.
+    /// All namespaces.
     All,
-    /// In these.
+    /// Only the listed namespaces.
     Namespaces(Vec<String>),
 }
 
-/// The controller. Clones are handles of the same one.
+/// The `MysqlCluster` controller. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Controller {
     client: Handle,
@@ -67,10 +67,10 @@ pub struct Controller {
     known: watch::Sender<Known>,
 }
 
-/// All clusters as they were last read.
+/// The latest watched version of every `MysqlCluster`.
 pub type Known = BTreeMap<ClusterKey, Arc<MysqlCluster>>;
 
-/// A client, which by itself cannot be printed.
+/// Wrapper that implements `Debug` for the Kubernetes client.
 #[derive(Clone)]
 struct Handle(Client);
 
@@ -80,14 +80,14 @@ impl Debug for Handle {
     }
 }
 
-/// A reconciler under way.
+/// A running reconciler and the channels that feed it.
 struct Task {
     object: watch::Sender<Arc<MysqlCluster>>,
     registered: watch::Sender<Arc<MysqlRegistrationSpec>>,
     handle: JoinHandle<()>,
 }
 
-/// What the running controller knows.
+/// State of the controller's main loop.
 struct Running {
     controller: Controller,
     places: watch::Sender<Places>,
@@ -102,7 +102,7 @@ struct Running {
 }
 
 impl Controller {
-    /// A controller that tells `changes`; the channel is bounded, and a full one is waited for.
+    /// Creates a controller that sends its output to `changes`. The controller waits while that channel is full.
     #[must_use]
     pub fn new(client: &Client, scope: Scope, changes: mpsc::Sender<ClusterChange>) -> Self {
         let reread = broadcast::Sender::new(REREADS_MAX);
@@ -112,50 +112,50 @@ impl Controller {
         Self { client, scope, nodes: true, acts, changes, claims, owners, routes, finalizers, reread, synced, known }
     }
 
-    /// Whether nodes may be read. Without them pods have no zone and no region.
+    /// Sets whether the controller watches nodes. Without nodes, pods have no zone and no region.
     #[must_use]
     pub fn with_nodes(self, nodes: bool) -> Self {
         Self { nodes, ..self }
     }
 
-    /// By what it is known whether Baton acts by itself; without it does.
+    /// Sets the channel that carries the global switch for automatic recoveries. Without it, recoveries are enabled.
     #[must_use]
     pub fn with_switch(self, acts: Acts) -> Self {
         Self { acts, ..self }
     }
 
-    /// Becomes true when objects and records were listed for the first time.
+    /// Returns a receiver that becomes true after the first list of clusters and of `MysqlFailover` records.
     #[must_use]
     pub fn synced(&self) -> watch::Receiver<bool> {
         self.synced.subscribe()
     }
 
-    /// All clusters, served or not, with their newest status.
+    /// Returns a receiver of all clusters with their latest status, including the rejected ones.
     #[must_use]
     pub fn known(&self) -> watch::Receiver<Known> {
         self.known.subscribe()
     }
 
-    /// The ownership of the topologies of all objects.
+    /// Returns the registry of which `MysqlCluster` owns which replication topology.
     #[must_use]
     pub fn owners(&self) -> Owners {
         self.owners.clone()
     }
 
-    /// The routes that all objects list in external systems.
+    /// Returns the registry of the clusters' routes in external systems, such as DNS and proxies.
     pub(crate) fn route_claims(&self) -> RouteClaims {
         self.routes.clone()
     }
 
-    /// The finalizers of all objects and records, as the watches report them.
+    /// Returns the tracker of the recovery finalizers on all clusters and `MysqlFailover` records.
     #[must_use]
     pub fn finalizers(&self) -> Finalizers {
         self.finalizers.clone()
     }
 
-    /// Reads the cluster's Secrets now, because a server refused the account.
+    /// Makes the cluster's reconciler read its Secrets immediately. Called when a server rejects the credentials.
     pub fn reread_secrets(&self, key: &ClusterKey) {
-        // Without a reconciler there is nothing to read.
+        // Sending fails only if no reconciler is running, and then there are no Secrets to read.
         drop(self.reread.send(key.clone()));
     }
 
@@ -170,7 +170,7 @@ impl Controller {
         }
     }
 
-    /// Runs until `stop`.
+    /// Runs the controller until `stop` is cancelled.
     pub async fn run(self, stop: CancellationToken) {
         let mut clusters = Watches::<DeserializeGuard<MysqlCluster>>::new(self.apis());
         let mut records = Watches::<DeserializeGuard<MysqlFailover>>::new(self.apis()).observed(log_change);
@@ -191,7 +191,8 @@ impl Controller {
             registrations: Grouped::default(),
             registered: BTreeMap::new(),
         };
-        // What is to be left alone is so from the first look on.
+        // Load the registrations and the global recovery switch before any cluster starts, so that maintenance and a
+        // global pause apply from the first probe.
         let mut acts = running.controller.acts.clone();
         tokio::select! {
             () = stop.cancelled() => return,
@@ -254,7 +255,7 @@ impl Running {
             .collect();
         for key in gone {
             if let Some(task) = self.tasks.remove(&key) {
-                // Its sender goes with `task`, and the reconciler with its sender.
+                // Dropping `task` closes the object's channel, which ends its reconciler.
                 self.controller.known.send_modify(|known| drop(known.remove(&key)));
                 self.controller.owners.remove(&key);
                 self.controller.routes.remove(&key);
@@ -271,7 +272,7 @@ impl Running {
                 self.tell(key.clone(), Change::Invalid(refusal)).await;
             }
         }
-        // Nobody else says so of one that was never readable.
+        // An object that could never be parsed has no reconciler to report its deletion, so report it here.
         let removed = |key: &&ClusterKey| {
             !present.contains_key(*key) && !unreadable.contains_key(*key) && !self.ending.contains_key(*key)
         };
@@ -309,7 +310,7 @@ impl Running {
         let reconciler = Reconciler::new(&self.controller.client.0, key.clone(), inputs);
         let before = self.ending.remove(key);
         let handle = tokio::spawn(async move {
-            // An object of the same name that went before has to be told as gone first.
+            // If an earlier object had the same name, its reconciler must report the deletion first.
             if let Some(before) = before {
                 drop(before.await);
             }
@@ -345,7 +346,7 @@ impl Running {
     }
 
     fn take_registrations<'a>(&mut self, found: impl Iterator<Item = &'a DeserializeGuard<MysqlRegistration>>) {
-        // A registration has the name of its cluster.
+        // A `MysqlRegistration` has the same name as its `MysqlCluster`.
         for (key, group) in self.registrations.changes(found, |one| one.metadata.name.as_deref().unwrap_or_default()) {
             match group.into_iter().next() {
                 Some(one) => drop(self.registered.insert(key.clone(), Arc::new(one.spec))),

@@ -1,4 +1,5 @@
-//! One `MysqlCluster` with what it refers to, read once: for a process that serves one recovery and ends.
+//! Reads one `MysqlCluster` and the objects that it refers to, without watches. Used by the Job that executes a single
+//! recovery and then exits.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -18,13 +19,13 @@ use crate::{
     },
 };
 
-/// Why a cluster cannot be served.
+/// Failure to load a cluster's desired state.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The API server.
+    /// A call to the API server failed.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// What the object says.
+    /// The spec, or a Secret that it names, cannot be used.
     #[error(transparent)]
     Invalid(#[from] Invalid),
 }
@@ -35,7 +36,7 @@ impl From<SecretError> for ReadError {
     }
 }
 
-/// Reads the cluster that the record `name` is about.
+/// Loads the desired state of the cluster to which the `MysqlFailover` `name` belongs.
 ///
 /// # Errors
 /// [`ReadError`].
@@ -60,7 +61,8 @@ async fn pods(client: &Client, namespace: &str, cluster: &MysqlCluster) -> Resul
     Ok(call("list the pods", pods.list(&ListParams::default().labels_from(&selector))).await?.items)
 }
 
-/// Places of the nodes. Without the permission pods have no zone and no region.
+/// Lists the zone and region of all nodes. Without permission to list nodes, the result is empty and pods have no zone
+/// and no region.
 async fn places(client: &Client) -> Result<Places, ReadError> {
     let nodes: Api<Node> = Api::all(client.clone());
     match call("list the nodes", nodes.list_metadata(&ListParams::default())).await {

@@ -32,10 +32,10 @@ use crate::{
 const REASON: &str = "DuplicateServer";
 /// Longest wait of a new object for the first probes of an older object.
 const FIRST_PROBES: Duration = Duration::from_secs(3);
-/// The same wait, for an object whose status reported a conflict when this process started.
+/// Longest wait for those first probes if the object's status reported a conflict when this process started.
 const FIRST_PROBES_AFTER_CONFLICT: Duration = Duration::from_secs(30);
 
-/// Whether an object may act on its servers.
+/// Ownership state of a `MysqlCluster`, which decides whether it may act on its servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ownership {
     /// Not decided yet. The object takes no action and writes no status.
@@ -72,14 +72,14 @@ impl Conflict {
     }
 }
 
-/// What the engine of one cluster currently knows.
+/// Current view of one cluster's engine, as far as it affects topology ownership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observed {
     /// The cluster's servers.
     pub footprint: Footprint,
     /// A recovery is running.
     pub recovering: bool,
-    /// The cluster has a record or a user's request, which needs an answer even without a primary.
+    /// The cluster has a recovery record or a user's request, which must be processed even without a primary.
     pub has_work: bool,
 }
 
@@ -149,8 +149,8 @@ impl Entry {
         }
     }
 
-    /// Whether this object has precedence over `other`. An object that does not act yet waits for a running recovery,
-    /// which would otherwise be abandoned with its receivers stopped.
+    /// Checks whether this object has precedence over `other` in the same namespace. An object that does not act yet
+    /// waits for the other's running recovery, which would otherwise be abandoned with its receivers stopped.
     fn precedes(&self, other: &Self) -> bool {
         let protected = |one: &Self, from: &Self| {
             one.is_owner() && !from.is_owner() && one.observed.as_ref().is_some_and(|it| it.recovering)
@@ -159,8 +159,8 @@ impl Entry {
         protected(self, other) || older && !protected(other, self)
     }
 
-    /// Whether this object has precedence over an object of another namespace. An owner comes first. Of two owners, the
-    /// one that reached the common servers first comes first.
+    /// Checks whether this object has precedence over an object of another namespace. An owner comes first. Of two
+    /// owners, the one that reached the common servers first wins.
     fn precedes_foreign(&self, other: &Self) -> bool {
         let rank = |one: &Self, rival: &Self| {
             let common = one.reached_at.iter().filter(|(identity, _)| rival.reached_at.contains_key(*identity));
@@ -230,7 +230,7 @@ impl Owners {
         registry.entries.retain(|_, entry| entry.object.is_some() || !entry.ownership.is_closed());
     }
 
-    /// Releases the servers of an object that is refused and has no engine.
+    /// Releases the servers of a rejected `MysqlCluster` that has no running engine.
     pub fn withdraw(&self, key: &ClusterKey) {
         let mut registry = self.lock();
         registry.store(key, Some(&Observed { footprint: Footprint::empty(), ..Observed::default() }));
@@ -342,7 +342,8 @@ impl Registry {
         }
     }
 
-    /// Whether an object with precedence may still turn out to have the same servers.
+    /// Checks whether an object with precedence is still waiting for its first probes, and so may turn out to have the
+    /// same servers.
     fn awaits_older(&self, object: &Object) -> bool {
         let limit = if object.had_conflict { FIRST_PROBES_AFTER_CONFLICT } else { FIRST_PROBES };
         self.entries.values().any(|entry| {

@@ -1,9 +1,10 @@
-//! One task per `MysqlCluster`: dereference, validate, claim, tell the engine. It never touches MySQL
-//! and never writes.
+//! The task that reconciles one `MysqlCluster`: it resolves references, validates the spec, claims ownership of the
+//! name, servers and routes, and sends the result to the engine. It never connects to MySQL and never writes to the API
+//! server.
 //!
-//! It looks again when the object, its pods, their nodes or somebody's claims change, and every few
-//! seconds for Secrets and for what expires. An object that cannot be served is told once and waits for
-//! a change. While the API server does not answer, what was told last stays.
+//! It runs again when the object, its pods, their nodes or the ownership claims change. It also runs every few seconds,
+//! to read the Secrets and to drop expired entries. A rejected object is reported once, and again only after a change.
+//! While the API server is unavailable, the last reported state stays in force.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -57,40 +58,40 @@ use crate::{
 
 /// Time between two reads of the Secrets.
 const SECRETS_EVERY: Duration = Duration::from_secs(10);
-/// The same after one could not be used: whoever mends it need not wait long.
+/// Time between two reads while a Secret is unusable. It is short, so that a fix takes effect quickly.
 const SECRETS_RETRY: Duration = Duration::from_secs(2);
 
-/// What a task is given.
+/// Channels and shared state of one reconciler.
 #[derive(Debug)]
 pub struct Inputs {
-    /// The object, newest version.
+    /// Latest version of the `MysqlCluster`.
     pub object: watch::Receiver<Arc<MysqlCluster>>,
-    /// Places of nodes.
+    /// Zone and region of each node.
     pub places: watch::Receiver<Places>,
-    /// Whether Baton acts by itself.
+    /// Global switch for automatic recoveries.
     pub acts: Acts,
-    /// What is registered of the cluster.
+    /// Spec of the cluster's `MysqlRegistration`.
     pub registered: watch::Receiver<Arc<MysqlRegistrationSpec>>,
-    /// Clusters whose Secrets are to be read at once.
+    /// Clusters whose Secrets must be read again immediately.
     pub reread: broadcast::Receiver<ClusterKey>,
-    /// Everybody's claims.
+    /// Ownership of names, servers and routes, shared by all reconcilers.
     pub claims: Claims,
-    /// Where changes are told.
+    /// Channel to the engine.
     pub changes: mpsc::Sender<ClusterChange>,
 }
 
-/// The pods that a selector selects.
+/// Watch on the pods that match `spec.podSelector`.
 struct Pods {
     selector: LabelSelector,
     stream: BoxStream<'static, watcher::Result<Event<Pod>>>,
     mirror: Mirror<Pod>,
-    /// The last event was an error, which was told.
+    /// The last watch event was an error, and it has been logged.
     failing: bool,
-    /// Why the API server will not list them, however often it is asked.
+    /// Message of a list error (400 or 403) that retrying will not fix.
     refused: Option<String>,
 }
 
-/// Everything that an outcome depends on; equal ones need not be told twice.
+/// All inputs of a reconcile result. If they are unchanged, the result is not sent to the engine again.
 #[derive(Debug, Clone, PartialEq)]
 struct Basis {
     uid: Option<String>,
@@ -109,7 +110,7 @@ struct Basis {
     problem: Option<String>,
 }
 
-/// The task of one object.
+/// The task that reconciles one `MysqlCluster`.
 pub struct Reconciler {
     client: Client,
     secrets_api: Api<Secret>,
@@ -120,11 +121,11 @@ pub struct Reconciler {
     previous_account: PreviousAccount,
     pods: Option<Result<Pods, String>>,
     told: Option<Basis>,
-    /// The last validation succeeded. Only a valid object claims anything.
+    /// The last validation succeeded. Only a valid object claims a name, servers and routes.
     valid: bool,
-    /// The engine works by this or an earlier version of the object.
+    /// The engine is running with this or an earlier version of the object.
     in_force: bool,
-    /// The reason why the last claim was refused.
+    /// The conflict for which the last ownership claim was rejected.
     duplicate: Option<Duplicate>,
 }
 
@@ -135,7 +136,7 @@ impl std::fmt::Debug for Reconciler {
 }
 
 impl Reconciler {
-    /// The task of the object `key`.
+    /// Creates the reconciler for the cluster `key`.
     #[must_use]
     pub fn new(client: &Client, key: ClusterKey, inputs: Inputs) -> Self {
         Self {
@@ -154,7 +155,7 @@ impl Reconciler {
         }
     }
 
-    /// Runs until the object is gone.
+    /// Runs until the `MysqlCluster` is deleted or the channel to the engine is closed.
     pub async fn run(mut self) {
         let mut claims = self.inputs.claims.changes();
         loop {
@@ -180,11 +181,11 @@ impl Reconciler {
             }
         }
         self.inputs.claims.release(&self.key);
-        // Nobody listens any more: there is nobody to tell.
+        // Sending fails only if the receiver is gone, so the error can be ignored.
         drop(self.inputs.changes.send(ClusterChange { key: self.key, what: Change::Gone }).await);
     }
 
-    /// Begins to watch the selected pods when the selector is new.
+    /// Starts, replaces or stops the pod watch when `spec.podSelector` changes.
     fn follow_pods(&mut self, spec: &MysqlClusterSpec) {
         let Some(selector) = &spec.pod_selector else {
             self.pods = None;
@@ -201,7 +202,7 @@ impl Reconciler {
         }));
     }
 
-    /// Reads the Secrets. What was read before stays in use while the API server does not answer.
+    /// Reads the Secrets. The previous values stay in use while the API server is unavailable.
     async fn read_secrets(&mut self, spec: &MysqlClusterSpec) {
         let read = Secrets::read(&self.secrets_api, spec).await;
         let wait = if read.is_ok() { SECRETS_EVERY } else { SECRETS_RETRY };
@@ -213,7 +214,8 @@ impl Reconciler {
         self.secrets = Some(match (read, known) {
             (Err(SecretError::Call(error)), Some(known)) if known.are_of(spec) => {
                 tracing::warn!(cluster = %self.key, "{}: secrets not read again: {error}", self.key);
-                // Faster retries of all clusters would add to the load of an API server that is slow already.
+                // Keep the normal interval: fast retries from all clusters would add load to an API server that is
+                // already slow.
                 self.secrets_due = Instant::now() + SECRETS_EVERY;
                 Ok(known)
             }
@@ -221,7 +223,7 @@ impl Reconciler {
         });
     }
 
-    /// The selected pods as servers; `None`: they are not listed yet.
+    /// Returns the selected pods as servers, or `None` while their first list is pending.
     fn pods(&self, port: u16) -> Option<Result<BTreeMap<ServerAddr, PodServer>, Invalid>> {
         match &self.pods {
             None => Some(Ok(BTreeMap::new())),
@@ -242,7 +244,8 @@ impl Reconciler {
         }
     }
 
-    /// Tells the outcome if it is another than before. `Err`: nobody listens.
+    /// Sends the desired state or the rejection to the engine, unless nothing has changed. Returns `Err` if the channel
+    /// is closed.
     async fn tell(&mut self, cluster: &MysqlCluster) -> Result<(), ()> {
         let Some(pods) = self.pods(cluster.spec.port) else { return Ok(()) };
         let now = Timestamp::now();
@@ -277,8 +280,9 @@ impl Reconciler {
         self.inputs.changes.send(ClusterChange { key: self.key.clone(), what }).await.map_err(drop)
     }
 
-    /// Claims the name, the `listed` servers and the routes of a valid object, and returns the reason for a refusal. An
-    /// invalid object keeps the claims of the version that is still in force, and otherwise has none.
+    /// Claims ownership of the cluster name, the `listed` servers and the routes of a valid object, and returns any
+    /// conflict. An invalid object keeps the ownership of its version that is still in force, and otherwise owns
+    /// nothing.
     fn claim(&self, cluster: &MysqlCluster, listed: &BTreeSet<ServerAddr>) -> Option<Duplicate> {
         let claims = &self.inputs.claims;
         if !self.valid {
@@ -349,8 +353,9 @@ impl Reconciler {
     }
 }
 
-/// Whether the status lists `server` and names another server as the primary. Such a server is not claimed by address,
-/// because a multi-source replica can be in two clusters. [`super::ownership`] decides by identity whether it is one.
+/// Checks whether the status lists `server` and names another server as the primary. Such a server is not claimed by
+/// address, because a multi-source replica can be in two clusters. [`super::ownership`] decides by server identity
+/// whether it is one.
 fn is_known_replica(cluster: &MysqlCluster, server: &ServerAddr) -> bool {
     let Some(status) = &cluster.status else { return false };
     let address = server.to_string();
@@ -358,7 +363,7 @@ fn is_known_replica(cluster: &MysqlCluster, server: &ServerAddr) -> bool {
         && status.servers.iter().any(|known| known.address == address)
 }
 
-/// Waits until the selected pods may have changed; forever when none are selected.
+/// Waits until the selected pods may have changed. Never returns if there is no pod watch.
 async fn next_pods(pods: &mut Option<Result<Pods, String>>) {
     let Some(Ok(pods)) = pods else { return std::future::pending().await };
     loop {

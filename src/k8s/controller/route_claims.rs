@@ -1,8 +1,9 @@
-//! Decides which cluster may change an HAProxy server, ProxySQL hostgroup, DNS name or Consul key that several clusters list.
+//! Decides which cluster may change an HAProxy server, ProxySQL hostgroup, DNS name or Consul key that several clusters
+//! list.
 //!
-//! One proxy can have many addresses, so addresses are not compared. The route itself shows its holder: it is the cluster
-//! to whose server the route currently points. That also holds across operator restarts. A cluster that loses a route is
-//! still served, and still fails over.
+//! One proxy can have many addresses, so addresses are not compared. The holder of a route is the cluster to whose
+//! server the route currently points. That also works across operator restarts. A cluster that loses a route is still
+//! managed, and still fails over.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,8 +26,8 @@ use crate::{
     k8s::routing::outside::{ConsulWish, DnsWish, HostgroupsWish, ProxyWish, Wishes},
 };
 
-/// How long a cluster leaves a route alone after it last pointed to another cluster. A restarted proxy forgets its target,
-/// and the holder needs a few seconds to restore it.
+/// Time for which a cluster does not change a route after the route last pointed to another cluster. A restarted proxy
+/// forgets its target, and the holder needs a few seconds to restore it.
 const GRACE: Duration = Duration::from_secs(60);
 
 /// The kind of system that a route is in.
@@ -38,7 +39,8 @@ pub(crate) enum Kind {
     Consul,
 }
 
-/// One thing in an external system that points clients to servers.
+/// An entry in an external system that points clients to servers: a DNS name, HAProxy server, ProxySQL hostgroup or
+/// Consul key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Slot {
     pub(crate) kind: Kind,
@@ -146,12 +148,14 @@ impl RouteClaims {
         self.lock().remove(key);
     }
 
-    /// Whether another cluster lists the same target, at any address. If none does, the slot need not be read first.
+    /// Checks whether another cluster lists the same route target, at any address. If none does, the route need not be
+    /// read before it is changed.
     pub(crate) fn has_rival(&self, key: &ClusterKey, slot: &Slot) -> bool {
         self.lock().by_name.get(&slot.name()).is_some_and(|clusters| clusters.iter().any(|other| other != key))
     }
 
-    /// The other cluster that holds a slot, given where the slot points now. `None`: the cluster `key` may change it.
+    /// Returns the other cluster that holds a route, given where the route points now. `None` means that the cluster
+    /// `key` may change it.
     pub(crate) fn holder(&self, key: &ClusterKey, slot: &Slot, current: &[Destination]) -> Option<ClusterKey> {
         let (mut registry, name) = (self.lock(), slot.name());
         let Registry { clusters, by_name } = &mut *registry;
@@ -165,7 +169,7 @@ impl RouteClaims {
         };
         let holder = rivals.iter().filter(|rival| *rival != key).find(holds).cloned();
         let own = clusters.get_mut(key)?;
-        // The spec no longer lists the slot if an earlier version of it is in force.
+        // The current spec may no longer list the route while an earlier version of the spec is still in force.
         let mut unlisted = State::default();
         let state = own.slots.get_mut(slot).unwrap_or(&mut unlisted);
         let earlier = state.lost_to.take().filter(|(rival, at)| at.elapsed() < GRACE && rivals.contains(rival));

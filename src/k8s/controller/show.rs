@@ -1,8 +1,10 @@
-//! Writes the status of one `MysqlCluster`: only when its meaning changed, at most once a second, at
-//! once when the primary moves or a recovery has ended, by compare-and-swap, and only while this process leads.
+//! Writes the status of one `MysqlCluster`, by compare-and-swap and only while this process is the leader.
 //!
-//! A recovery under way is told by its record; most have ended before two seconds have passed, and what is written then
-//! says all of it at once.
+//! The status is written only when its content has changed, and normally at most once a second. Urgent changes, such as
+//! a new primary or the end of a recovery, are written sooner.
+//!
+//! The `MysqlFailover` record reports the progress of a running recovery. Most recoveries finish within two seconds, so
+//! the cluster's status is held back for that long and one write then reports the whole result.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,24 +25,26 @@ use crate::{
     },
 };
 
-/// Time between two ordinary writes.
+/// Minimum time between two ordinary status writes.
 const PACE: Duration = Duration::from_secs(1);
-/// Time between a write and an urgent one: a failover moves several things within it.
+/// Minimum time between a status write and a following urgent one. It lets the several changes of a failover share one
+/// write.
 const URGENT_PACE: Duration = Duration::from_millis(300);
-/// Pause after a write that failed, and between questions whether this process leads now.
+/// Delay after a failed write, and between two checks of whether this process has become the leader.
 const RETRY: Duration = Duration::from_secs(1);
-/// How long what changes at the same time is gathered.
+/// Debounce time, so that changes that happen together share one write.
 const GATHER: Duration = Duration::from_millis(100);
-/// How long a recovery may be under way before that is shown. Its epoch is won by compare-and-swap on the same object,
-/// and a failover must not be delayed by telling of it.
+/// Time for which status writes are held back after a recovery starts. The recovery raises the epoch by
+/// compare-and-swap on the same object, and a conflict with a status write would delay the failover.
 const UNDER_WAY: Duration = Duration::from_secs(2);
-/// How long the primary may be silent before that is shown, for the same reason: its failover begins at any moment.
+/// Time for which status writes are held back after the primary stops responding. A failover may start at any moment,
+/// and its compare-and-swap on the same object must not conflict with a status write.
 const SILENT: Duration = Duration::from_secs(1);
-/// Time between two urgent writes while a recovery is under way.
+/// Minimum time between two urgent status writes while a recovery is running.
 const UNDER_WAY_URGENT_PACE: Duration = Duration::from_secs(1);
-/// Time between two ordinary writes while a recovery is under way: servers come and go then.
+/// Minimum time between two ordinary status writes while a recovery is running, when server states change often.
 const UNDER_WAY_PACE: Duration = Duration::from_secs(3);
-/// Compare-and-swap attempts for one write.
+/// Maximum number of compare-and-swap attempts for one write.
 const SWAPS_MAX: u32 = 5;
 /// Concurrent status writes of all clusters. Each holds a whole object, which can have 1.5 MiB, in memory.
 const WRITES_MAX: usize = 8;
@@ -59,7 +63,8 @@ impl Default for WritePermits {
 #[derive(Debug)]
 struct Stored {
     status: Option<MysqlClusterStatus>,
-    /// The object's own spec does not ask for semi-sync. The state to be shown may be older than that spec.
+    /// The stored spec does not enable semi-sync, so `status.semiSync` must be removed. This is read from the stored
+    /// object because the engine's view may be older than its spec.
     ends_semi_sync: bool,
 }
 
@@ -69,7 +74,7 @@ impl Stored {
         Self { status: object.status.clone(), ends_semi_sync }
     }
 
-    /// The status to write, or `None` if the stored one is up to date.
+    /// Returns the status to write, or `None` if the stored status is up to date.
     fn update(&self, shown: &Shown) -> Option<MysqlClusterStatus> {
         let mut status = render(shown, &self.status.clone().unwrap_or_default(), Timestamp::now());
         status.semi_sync.take_if(|_| self.ends_semi_sync);
@@ -88,7 +93,7 @@ pub struct Shower {
 }
 
 impl Shower {
-    /// The writer for the cluster `key`.
+    /// Creates the status writer for the cluster `key`.
     #[must_use]
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
         Self {
@@ -106,14 +111,14 @@ impl Shower {
         Self { permits, ..self }
     }
 
-    /// With another time between writes.
+    /// Overrides the minimum time between two ordinary writes.
     #[must_use]
     pub fn with_pace(mut self, pace: Duration) -> Self {
         self.pace = pace;
         self
     }
 
-    /// Writes whatever `shown` becomes until its sender is dropped. `leads` is asked before every write.
+    /// Keeps the stored status in sync with `shown` until its sender is dropped. `leads` is checked before every write.
     pub async fn run(mut self, mut shown: watch::Receiver<Option<Shown>>, leads: impl Fn() -> bool) {
         let mut written: Option<Shown> = None;
         let (mut last, mut began, mut permit) = (None, None, None);
@@ -144,7 +149,7 @@ impl Shower {
                 continue;
             }
             if !leads() {
-                // Whoever led meanwhile may have written something else.
+                // Another leader may write the status in the meantime, so discard the cached one.
                 (written, self.newest, permit) = (None, None, None);
                 sleep(RETRY).await;
                 continue;
@@ -167,7 +172,8 @@ impl Shower {
         }
     }
 
-    /// When `wanted` may be written, after `written` was at `last`; it is held back since `began`.
+    /// Returns the earliest time at which `wanted` may be written. `written` is the previous write and `last` is its
+    /// time. `began` is the time since which writes have been held back for a failover.
     fn earliest(
         &self,
         wanted: &Shown,
@@ -187,12 +193,12 @@ impl Shower {
         rested.max(shown).unwrap_or_else(Instant::now)
     }
 
-    /// Writes one status if it says something else than what is stored. Answers whether it did.
+    /// Writes the status if it differs from the stored one. Returns whether it wrote.
     ///
     /// # Errors
     /// [`CallError`].
     pub async fn write(&mut self, shown: &Shown) -> Result<bool, CallError> {
-        // A recovery that began a new epoch wrote it there.
+        // A recovery writes its new epoch directly to the stored status, which makes the cached copy stale.
         let began = |stored: &Stored| shown.epoch() > stored.status.as_ref().and_then(|status| status.epoch);
         self.newest.take_if(|stored| began(stored) || stored.update(shown).is_some());
         if self.newest.is_some() {
@@ -225,7 +231,8 @@ impl Shower {
     }
 }
 
-/// How long `wanted` is held back, for a failover that writes the same object.
+/// Returns how long to hold back `wanted`, so that the write does not conflict with a failover's write to the same
+/// object.
 fn held(wanted: &Shown) -> Option<Duration> {
     if wanted.under_way() { Some(UNDER_WAY) } else { wanted.silent().then_some(SILENT) }
 }
@@ -284,7 +291,7 @@ mod tests {
         for _ in 0..3 {
             assert!(!shower.write(&shown()).await.unwrap());
         }
-        // A process that has just started reads what is there.
+        // A newly started process reads the stored status and finds it up to date.
         assert!(!self::shower(&server).write(&shown()).await.unwrap());
         assert_eq!(server.writes().len(), 1);
     }

@@ -1,6 +1,7 @@
-//! `status` of a `MysqlCluster`: a pure function of what is known, what was written last and the time.
+//! Renders the `status` of a `MysqlCluster` as a pure function of the current state, the previous status and the time.
 //!
-//! Times are kept where nothing changed, so two equal results mean that nothing has to be written (I12).
+//! Timestamps are kept where nothing has changed. An idle cluster therefore renders an equal status and causes no write
+//! (I12).
 
 mod quarantine;
 pub(super) mod workload;
@@ -24,74 +25,75 @@ use crate::{
     k8s::conditions::{self, Wanted},
 };
 
-/// Analyses shown; the most urgent are the first.
+/// Maximum number of entries in `status.analyses`. The most urgent ones come first.
 const ANALYSES_MAX: usize = 32;
 /// The reason of the conditions of an object that has no engine, or whose topology belongs to another object.
 const NOT_SERVED: &str = "NotServed";
 
-/// Why a cluster is not served as its object says, or not at all.
+/// A problem that prevents the operator from applying all or part of a cluster's spec.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// One word in camel case.
+    /// Condition reason in CamelCase.
     pub category: String,
-    /// The reason and a hint.
+    /// Description of the problem, with a hint on how to fix it.
     pub message: String,
 }
 
-/// How far saving transactions is.
+/// Progress of an export of errant transactions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Progress {
-    /// The Job is made, or is to be.
+    /// The Job has not started running yet.
     Pending,
-    /// It runs.
+    /// The Job is running.
     Running,
-    /// They are saved.
+    /// The transactions are exported.
     Succeeded,
-    /// They are not, with the reason.
+    /// The export failed, for the given reason.
     Failed(String),
 }
 
-/// Transactions that are saved, or are being saved.
+/// A running or finished export of a quarantined server's errant transactions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exported {
-    /// The Job.
+    /// Name of the export Job.
     pub job: String,
-    /// Claim and file.
+    /// Destination: the PersistentVolumeClaim and file, or the S3 URL.
     pub place: String,
-    /// How far it is.
+    /// Progress of the export.
     pub progress: Progress,
 }
 
-/// Everything that a status shows.
+/// All inputs from which the status of a `MysqlCluster` is rendered.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Shown {
-    /// Generation of the object that this is about.
+    /// The `metadata.generation` that this state reflects.
     pub generation: Option<i64>,
-    /// Name of the cluster for people, unless its primary tells another.
+    /// Display name of the cluster. A name that a query on the primary returns takes precedence.
     pub cluster_name: String,
-    /// The domain that the object names.
+    /// `spec.domain`.
     pub domain: Option<String>,
-    /// The cluster as the engine sees it; `None`: nothing was looked at (yet).
+    /// The engine's view of the cluster. `None` if no server has been probed.
     pub view: Option<ClusterView>,
-    /// What a person runs about a server in quarantine.
+    /// Manual steps that a user can run for each quarantined server.
     pub instructions: BTreeMap<ServerAddr, Vec<String>>,
-    /// Whether what a server in quarantine has alone is saved.
+    /// State of the export of errant transactions for each quarantined server.
     pub exports: BTreeMap<ServerAddr, Exported>,
-    /// The newest record in brief.
+    /// Summary of the latest recovery of the primary.
     pub last_failover: Option<FailoverSummary>,
-    /// The same of the newest switchover.
+    /// Summary of the latest switchover.
     pub last_switchover: Option<FailoverSummary>,
-    /// What keeps the object from being served as it is now; an older version of it may be served.
+    /// Reason why the current version of the object is rejected. An earlier version may still be in force.
     pub problem: Option<Problem>,
-    /// Why clients cannot be routed.
+    /// Reason why the primary Service cannot be updated.
     pub routing: Option<Problem>,
-    /// Why a name, a proxy or readers are not led where they should be.
+    /// Reason why a DNS name, proxy, Consul key or the replica Service cannot be updated.
     pub routes: Option<Problem>,
 }
 
 impl Shown {
-    /// What must be seen at once rather than with the next second: who is primary, whether it can be
-    /// written to, and whether a recovery is under way. Its record tells its phases.
+    /// Returns the fields whose changes must be written without the usual delay: the primary, the epoch, writability,
+    /// the start or end of a recovery, and a problem with the spec. Intermediate phases are left out, because the
+    /// `MysqlFailover` record reports them.
     #[must_use]
     pub fn urgent_part(&self) -> impl PartialEq + use<> {
         let view = self.view.as_ref();
@@ -104,20 +106,21 @@ impl Shown {
         )
     }
 
-    /// Whether a recovery is under way, by its record or by what the engine says: one of them is the first to know.
+    /// Checks whether a recovery is running according to the engine or to its record. Either of the two can show it
+    /// first.
     #[must_use]
     pub fn under_way(&self) -> bool {
         let recovering = self.view.as_ref().is_some_and(|view| view.recovering.is_some());
         recovering || self.last_failover.as_ref().is_some_and(|last| !ended(last))
     }
 
-    /// Whether the primary does not answer, and nobody replaces it yet.
+    /// Checks whether the primary is unreachable and no failover has started yet.
     #[must_use]
     pub fn silent(&self) -> bool {
         self.view.as_ref().is_some_and(|view| view.writable.reason == "Unreachable")
     }
 
-    /// The reign that the engine knows of.
+    /// Returns the epoch in the engine's view.
     #[must_use]
     pub fn epoch(&self) -> Option<i64> {
         self.view.as_ref().and_then(|view| epoch(view.epoch, None))
@@ -128,7 +131,8 @@ fn ended(last: &FailoverSummary) -> bool {
     ["Succeeded", "Failed", "Refused"].contains(&last.phase.as_str())
 }
 
-/// Whether the status shows the object as served. `None` if the status is about an earlier generation.
+/// Checks whether the status shows that the operator manages the object. Returns `None` if the status describes an
+/// earlier generation.
 pub(super) fn is_served(cluster: &MysqlCluster) -> Option<bool> {
     let Some(status) = cluster.status.as_ref().filter(|status| !status.conditions.is_empty()) else {
         return Some(false);
@@ -137,13 +141,13 @@ pub(super) fn is_served(cluster: &MysqlCluster) -> Option<bool> {
     current.then(|| status.conditions.iter().all(|condition| condition.reason != NOT_SERVED))
 }
 
-/// The servers in the status that have answered a probe. Listing an address in the spec is not enough for that.
+/// Returns the servers in the status that have answered a probe. Listing an address in the spec is not enough for that.
 pub(super) fn probed_servers(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
     let probed = status.servers.iter().filter(|server| server.version.is_some());
     probed.filter_map(|server| server.address.parse().ok()).collect()
 }
 
-/// The status that shows `shown`, where `previous` is the one that is stored.
+/// Renders the new status from `shown` and the currently stored status `previous`.
 #[must_use]
 pub fn render(shown: &Shown, previous: &MysqlClusterStatus, now: Timestamp) -> MysqlClusterStatus {
     let told = shown.view.as_ref().and_then(|view| view.name.clone());
@@ -200,8 +204,8 @@ fn render_view(status: &mut MysqlClusterStatus, view: &ClusterView, previous: &M
         .collect();
 }
 
-/// Keeps the version of a server that has not answered since the operator started. It marks the server as one of this cluster's
-/// ([`probed_servers`]).
+/// Keeps the stored MySQL version of a server that has not answered since the operator started. The version marks the
+/// server as a member of this cluster ([`probed_servers`]).
 fn keep_versions(servers: &mut [ServerStatus], previous: &[ServerStatus]) {
     let versions: BTreeMap<_, _> = previous.iter().map(|old| (&old.address, &old.version)).collect();
     for server in servers.iter_mut().filter(|server| server.version.is_none()) {
@@ -209,13 +213,14 @@ fn keep_versions(servers: &mut [ServerStatus], previous: &[ServerStatus]) {
     }
 }
 
-/// The reign never falls (I8), whoever writes last; before the first one there is none.
+/// Returns the higher of the observed and the stored epoch, so that a stale writer never lowers it (I8). The epoch is 0
+/// before the first change of primary.
 fn epoch(seen: Epoch, previous: Option<i64>) -> Option<i64> {
     let seen = i64::try_from(seen.0).unwrap_or(i64::MAX);
     Some(previous.unwrap_or_default().max(seen))
 }
 
-/// The given summary unless the stored one is of a later record that the given one does not know yet.
+/// Returns `given`, unless the stored summary describes a later record that this process has not seen yet.
 fn newer<'a>(given: Option<&'a FailoverSummary>, stored: Option<&FailoverSummary>) -> Option<&'a FailoverSummary> {
     given.filter(|given| stored.is_none_or(|stored| stored.record == given.record || stored.time.0 <= given.time.0))
 }
@@ -249,7 +254,7 @@ fn answer(type_: &'static str, answer: &Answer) -> Wanted {
     Wanted::new(type_, truth, answer.reason, &answer.message)
 }
 
-/// All conditions, in the order they are shown.
+/// Returns all conditions in the order in which the status lists them.
 fn wanted(shown: &Shown) -> Vec<Wanted> {
     let mut wanted = match &shown.view {
         Some(view) => of_view(view),
@@ -298,7 +303,8 @@ fn of_view(view: &ClusterView) -> Vec<Wanted> {
     ]
 }
 
-/// What would happen, and each server that could not be promoted with its reason.
+/// Builds the message of the `FailoverReady` condition: the predicted result of a failover, and each server that could
+/// not be promoted, with the reason.
 fn failover_message(view: &ClusterView) -> String {
     let excluded = view.readiness.candidates.iter().filter(|candidate| candidate.verdict == Verdict::Excluded);
     let excluded: Vec<_> = excluded.map(|candidate| format!("{}: {}", candidate.server, candidate.reason)).collect();
@@ -308,7 +314,8 @@ fn failover_message(view: &ClusterView) -> String {
     format!("{}; not candidates: {}", view.readiness.message, excluded.join(", "))
 }
 
-/// Before the first look. `looking`: there will be one.
+/// Returns the conditions of a cluster without probe results. `looking` is true if probing is starting, and false if
+/// the object is rejected.
 fn of_nothing(looking: bool) -> Vec<Wanted> {
     let (reason, message) = if looking {
         ("Starting", "the servers are being looked at")

@@ -1,5 +1,6 @@
-//! From a `MysqlCluster` and what it refers to, to what the engine works by. No IO: what cannot be
-//! decided by the API server's rules on one object is decided here, with a reason and a hint.
+//! Converts a `MysqlCluster` and its resolved references to the engine's desired state. Performs no IO.
+//!
+//! Errors that the CRD's validation rules cannot detect are reported here, with a reason and a hint.
 
 mod failover;
 mod routing;
@@ -51,29 +52,29 @@ pub use self::{
     servers::{servers, told, under_maintenance},
 };
 
-/// Why an object cannot be served.
+/// Reasons for rejecting a `MysqlCluster`.
 #[derive(Debug, thiserror::Error)]
 pub enum Invalid {
-    /// An address is none.
+    /// A server address is invalid.
     #[error("{field}: {error}")]
     Address {
-        /// The field.
+        /// Spec field that holds the address.
         field: &'static str,
-        /// Why.
+        /// Parse error.
         error: AddrError,
     },
-    /// A server is named twice.
+    /// The spec lists a server twice.
     #[error("servers: {0} is there twice: host names are the same in upper and lower case")]
     ServerTwice(ServerAddr),
-    /// Clients would be led to two places.
+    /// The spec lists a route twice, so the route would get two targets.
     #[error("routing: {0} is there twice")]
     RouteTwice(String),
-    /// A pattern cannot be used.
+    /// A regular expression is invalid.
     #[error("{field}: {pattern:?} is not a regular expression that Baton can use")]
     Pattern {
-        /// The field.
+        /// Spec field that holds the pattern.
         field: &'static str,
-        /// The pattern.
+        /// The pattern as written in the spec.
         pattern: String,
     },
     /// A field exceeds a limit, which the message names.
@@ -82,30 +83,30 @@ pub enum Invalid {
     /// An entry of `discovery.networks` is not a network.
     #[error("discovery.networks: {0}")]
     Network(#[from] NetworkError),
-    /// A hook cannot run.
+    /// A hook is invalid.
     #[error("hooks: {0}")]
     Hook(String),
-    /// The selector of pods cannot be used.
+    /// `spec.podSelector` is invalid, or its pods cannot be listed or exceed a limit.
     #[error("podSelector cannot be used: {0}")]
     Selector(String),
     /// A Secret cannot be used.
     #[error(transparent)]
     Secret(#[from] SecretError),
-    /// A Secret could not be used when it was read.
+    /// The last attempt to read the Secrets failed. Holds a copy of that error.
     #[error("{message}")]
     Unusable {
-        /// One word.
+        /// Condition reason in CamelCase.
         category: &'static str,
-        /// The reason.
+        /// Error message.
         message: String,
     },
-    /// Another object of the namespace holds a claim that this one needs.
+    /// Another `MysqlCluster` of the namespace owns the cluster name, a server or a route.
     #[error(transparent)]
     Duplicate(#[from] Duplicate),
 }
 
 impl Invalid {
-    /// One word for conditions, Events and metrics.
+    /// Returns the CamelCase reason for conditions, Events and metrics.
     #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
@@ -124,16 +125,16 @@ impl Invalid {
     }
 }
 
-/// An account of MySQL.
+/// A MySQL account.
 #[derive(Debug, Clone)]
 pub struct Account {
     /// User name.
     pub user: String,
-    /// Password; never printed.
+    /// Password. Redacted in `Debug` output.
     pub password: SecretString,
 }
 
-/// Certificates, as PEM.
+/// PEM-encoded certificates or private key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pem(pub Vec<u8>);
 
@@ -143,41 +144,42 @@ impl std::fmt::Debug for Pem {
     }
 }
 
-/// How the servers of a cluster are talked to.
+/// Connection settings for the servers of a cluster.
 #[derive(Debug, Clone)]
 pub struct Connect {
-    /// Baton's account.
+    /// The account with which Baton logs in.
     pub account: Account,
-    /// The one before the Secret changed; to be tried once when the new one is refused.
+    /// The account from before the Secret changed. Tried once if a server rejects the current account.
     pub account_before: Option<Account>,
-    /// The account that replicas are given; `None`: they keep theirs.
+    /// Replication account to configure on replicas. With `None`, replicas keep their current account.
     pub replication: Option<Account>,
-    /// How far TLS goes.
+    /// TLS mode.
     pub tls_mode: wire::TlsMode,
-    /// The authority's certificates.
+    /// CA certificates.
     pub ca: Option<Pem>,
-    /// Certificate and key of the client.
+    /// Client certificate and private key.
     pub client: Option<(Pem, Pem)>,
-    /// Names that certificates are made out to, of servers that are known by IP address.
+    /// Host names for certificate verification, for servers that are addressed by IP.
     pub tls_names: BTreeMap<ServerAddr, String>,
     /// `discovery.networks`.
     pub networks: Vec<Network>,
-    /// The hosts in `spec.servers`, in lower case, if there are `networks`: they may resolve to any address.
+    /// The hosts in `spec.servers`, in lower case, which may resolve to addresses outside `networks`. Empty if
+    /// `networks` is empty.
     pub exempt_hosts: BTreeSet<String>,
-    /// Queries for facts.
+    /// User-defined SQL queries from `spec.queries`.
     pub queries: wire::Queries,
     /// `promotion.lagQuery`.
     pub lag_query: Option<String>,
-    /// A server's replicas are also read from `SHOW REPLICAS`.
+    /// Whether a server's replicas are also read from `SHOW REPLICAS`.
     pub read_replica_hosts: bool,
-    /// Settings of semi-sync at the primary are part of every look.
+    /// Whether Baton manages semi-sync. If so, every probe of the primary also reads its semi-sync settings.
     pub keeps_semi_sync: bool,
-    /// What a channel that is made asks its source for, in milliseconds.
+    /// Heartbeat period for replication channels that have none of their own, in milliseconds.
     pub heartbeat_ms: u64,
 }
 
 impl Connect {
-    /// `text` without the passwords of these accounts.
+    /// Returns `text` with the passwords of these accounts redacted.
     pub(crate) fn redact(&self, text: &str) -> String {
         let accounts = [&self.account].into_iter().chain(&self.account_before).chain(&self.replication);
         redact(
@@ -187,36 +189,36 @@ impl Connect {
     }
 }
 
-/// Everything the engine needs of one object.
+/// Desired state of one cluster: everything that the engine needs from its `MysqlCluster`.
 #[derive(Debug, Clone)]
 pub struct Desired {
-    /// Which object.
+    /// Namespace and name of the object.
     pub key: ClusterKey,
-    /// Its UID.
+    /// `metadata.uid`.
     pub uid: String,
-    /// Its generation.
+    /// `metadata.generation`.
     pub generation: Option<i64>,
-    /// Its domain.
+    /// `spec.domain`.
     pub domain: Option<String>,
-    /// The owner's wishes.
+    /// Detection, failover and promotion settings from the spec.
     pub policy: Policy,
-    /// How the servers are talked to.
+    /// Connection settings.
     pub connect: Connect,
-    /// What runs when something happens.
+    /// `spec.hooks`.
     pub hooks: Vec<wire::Hook>,
-    /// The Service for writing.
+    /// The Service that points to the primary.
     pub routing: Option<Wish>,
-    /// Where else clients come from, and read.
+    /// All other routes: DNS, proxies, Consul keys and the replica Service.
     pub routes: Wishes,
-    /// Servers that are pods which are being deleted, with the pod's UID.
+    /// Servers whose pods are being deleted, with the UID of each pod.
     pub leaving: BTreeMap<ServerAddr, String>,
-    /// Where what only one server has is saved.
+    /// Settings for exporting errant transactions.
     pub export: Option<exports::Wish>,
-    /// Servers for which that is done, with the Job's name, as the status says.
+    /// Servers whose errant transactions have been exported according to the status, with the name of the export Job.
     pub saved: BTreeMap<ServerAddr, String>,
-    /// The failover whose old primary was overwritten, or was to be.
+    /// `status.rebuilt`: the failover for whose old primary a rebuild has already been started.
     pub rebuilt: Option<String>,
-    /// What the status says about overwriting servers.
+    /// `status.quarantined[].rebuild` for each server.
     pub rebuilds: BTreeMap<ServerAddr, Rebuild>,
     /// `status.primary`.
     pub primary: Option<ServerAddr>,
@@ -224,17 +226,20 @@ pub struct Desired {
     pub epoch: Epoch,
     /// `status.semiSync`.
     pub semi_sync: Option<Membership>,
-    /// `status.servers` that have a part in the cluster, whoever found them.
+    /// Discovered servers from `status.servers` that are still part of the cluster, or are its old primary or
+    /// quarantined.
     pub known: BTreeSet<ServerAddr>,
     /// `status.primaryWorkload`.
     pub workload: Option<Recorded>,
-    /// What is registered of the cluster; the policy honours it already.
+    /// Spec of the cluster's `MysqlRegistration`. Already merged into `policy`.
     pub registered: Arc<MysqlRegistrationSpec>,
-    /// The first field whose value cannot be the name of a Kubernetes object. Its route or hook fails; the cluster is served.
+    /// Error message for the first spec field that holds an invalid Kubernetes object name. Only the route or hook with
+    /// that field fails, and the cluster is still managed.
     pub invalid_name: Option<String>,
 }
 
-/// Name for people: the given one, else what the primary told last when asked, else the object's.
+/// Returns the display name of a cluster. This is `spec.clusterName` if set, else the last result of
+/// `spec.queries.clusterName` as stored in the status, else the object's name.
 #[must_use]
 pub fn cluster_name(cluster: &MysqlCluster) -> String {
     let spec = &cluster.spec;
@@ -243,7 +248,7 @@ pub fn cluster_name(cluster: &MysqlCluster) -> String {
     spec.cluster_name.clone().or_else(told).unwrap_or_else(|| cluster.name_any())
 }
 
-/// Turns an object into what the engine works by.
+/// Validates a `MysqlCluster` and converts it to the engine's desired state.
 ///
 /// # Errors
 /// [`Invalid`].
@@ -313,7 +318,7 @@ fn pattern(compiler: &mut Compiler, field: &'static str, given: &str, pattern: &
     })
 }
 
-/// `*` stands for any text, `?` for one character; the whole host must match.
+/// Compiles a glob that must match the whole host name. `*` matches any text and `?` matches one character.
 fn glob(compiler: &mut Compiler, field: &'static str, given: &str) -> Result<Regex, Invalid> {
     let escaped = regex::escape(given).replace(r"\*", ".*").replace(r"\?", ".");
     pattern(compiler, field, given, &format!("^{escaped}$"))
@@ -390,10 +395,10 @@ fn promotion(spec: &MysqlClusterSpec) -> Result<Promotion, Invalid> {
     })
 }
 
-/// Baton's account in a Secret.
+/// Reads a MySQL account from the `username` and `password` keys of a Secret.
 ///
 /// # Errors
-/// [`SecretError`] when a key is missing or no text.
+/// [`SecretError`] if a key is missing or is not UTF-8.
 pub fn account(secret: &Loaded) -> Result<Account, SecretError> {
     let user = secret.text("username")?.expose_secret().to_owned();
     Ok(Account { user, password: secret.text("password")? })
@@ -418,7 +423,7 @@ fn connect(
     };
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
     let exempt = spec.servers.iter().filter(|_| !networks.is_empty());
-    // What is given is not asked for.
+    // Skip the queries for values that the spec sets explicitly.
     let mut queries = spec.queries.clone().unwrap_or_default();
     queries.cluster_name.take_if(|_| spec.cluster_name.is_some());
     queries.domain.take_if(|_| spec.domain.is_some());

@@ -1,4 +1,4 @@
-//! Objects of one kind in all of the operator's scope, as they are now.
+//! Cache of all objects of one kind in the watched namespaces.
 
 use std::collections::BTreeSet;
 
@@ -19,20 +19,20 @@ use crate::k8s::{
 /// not build up a backlog in front of the events of another.
 const BACKLOG: usize = 128;
 
-/// A watch over the scope: one stream and one mirror per namespace.
+/// Watches one kind in all namespaces of the scope, with one stream and one cache (mirror) per namespace.
 pub(super) struct Watches<K> {
     /// The events of all streams, each with the index of its mirror.
     events: mpsc::Receiver<(usize, watcher::Result<Event<K>>)>,
     _streams: JoinSet<()>,
     mirrors: Vec<Mirror<K>>,
-    /// Those that nobody may list.
+    /// Indexes of the namespaces whose list failed with 403 Forbidden.
     refused: BTreeSet<usize>,
-    /// The last event was an error, which was told.
+    /// The last event was an error, and it has been logged.
     failing: bool,
     observe: Observer<K>,
 }
 
-/// A function of the old and the new version of a changed object.
+/// Callback that receives the old and the new version of a changed object.
 type Observer<K> = fn(Option<&K>, Option<&K>);
 
 impl<K: Trim> Watches<K> {
@@ -58,7 +58,7 @@ impl<K: Trim> Watches<K> {
         Self { observe, ..self }
     }
 
-    /// Waits for the next changes.
+    /// Waits until the objects may have changed. `what` names the kind in log messages.
     pub(super) async fn changed(&mut self, what: &'static str) {
         let (mut batch, mut changed) = (Vec::new(), false);
         while !changed {
@@ -93,7 +93,8 @@ impl<K: Trim> Watches<K> {
         }
     }
 
-    /// Waits for the first list. A kind that is not there, or that may not be read, has none.
+    /// Waits for the first list. Returns early if a list fails with a client error, for example because the CRD is not
+    /// installed or listing is forbidden. The objects that are not listed then count as absent.
     pub(super) async fn listed(&mut self, what: &'static str) {
         while !self.complete() {
             match self.events.recv().await {
@@ -112,8 +113,10 @@ impl<K: Trim> Watches<K> {
         self.mirrors.iter().flat_map(Mirror::objects)
     }
 
-    /// Whether all of the scope was listed, here and of `others`, but for namespaces of which neither may be: one that was deleted
-    /// took the operator's rights there with it, and the rest goes on.
+    /// Checks whether both this watch and `others` have listed every namespace of the scope, and at least one.
+    ///
+    /// A namespace in which both lists are forbidden is skipped. Deleting a namespace also deletes the operator's
+    /// permissions in it, and that must not stop the other namespaces.
     pub(super) fn complete_with<O>(&self, others: &Watches<O>) -> bool
     where
         O: ResourceExt,
@@ -124,7 +127,7 @@ impl<K: Trim> Watches<K> {
         each.clone().any(|it| listed(&it)) && each.clone().all(|it| listed(&it) || gone(&it.0))
     }
 
-    /// Whether all of the scope was listed.
+    /// Checks whether every namespace of the scope has been listed.
     fn complete(&self) -> bool {
         self.mirrors.iter().all(Mirror::complete)
     }

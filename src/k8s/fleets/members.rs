@@ -1,4 +1,4 @@
-//! The `MysqlCluster` objects of one fleet: made from its template, and removed.
+//! Creates, updates and deletes the `MysqlCluster` objects of one fleet.
 
 use std::{
     collections::BTreeMap,
@@ -24,37 +24,39 @@ use crate::{
     },
 };
 
-/// Owner of the fields that a fleet gives. What people add to an object stays theirs.
+/// Field manager for the fields that a fleet sets. Fields that users add to a cluster keep their own manager.
 const MANAGER: &str = "baton-fleet";
-/// What the inventory tells, and a template must not.
+/// Spec fields that a template must not set, because the inventory determines them.
 const TOLD: [&str; 4] = ["clusterName", "domain", "servers", "podSelector"];
 
-/// An object that is there.
+/// Summary of an existing `MysqlCluster` in the fleet's namespace.
 #[derive(Debug, Clone)]
 pub struct Member {
-    /// It was made for this fleet, or given to it by its label.
+    /// The object has this fleet's label. Either the fleet created it, or a user labeled it for adoption.
     pub ours: bool,
-    /// Its cluster is well.
+    /// The `Ready` condition is true.
     pub ready: bool,
-    /// A failover is under way: nobody would end it.
+    /// The `Reconciling` condition is true, as during a failover. The object must not be deleted then, because the
+    /// failover would be left unfinished.
     pub recovering: bool,
     generation: Option<i64>,
-    /// UID and version.
+    /// UID and `resourceVersion` at the time of the read.
     read: (Option<String>, Option<String>),
 }
 
-/// The objects of one fleet.
+/// API access to the `MysqlCluster` objects of one fleet.
 #[derive(Debug)]
 pub struct Members {
     api: Api<DynamicObject>,
     fleet: String,
-    /// Hash of what was applied last, and the generation that it made. Copies would hold the template once per cluster.
+    /// For each cluster, the hash of the last applied manifest and the resulting generation. Storing the manifests
+    /// would duplicate the template for every cluster.
     applied: BTreeMap<String, (u64, Option<i64>)>,
     hasher: RandomState,
 }
 
 impl Members {
-    /// Those of the fleet `key`.
+    /// Creates the client for the fleet `key`.
     #[must_use]
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
         let kind = ApiResource::erase::<MysqlCluster>(&());
@@ -62,7 +64,7 @@ impl Members {
         Self { api, fleet: key.name.clone(), applied: BTreeMap::new(), hasher: RandomState::new() }
     }
 
-    /// All objects of the namespace by name, whosever they are.
+    /// Lists every `MysqlCluster` of the namespace by name, including those outside this fleet.
     ///
     /// # Errors
     /// [`CallError`].
@@ -86,10 +88,11 @@ impl Members {
         }
     }
 
-    /// Makes the object `name` as the inventory and the template have it. Whether anything was sent.
+    /// Creates or updates the `MysqlCluster` `name` from its inventory entry and the template. `there` is the existing
+    /// object, if any. Returns `false` if nothing has changed and no request was sent.
     ///
     /// # Errors
-    /// [`CallError`]; the API server refuses what its rules refuse.
+    /// [`CallError`], for example if the result fails the API server's validation.
     pub async fn apply(
         &mut self,
         name: &str,
@@ -108,7 +111,8 @@ impl Members {
         if there.is_some() && self.applied.get(name) == Some(&(sent, generation)) {
             return Ok(false);
         }
-        // What somebody made meanwhile is not taken over.
+        // Force only for an object that was listed. If a user has created one since, the apply must not overwrite its
+        // fields.
         let mut params = PatchParams::apply(MANAGER);
         params.force = there.is_some();
         if let Some(uid) = there.and_then(|there| there.read.0.as_ref()) {
@@ -119,7 +123,7 @@ impl Members {
         Ok(true)
     }
 
-    /// Removes an object, if it is still as it was read.
+    /// Deletes a `MysqlCluster`, unless it has changed since it was read.
     ///
     /// # Errors
     /// [`CallError`].
@@ -135,7 +139,7 @@ impl Members {
     }
 }
 
-/// What a template has that the inventory tells.
+/// Returns the first field of `template` that only the inventory may determine.
 pub fn twice(template: &Map<String, Value>) -> Option<&'static str> {
     TOLD.into_iter().find(|field| template.contains_key(*field))
 }

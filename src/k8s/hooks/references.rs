@@ -16,9 +16,10 @@ use crate::{
 /// Prefix of the name of a variable's plain copy.
 const COPY: &str = "BATON_PLAIN_";
 
-/// Points the container's references to plain copies of the variables in `told`, and defines the copies that it uses.
+/// Points the container's `$(NAME)` references to plain copies, without shell syntax, of the event variables in `told`.
+/// Defines the copies that are used.
 ///
-/// The container's `env` must begin with `told`. A variable that is already plain needs no copy.
+/// The container's `env` must begin with `told`. A variable that has no shell syntax needs no copy.
 pub(super) fn make_plain(container: &mut Container, told: &[(&'static str, String)]) {
     let differs = |(name, value): &(&'static str, String)| {
         let copy = plain(value, SENTENCES.contains(name));

@@ -1,4 +1,4 @@
-//! What the pods of hooks are made of, and how long they may take.
+//! Tests of the pod specs and deadlines of hook Jobs.
 
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ fn key() -> ClusterKey {
     ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() }
 }
 
-/// A hook that does `what` and may refuse a failover.
+/// Returns a hook with the action `what` that can abort a failover.
 fn hook(what: &Value) -> Hook {
     let on_both = ["PreFailover", "PostFailover"];
     let mut hook = json!({ "name": "ask", "on": on_both, "failurePolicy": "Abort", "timeout": "5s", "retries": 2 });
@@ -23,7 +23,7 @@ fn hook(what: &Value) -> Hook {
     serde_json::from_value(hook).unwrap()
 }
 
-/// Its Job, as the API server gets it.
+/// Returns the hook's Job as it is sent to the API server.
 fn job(what: &Value, on: Event, template: Option<PodTemplateSpec>) -> Value {
     job_with(None, what, on, template)
 }
@@ -120,7 +120,7 @@ fn what_may_refuse_has_no_longer_however_often_it_is_tried() {
     }
 }
 
-/// The pod of a hook's Job whose PodTemplate has this `template`.
+/// Returns the pod of a hook Job whose PodTemplate has this `template`.
 async fn pod_of(template: Value) -> Value {
     let (server, what) = (ApiServer::new(), json!({ "podTemplateName": "own" }));
     let mut stored = json!({ "apiVersion": "v1", "kind": "PodTemplate" });
@@ -255,7 +255,7 @@ fn a_reference_to_the_reason_never_runs_in_a_shell() {
         json!({ "command": ["env", "A=echo $(BATON_REASON)", "sh", "-c", "echo \"$A\" | sh"] }),
         json!({ "command": ["sh", "-c", "eval \"echo '$1'\"", "sh", "$(BATON_REASON)"] }),
     ] {
-        // If it runs, `expr` prints 42.
+        // If the shell executes the injected text, `expr` prints 42.
         for reason in ["$(expr 40 + 2)", "`expr 40 + 2`", "a'; expr 40 + 2; echo '", "a\"\nexpr 40 + 2 #"] {
             let output = output(&container, reason);
             assert!(output.contains("expr 40 + 2") && !output.contains("42"), "{container}: {output}");

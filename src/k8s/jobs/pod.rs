@@ -1,4 +1,5 @@
-//! The pods of Jobs: how they are confined, and those that run the operator's own image.
+//! Building blocks for Job pods: security contexts, environment variables, volumes, and the pod that runs the
+//! operator's image.
 
 use k8s_openapi::{
     api::core::v1::{
@@ -14,47 +15,47 @@ use super::options::PodOptions;
 /// Default uid and gid of Job pods, the same as in the operator's image.
 const USER: i64 = 65_532;
 
-/// What all Jobs have in common, as the operator is set up.
+/// Operator settings that apply to all Jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setup {
-    /// The image; the operator's own has everything.
+    /// Container image. The operator's own image contains all built-in Job programs.
     pub image: String,
-    /// When it is pulled; `None`: as Kubernetes decides.
+    /// `imagePullPolicy`. `None` uses the Kubernetes default.
     pub pull_policy: Option<String>,
-    /// Secrets with which it is pulled.
+    /// Names of the image pull Secrets.
     pub pull_secrets: Vec<String>,
     /// ServiceAccount in the cluster's namespace.
     pub service_account: String,
-    /// CPU asked for.
+    /// CPU request.
     pub cpu: String,
-    /// Memory asked for.
+    /// Memory request.
     pub memory: String,
-    /// Longest memory.
+    /// Memory limit.
     pub memory_limit: String,
-    /// Further settings of the pods; `None`: the defaults.
+    /// Further pod settings. `None` uses the defaults.
     pub options: Option<PodOptions>,
 }
 
-/// What the operator's image is to do.
+/// An invocation of the operator's image in a Job.
 #[derive(Debug, Clone, Default)]
 pub struct Program {
-    /// Arguments.
+    /// Command-line arguments.
     pub args: Vec<String>,
-    /// Environment ([`text`], [`secret`]); `POD_NAME` is there already.
+    /// Environment variables (see [`text`] and [`secret`]). `POD_NAME` is added automatically.
     pub env: Vec<EnvVar>,
-    /// Volumes with where they are mounted, and whether they can be written to.
+    /// Volumes, each with its mount path and whether it is writable.
     pub volumes: Vec<(Volume, String, bool)>,
-    /// It talks to the API server, and gets a token for that.
+    /// Whether the pod gets a ServiceAccount token to call the API server.
     pub token: bool,
 }
 
-/// A variable of a Job's environment.
+/// Builds an environment variable with a literal value.
 #[must_use]
 pub fn text(name: &str, value: impl Into<String>) -> EnvVar {
     EnvVar { name: name.to_owned(), value: Some(value.into()), value_from: None }
 }
 
-/// The same from a key of a Secret.
+/// Builds an environment variable that is read from `key` of the Secret `of`.
 #[must_use]
 pub fn secret(name: &str, of: &str, key: &str) -> EnvVar {
     let selector = SecretKeySelector { key: key.to_owned(), name: of.to_owned(), optional: None };
@@ -62,7 +63,7 @@ pub fn secret(name: &str, of: &str, key: &str) -> EnvVar {
     EnvVar { name: name.to_owned(), value: None, value_from: Some(source) }
 }
 
-/// The same, left out where the Secret does not have the key.
+/// Builds an environment variable that is read from `key` of the Secret `of`, and is unset if that key is missing.
 #[must_use]
 pub fn optional_secret(name: &str, of: &str, key: &str) -> EnvVar {
     let mut variable = secret(name, of, key);
@@ -71,7 +72,7 @@ pub fn optional_secret(name: &str, of: &str, key: &str) -> EnvVar {
     variable
 }
 
-/// The pod that does `program`.
+/// Builds the pod that runs `program`.
 #[must_use]
 pub fn of(setup: &Setup, program: &Program) -> PodSpec {
     let secrets = setup.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
@@ -88,7 +89,7 @@ pub fn of(setup: &Setup, program: &Program) -> PodSpec {
     }
 }
 
-/// What the Pod Security Standard "restricted" asks of a pod.
+/// Returns a pod security context that meets the "restricted" Pod Security Standard.
 #[must_use]
 pub fn confined() -> PodSecurityContext {
     PodSecurityContext {
@@ -101,7 +102,7 @@ pub fn confined() -> PodSecurityContext {
     }
 }
 
-/// What it asks of a container.
+/// Returns a container security context that meets the "restricted" Pod Security Standard.
 #[must_use]
 pub fn without_rights() -> SecurityContext {
     SecurityContext {
@@ -111,7 +112,8 @@ pub fn without_rights() -> SecurityContext {
     }
 }
 
-/// Certificates for MySQL are handed to the driver as files; they live in memory only.
+/// Returns the memory-backed volume for `/tmp`. The MySQL driver reads certificates from files, and these must not
+/// reach a disk.
 #[must_use]
 pub fn tmp() -> Volume {
     Volume {
@@ -149,13 +151,13 @@ fn container(setup: &Setup, program: &Program) -> Container {
             claims: None,
         }),
         volume_mounts: Some(mounts.chain([mount("tmp", "/tmp", true)]).collect()),
-        // The reason of a failure shows in the pod's status.
+        // Makes the reason for a failure visible in the pod's status.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         ..Container::default()
     }
 }
 
-/// Where a volume is in a container.
+/// Builds a mount of the volume `name` at `path`.
 #[must_use]
 pub fn mount(name: &str, path: &str, writable: bool) -> VolumeMount {
     VolumeMount {
@@ -166,7 +168,7 @@ pub fn mount(name: &str, path: &str, writable: bool) -> VolumeMount {
     }
 }
 
-/// A volume with the keys of a Secret.
+/// Builds a volume that exposes the keys of the Secret `of`.
 #[must_use]
 pub fn secret_volume(name: &str, of: &str) -> Volume {
     let source = SecretVolumeSource { secret_name: Some(of.to_owned()), ..SecretVolumeSource::default() };

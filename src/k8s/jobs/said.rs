@@ -1,4 +1,5 @@
-//! What the pods of a Job say for themselves: why one does not start, or what it said last; and why there is none.
+//! Reads the diagnostics of a Job: its pod's termination message and log, the reason why the pod does not start, or the
+//! reason why no pod was created.
 
 use futures::AsyncReadExt;
 use k8s_openapi::api::core::v1::{ContainerState, Event, Pod};
@@ -9,23 +10,24 @@ use kube::{
 
 use super::{BUDGET, Jobs, cut, within};
 
-/// Longest text that is handed on, in characters: the end of it says why.
+/// Longest message that is returned, in characters. The end of a program's output is kept, because that is where the
+/// error is.
 const SAID_LEN_MAX: usize = 512;
-/// How much of a log is read: lines, and bytes of them, which long lines may have.
+/// Limits for reading a log: the number of trailing lines, and the number of bytes in case the lines are long.
 const LOG_MAX: (i64, i64) = (10, 262_144);
 
-/// What the newest pod of a Job tells.
+/// Result of the newest pod of a Job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told {
-    /// It has ended well; its Job says so about a second later.
+    /// The pod has succeeded. The Job's status shows that about a second later.
     pub succeeded: bool,
-    /// What it wrote into its termination message if it has, else why it failed or does not start.
+    /// The pod's termination message if it wrote one, otherwise the reason why it failed or does not start.
     pub said: Option<String>,
-    /// Where more of it is to be found.
+    /// The container whose log has more output.
     pub log: Option<Log>,
 }
 
-/// The log of a container.
+/// Reference to the log of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Log {
     pod: String,
@@ -33,8 +35,10 @@ pub struct Log {
 }
 
 impl Jobs {
-    /// What the newest pod of the Job with this UID tells. Where it has none now: why one could not be made, be it long ago.
-    /// `None`: nobody says. The name of a Job is known before it is there, and anybody's pod could have that.
+    /// Returns the result of the newest pod of the Job with this UID. If the Job has no pod, returns `Err` with the
+    /// last reason why one could not be created, however old that is. Returns `None` if neither is available.
+    ///
+    /// Pods are selected by the Job's UID, because its name is predictable and any pod could be labeled with it.
     pub async fn told(&self, namespace: &str, uid: &str) -> Option<Result<Told, String>> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().labels(&format!("batch.kubernetes.io/controller-uid={uid}"));
@@ -45,7 +49,7 @@ impl Jobs {
         }
     }
 
-    /// The end of a log. `None` where nothing was printed, nobody answers, or Baton may not read it.
+    /// Reads the end of a log. Returns `None` if the log is empty, the request fails, or Baton lacks permission.
     pub async fn read(&self, namespace: &str, log: &Log) -> Option<String> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let (lines, bytes) = (Some(LOG_MAX.0), Some(LOG_MAX.1));
@@ -54,7 +58,7 @@ impl Jobs {
         let read = async {
             let mut text = Vec::new();
             let mut stream = std::pin::pin!(api.log_stream(&log.pod, &params).await?);
-            // What came until it broke off is good.
+            // If the stream breaks off, keep the text received so far.
             stream.read_to_end(&mut text).await.ok();
             Ok(text)
         };
@@ -62,13 +66,14 @@ impl Jobs {
         tail(&String::from_utf8_lossy(&text))
     }
 
-    /// Why no pod can be made for a Job: a quota, its ServiceAccount, the Pod Security Standard. Its status has nothing of that.
+    /// Returns the message of the Job's newest `FailedCreate` Event, caused for example by a quota, a missing
+    /// ServiceAccount or the Pod Security Standard. The Job's status does not show this.
     async fn refused(&self, namespace: &str, uid: &str) -> Option<String> {
         let api: Api<Event> = Api::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().fields(&format!("involvedObject.uid={uid},reason=FailedCreate"));
         let events = within(BUDGET, "list the Job's Events", api.list(&params)).await.ok()?.items;
         let newest = events.into_iter().max_by_key(|event| event.last_timestamp.as_ref().map(|time| time.0))?;
-        // Unlike a program it gives the reason first.
+        // Keep the start of the message: unlike program output, an Event gives the reason first.
         newest.message.map(|message| cut(&message, SAID_LEN_MAX).to_owned())
     }
 }
@@ -84,7 +89,8 @@ fn said(pod: &Pod, succeeded: bool) -> Option<String> {
     let status = pod.status.as_ref()?;
     let states = status.container_statuses.iter().flatten().filter_map(|container| container.state.as_ref());
     let told = |state: &ContainerState| {
-        // Of one that never started the kubelet says in the end that it cannot be found.
+        // Ignore `ContainerStatusUnknown`. The kubelet eventually reports it for a container that never started, and
+        // its message only says that the container cannot be found.
         let found = |reason: Option<&str>| reason != Some("ContainerStatusUnknown");
         let ended = state.terminated.as_ref();
         let ended = ended.filter(|ended| (ended.exit_code == 0) == succeeded && found(ended.reason.as_deref()));
@@ -112,7 +118,7 @@ mod tests {
 
     use super::*;
 
-    /// Of one container.
+    /// Returns a pod with one container in the given state.
     fn pod(phase: &str, state: &serde_json::Value) -> Pod {
         let status =
             json!({ "name": "x", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state });

@@ -1,4 +1,4 @@
-//! What Jobs are made of, and that they are made once.
+//! Tests of the content of Jobs, and that each Job is created only once.
 
 use serde_json::json;
 

@@ -1,19 +1,20 @@
-//! Somebody wants another process to lead: the Lease itself tells, so that whoever is asked need not be the one that does. The
-//! leader reads it when it renews the Lease.
+//! Asks the leader to give up leadership. The request is an annotation on the Lease, so any operator replica can accept
+//! it from a user. The leader sees it at its next renewal.
 
 use kube::{ResourceExt, api::PostParams};
 
 use super::{Leader, pod, wire};
 use crate::k8s::deadline::call;
 
-/// Others may write first so often.
+/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const SWAPS_MAX: u32 = 5;
 
 impl Leader {
-    /// Has whoever leads give the Lease back, at best to a pod with `to` in its name.
+    /// Asks the current leader to release the Lease, preferably to a pod whose name contains `to`. Does nothing if the
+    /// leader's pod already matches a non-empty `to`, or if a request is already pending.
     ///
     /// # Errors
-    /// Why nobody knows of it, as a sentence.
+    /// A message for the user if there is no leader or the request could not be written.
     pub async fn hand_over(&self, to: &str) -> Result<(), String> {
         for _ in 0..SWAPS_MAX {
             let read = call("read the Lease", self.api.get(&self.name)).await;

@@ -1,7 +1,7 @@
-//! Notices at once that the Lease was given up, so that a standby need not wait for its next look.
+//! Watches for a release of the Lease, so that a standby can take over without waiting for its next poll.
 //!
-//! Only a hint: the election reads the Lease itself before it acts, so a watch that is late, stale or
-//! refused costs time and nothing else.
+//! The watch is only a hint. The election reads the Lease itself before it acts, so a late, stale or forbidden watch
+//! only costs time.
 
 use std::{fmt, pin::Pin, time::Duration};
 
@@ -18,7 +18,7 @@ use kube::{
 
 use super::{Settings, pod, wire};
 
-/// Ends a watch request after this long, in seconds: a connection that died silently is noticed then.
+/// Timeout of one watch request, in seconds. It limits how long a silently dropped connection goes unnoticed.
 const WATCH_S: u32 = 60;
 
 /// The watch on one Lease.
@@ -33,7 +33,7 @@ impl fmt::Debug for Releases {
 }
 
 impl Releases {
-    /// Watches the Lease; a watch that fails begins again after `pause`.
+    /// Starts watching the Lease. A failed watch is restarted after `pause`.
     pub(super) fn of(api: Api<Lease>, settings: &Settings, pause: Duration) -> Self {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", settings.name)).timeout(WATCH_S);
         let me = pod(&settings.identity).to_owned();
@@ -42,7 +42,8 @@ impl Releases {
         Self { stream: Box::pin(stream) }
     }
 
-    /// Waits until the Lease is seen released. What happens while nobody waits is told at the next call.
+    /// Waits until the watch shows that the Lease is released. A release between two calls is reported by the next
+    /// call.
     pub(super) async fn next(&mut self) {
         if self.stream.next().await.is_none() {
             future::pending::<()>().await;
@@ -53,7 +54,8 @@ impl Releases {
 fn release(event: Result<Event<Lease>, watcher::Error>, me: &str) -> Option<()> {
     match event {
         Ok(Event::Apply(lease) | Event::InitApply(lease)) => {
-            // Who should follow is first: the others only look at their next turn.
+            // If a successor was requested, only that pod reacts immediately. The other standbys wait for their next
+            // poll.
             let passed_over = wire::wish(&lease).is_some_and(|(_, to)| !me.contains(to));
             wire::record(&lease).filter(|record| record.is_released() && !passed_over).map(|_| ())
         }
@@ -65,7 +67,7 @@ fn release(event: Result<Event<Lease>, watcher::Error>, me: &str) -> Option<()> 
     }
 }
 
-/// The same pause before every new try.
+/// Backoff with a constant delay.
 #[derive(Debug)]
 struct Pause(Duration);
 

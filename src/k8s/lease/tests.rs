@@ -1,4 +1,5 @@
-//! The elector against an API server that runs in the test: what the machine's own tests cannot show.
+//! Tests of the elector against an in-process API server. They cover the IO and timing that the state machine's own
+//! tests cannot.
 
 mod fake;
 
@@ -12,7 +13,7 @@ use tokio::{task::JoinHandle, time::Instant};
 use super::*;
 use crate::engine::clock::SystemClock;
 
-/// tokio's virtual time, with a hand to push it while no task runs: that is what a frozen process sees.
+/// Tokio's virtual clock, plus an offset that can jump forward while no task runs. The jump simulates a frozen process.
 #[derive(Debug)]
 struct VirtualClock {
     started: Instant,
@@ -67,7 +68,7 @@ impl<C: Clock> Contender<C> {
         self.leader.leader_until().is_some_and(|until| self.clock.now() < until)
     }
 
-    /// Waits until this contender leads and tells when, in milliseconds.
+    /// Waits until this contender is the leader, and returns the clock time in milliseconds.
     async fn led_at(&mut self) -> u64 {
         while !self.leads() {
             assert!(self.leader.changed().await, "the elector has ended");
@@ -209,12 +210,12 @@ async fn a_process_that_was_frozen_knows_it_before_it_acts() {
     pass(500).await;
     assert!(a.leads());
     clock.freeze_ms(5_000);
-    // No task ran since; whoever asks now is told the truth.
+    // No task has run since the freeze, but the expired leadership is already visible to a caller.
     assert!(!a.leads());
     assert_eq!(a.task.await.unwrap(), Err(Lost::Validity));
 }
 
-/// The same with the real clock and a thread that really stands still.
+/// Simulates a frozen process with the real clock and a blocked thread.
 #[tokio::test]
 async fn a_blocked_thread_loses_its_leadership() {
     let server = FakeServer::start(false);

@@ -1,4 +1,4 @@
-//! Between the election's words and the Lease object: no decision is taken here.
+//! Converts between the election's types and the Kubernetes Lease object. Makes no decisions.
 
 use k8s_openapi::{
     api::coordination::v1::{Lease, LeaseSpec},
@@ -8,22 +8,23 @@ use k8s_openapi::{
 
 use crate::core::election::{Claim, Record, Version};
 
-/// Annotation with the wish for another holder: the identity of the one there is, and after a space a part of the name of the
-/// pod that should follow.
+/// Annotation that requests a change of leader. Its value is the current holder's identity, a space, and a substring of
+/// the preferred successor's pod name.
 pub(super) const WISH: &str = "mysql.baton.dev/hand-over";
 
-/// Who is to give the Lease back, and a part of the name of who should have it next.
+/// Parses the request for a change of leader into the identity of the holder that should release the Lease and a
+/// substring of the successor's pod name.
 pub(super) fn wish(lease: &Lease) -> Option<(&str, &str)> {
     lease.metadata.annotations.as_ref()?.get(WISH)?.split_once(' ')
 }
 
-/// Which state of which object this is; `None`: the server's answer lacks it.
+/// Returns the UID and `resourceVersion` of a Lease, or `None` if the response lacks either.
 pub(super) fn version(lease: &Lease) -> Option<Version> {
     let (uid, resource) = (lease.metadata.uid.clone()?, lease.metadata.resource_version.clone()?);
     Some(Version { uid, resource })
 }
 
-/// What the election needs to know of a Lease; `None` as for [`version`].
+/// Extracts the fields of a Lease that the election uses. Returns `None` if [`version`] does.
 pub(super) fn record(lease: &Lease) -> Option<Record> {
     let version = version(lease)?;
     let spec = lease.spec.clone().unwrap_or_default();
@@ -31,7 +32,7 @@ pub(super) fn record(lease: &Lease) -> Option<Record> {
     Some(Record { version, holder, duration_s: lease_duration_seconds, transitions: lease_transitions })
 }
 
-/// A Lease that is not there yet.
+/// Builds a new Lease with the holder and duration in `claim`.
 pub(super) fn create(namespace: &str, name: &str, claim: &Claim, wall_ms: u64) -> Lease {
     let names = (Some(namespace.to_owned()), Some(name.to_owned()));
     let metadata = ObjectMeta { namespace: names.0, name: names.1, ..ObjectMeta::default() };
@@ -39,8 +40,8 @@ pub(super) fn create(namespace: &str, name: &str, claim: &Claim, wall_ms: u64) -
     with_claim(empty, claim, wall_ms)
 }
 
-/// `last` with `claim` in it, to be written on condition that it still is `over`. What others keep in the
-/// object (labels, annotations, owners) stays.
+/// Builds an update of `last` with the holder and duration in `claim`. The update succeeds only if the stored Lease
+/// still has the version `over`. Labels, annotations and owner references are preserved.
 pub(super) fn replace(last: &Lease, over: &Version, claim: &Claim, wall_ms: u64) -> Lease {
     let mut lease = last.clone();
     lease.metadata.uid = Some(over.uid.clone());
@@ -51,7 +52,7 @@ pub(super) fn replace(last: &Lease, over: &Version, claim: &Claim, wall_ms: u64)
 
 fn with_claim(mut lease: Lease, claim: &Claim, wall_ms: u64) -> Lease {
     let number = |value| i32::try_from(value).ok();
-    // For people only; no decision reads these times.
+    // The timestamps are informational. The election never reads them.
     let now = i64::try_from(wall_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()).map(MicroTime);
     let spec = lease.spec.get_or_insert_default();
     spec.holder_identity = Some(claim.holder.clone());
@@ -59,7 +60,8 @@ fn with_claim(mut lease: Lease, claim: &Claim, wall_ms: u64) -> Lease {
     spec.lease_transitions = number(claim.transitions);
     if claim.acquired {
         spec.acquire_time.clone_from(&now);
-        // It is fulfilled, or whoever was meant is gone.
+        // A new holder ends any request for a change of leader: either it is fulfilled, or the holder that it named is
+        // gone.
         if let Some(notes) = &mut lease.metadata.annotations {
             notes.remove(WISH);
         }

@@ -72,7 +72,7 @@ async fn leader_removes_leftover_finalizers_once_and_keeps_others() {
     use crate::k8s::controller::mysql_cluster::{Controller, Scope};
     for leads in [false, true] {
         let server = ApiServer::new();
-        // This version cannot read the spec.
+        // This version of the operator cannot parse the spec.
         let cluster = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster",
             "metadata": meta("shop", true, false), "spec": { "servers": 1 } });
         server.put("mysqlclusters", &cluster);

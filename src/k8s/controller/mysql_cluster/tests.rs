@@ -1,4 +1,4 @@
-//! The controller over the fake API server: what is told to the engine, when, and when nothing is.
+//! Tests of which changes the controller sends to the engine, against the fake API server.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ impl Fixture {
         timeout(Duration::from_secs(5), self.changes.recv()).await.expect("within 5 s").unwrap()
     }
 
-    /// The next change, which is about `name` and is something to work by.
+    /// Returns the next change, which must be a desired state for the cluster `name`.
     async fn desired(&mut self, name: &str) -> Desired {
         let change = self.next().await;
         assert_eq!(change.key.name, name);
@@ -143,7 +143,8 @@ async fn a_changed_secret_is_used_with_the_old_account_in_reserve() {
     let connect = fixture.desired("shop").await.connect;
     assert_eq!(connect.account.password.expose_secret(), "new");
     assert_eq!(connect.account_before.unwrap().password.expose_secret(), "old");
-    // Another key: servers that take the old one alone are reached all the same.
+    // Changing other keys of the Secret keeps the previous account, so servers that accept only the old password stay
+    // reachable.
     let mut secret = server.object("secrets", "default", "s").unwrap();
     secret["data"]["replication-username"] = json!("cmVwbA==");
     secret["data"]["replication-password"] = json!("cmVwbA==");
@@ -166,7 +167,7 @@ async fn who_acknowledges_is_told_when_nothing_else_changes() {
     assert_eq!(fixture.desired("shop").await.semi_sync.map(|known| known.ackers.len()), Some(1));
 }
 
-/// Its RoleBinding went with it.
+/// Deleting a namespace also deletes the operator's RoleBinding in it, so requests there fail with 403.
 #[tokio::test]
 async fn a_namespace_that_is_gone_keeps_nobody_from_serving_the_others() {
     let server = ApiServer::new();

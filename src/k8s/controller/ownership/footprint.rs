@@ -23,7 +23,7 @@ pub(super) struct Identity {
     hostname: String,
 }
 
-/// One server that has answered a probe at least once.
+/// A server that has answered at least one probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Member {
     identity: Identity,
@@ -94,7 +94,8 @@ impl Footprint {
         Self { probed: true, ..Self::default() }
     }
 
-    /// Whether the probes have shown enough for a comparison. One unresponsive replica does not delay it.
+    /// Checks whether there are enough probe results to compare this cluster with another. One unresponsive replica
+    /// does not delay the comparison.
     pub(super) fn is_settled(&self) -> bool {
         self.probed || self.primary_observed()
     }
@@ -115,7 +116,7 @@ impl Footprint {
         self.primary.as_ref().is_some_and(|primary| self.members.contains_key(primary))
     }
 
-    /// A server, with its `server_uuid`, that shows that this cluster and `owner` manage the same topology.
+    /// Returns a server, with its `server_uuid`, that proves that this cluster and `owner` manage the same topology.
     pub(super) fn overlap(&self, owner: &Self, evidence: Evidence) -> Option<(&ServerAddr, &str)> {
         let conflicts = |own: &(&ServerAddr, &Member)| {
             let mut candidates = owner.members.iter().filter(|(_, other)| other.identity == own.1.identity);
@@ -124,8 +125,8 @@ impl Footprint {
         self.members.iter().find(conflicts).map(|(addr, member)| (addr, member.identity.uuid.as_str()))
     }
 
-    /// Whether two members with one identity are one server that the two clusters cannot share. They can share a replica
-    /// that has a separate channel from each of them.
+    /// Checks whether two members with the same identity are one server that the two clusters cannot share. They can
+    /// share a replica that has a separate replication channel from each of them.
     fn conflicts(
         &self,
         owner: &Self,

@@ -1,4 +1,4 @@
-//! How servers in quarantine are shown.
+//! Renders `status.quarantined`, the list of servers with errant transactions.
 
 use super::{Exported, Progress, Shown};
 use crate::{
@@ -11,13 +11,18 @@ use crate::{
     k8s::records::rebuild::stays,
 };
 
-/// Servers shown.
+/// Maximum number of entries in `status.quarantined`.
 const SERVERS_MAX: usize = 16;
-/// Longest set shown, in bytes.
+/// Longest GTID set that is included in the status, in bytes.
 const SET_MAX: usize = 4096;
 
-/// All of them. What was once possible stays so: whoever leads now may not have seen why.
-/// `rebuilt`: the failover whose old primary was overwritten; what it has alone now is not from before.
+/// Renders all entries of `status.quarantined`.
+///
+/// Once an entry says `acknowledged: Possible`, meaning that clients may have seen its errant transactions commit, it
+/// never returns to `Impossible`. The current leader may not have seen the evidence.
+///
+/// `rebuilt` names the failover whose old primary was overwritten by a rebuild. If that server is quarantined again,
+/// its errant transactions are newer than the failover, so they also count as `Possible`.
 pub(super) fn render(
     shown: &Shown,
     view: &ClusterView,
@@ -53,12 +58,12 @@ pub(super) fn render(
         }
     };
     let found = view.quarantined.iter().map(render);
-    // Whoever leads now has not seen everything that was seen before.
+    // Keep the entry of a server that this leader has not evaluated yet. An earlier leader may have known more.
     let unknown = |old: &&QuarantineStatus| {
         let addr = old.address.parse::<ServerAddr>();
         addr.is_ok_and(|addr| view.unjudged.contains(&addr) && view.quarantined.iter().all(|one| one.server != addr))
     };
-    // What is being done to a server is written down until it is known how it ended.
+    // Keep the entry of a server whose rebuild has started until the result of the rebuild is known.
     let rebuilding = |old: &&QuarantineStatus| {
         stays(old) && view.quarantined.iter().all(|one| one.server.to_string() != old.address)
     };
@@ -72,7 +77,7 @@ pub(super) fn render(
 const GREW: &str = "it has transactions that it did not have when it was first looked at after it was replaced: clients \
                     may have been told that they are committed";
 
-/// Whether an old primary has got transactions since it was looked at before.
+/// Checks whether an old primary has gained errant transactions since its entry was written.
 fn grew(old: &QuarantineStatus, now: &Quarantined) -> bool {
     let before = old.extra.as_ref().and_then(|extra| extra.set.as_ref()).and_then(|set| set.parse::<GtidSet>().ok());
     let grew = before.zip(now.extra.as_ref()).is_some_and(|(before, now)| !before.contains(now));

@@ -1,4 +1,4 @@
-//! The status as people read it, and that it changes only when its meaning does.
+//! Tests that the rendered status is complete, and that it changes only when the cluster's state does.
 
 use super::*;
 use crate::core::{

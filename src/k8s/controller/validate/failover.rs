@@ -1,4 +1,4 @@
-//! How failures are noticed and what is done about them, in the words of the core.
+//! Converts `spec.detection`, `spec.failover` and `spec.durability` to the core's policy types.
 
 use crate::{
     api::mysql_cluster::{self as wire, MysqlClusterSpec},
@@ -54,7 +54,7 @@ fn mode(given: wire::Mode) -> Mode {
     }
 }
 
-/// One acknowledgement and one zone, where semi-sync is wanted and nothing else is said.
+/// Returns the semi-sync policy if `durability.mode` is `SemiSync`. `acks` and `zones` default to 1.
 pub(super) fn semi_sync(spec: &MysqlClusterSpec) -> Option<SemiSync> {
     let given = &spec.durability;
     let wanted = SemiSync { acks: given.acks.unwrap_or(1), zones: given.zones.unwrap_or(1) };

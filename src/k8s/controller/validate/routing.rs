@@ -1,4 +1,4 @@
-//! What an object says about where clients are sent.
+//! Converts `spec.routing` to the desired Services and external routes.
 
 use std::{collections::BTreeSet, iter};
 
@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// What is wanted of the replicas that clients read from.
+/// Returns the lag limit and the minimum count for the replicas that receive read traffic.
 #[expect(clippy::cast_precision_loss, reason = "a lag limit beyond 2^53 ms is no limit")]
 pub(super) fn reading(spec: &MysqlClusterSpec) -> Reading {
     let routing = spec.routing.clone().unwrap_or_default();
@@ -22,14 +22,15 @@ pub(super) fn reading(spec: &MysqlClusterSpec) -> Reading {
     Reading { max_lag_s: routing.max_replica_lag.map(|lag| lag.as_ms() as f64 / 1000.0), min }
 }
 
-/// The Service that the object wishes for.
+/// Returns the primary Service that the spec requests, if any.
 #[must_use]
 pub fn wish(spec: &MysqlClusterSpec) -> Option<Wish> {
     let service = spec.routing.as_ref()?.primary_service.clone()?;
     Some(Wish { service, port: spec.port, part: Part::Primary })
 }
 
-/// What else is to lead clients to the servers of the object named `cluster`.
+/// Returns all routes other than the primary Service: DNS name, proxies, Consul keys and the replica Service. `cluster`
+/// is the name of the object, which is used in default names.
 pub(in crate::k8s::controller) fn wishes(cluster: &str, spec: &MysqlClusterSpec) -> Wishes {
     let routing = spec.routing.clone().unwrap_or_default();
     let name = routing.dns.as_ref().and_then(|zone| zone.name.clone().or_else(|| spec.domain.clone()));
@@ -66,13 +67,13 @@ fn keys(cluster: &str, consul: &Consul) -> Vec<ConsulWish> {
     if consul.datacenters.is_empty() { vec![wish] } else { consul.datacenters.iter().map(of).collect() }
 }
 
-/// Everything that leads clients to the cluster, by names that only one cluster can have.
+/// Returns a name for each route of the cluster. No two clusters of a namespace may share one of these names.
 #[must_use]
 pub fn routes(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> BTreeSet<String> {
     named(cluster, spec).into_iter().collect()
 }
 
-/// What would be led to two places by one object.
+/// Returns the first route that the spec lists twice.
 pub(super) fn twice(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Option<String> {
     let mut seen = BTreeSet::new();
     named(cluster, spec).into_iter().find(|name| !seen.insert(name.clone()))

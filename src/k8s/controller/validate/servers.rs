@@ -1,5 +1,5 @@
-//! Which servers a `MysqlCluster` is about: those that it names or selects, those under maintenance, and those that were
-//! known before.
+//! Determines the servers of a `MysqlCluster`: listed or selected in the spec, under maintenance, or discovered earlier
+//! and recorded in the status.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::{
     k8s::controller::dereference::PodServer,
 };
 
-/// The servers that the object names or selects.
+/// Returns the servers from `spec.servers` and from the selected pods.
 ///
 /// # Errors
 /// [`Invalid::Address`], [`Invalid::ServerTwice`].
@@ -38,7 +38,8 @@ pub fn servers(
     Ok(servers)
 }
 
-/// Servers under maintenance at `now`. A host without port means all its servers in `known`.
+/// Returns the servers that are under maintenance at `now`. A host without a port matches all of its servers in
+/// `known`, and that host at the default `port`.
 ///
 /// # Errors
 /// [`Invalid::Address`].
@@ -63,7 +64,7 @@ pub fn under_maintenance(
     Ok(found)
 }
 
-/// The servers that the object and its status tell of.
+/// Returns the addresses in `spec.servers` and `status.servers`. The result can contain duplicates.
 #[must_use]
 pub fn told(cluster: &MysqlCluster) -> Vec<ServerAddr> {
     let named = cluster.spec.servers.iter().filter_map(|one| ServerAddr::new(&one.host, one.port).ok());
@@ -71,8 +72,8 @@ pub fn told(cluster: &MysqlCluster) -> Vec<ServerAddr> {
     named.chain(known).collect()
 }
 
-/// Servers that only discovery had found when the status was written: with a part in the cluster, replaced by the newest
-/// failover, or in quarantine.
+/// Returns the discovered servers in the status that must still be probed after an operator restart. A detached server
+/// is included only if the latest failover replaced it or it is quarantined.
 pub(super) fn known(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
     let replaced = status.last_failover.as_ref().and_then(|failover| failover.from.as_ref());
     let detached = format!("{:?}", Role::Detached);

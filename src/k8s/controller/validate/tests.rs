@@ -1,4 +1,4 @@
-//! From an object and its Secrets to a policy: that every wish arrives, and what is refused and how.
+//! Tests that every spec field reaches the desired state, and that invalid specs and Secrets are rejected.
 
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ fn cluster(spec: &Value) -> MysqlCluster {
     .unwrap()
 }
 
-/// `stringData` as a Secret that was read.
+/// Returns a loaded Secret with the given plain-text keys and values.
 async fn secret(data: &Value) -> Loaded {
     let server = ApiServer::new();
     let data: BTreeMap<String, k8s_openapi::ByteString> = data

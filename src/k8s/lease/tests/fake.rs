@@ -1,4 +1,4 @@
-//! An API server for one Lease: compare and swap, watches, and faults that can be set for each client.
+//! A fake API server for one Lease, with compare-and-swap, watches and per-client fault injection.
 
 use std::{
     convert::Infallible,
@@ -20,23 +20,23 @@ use tokio::sync::broadcast;
 
 const NAME: &str = "baton";
 
-/// What is wrong between one client and the server.
+/// A fault on the connection between one client and the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     /// Requests never arrive.
     Lost,
-    /// Requests are served, answers never arrive.
+    /// Requests take effect, but responses never arrive.
     Unanswered,
-    /// The server answers 500 and does nothing.
+    /// The server responds with 500 and changes nothing.
     Broken,
 }
 
-/// One client's way to the server.
+/// One client's connection to the server.
 #[derive(Debug, Clone)]
 pub(super) struct Way {
     server: FakeServer,
     fault: Arc<Mutex<Option<Fault>>>,
-    /// Method of each request for the Lease itself, watches and their lists left out.
+    /// HTTP method of each request for the Lease, excluding watches and their lists.
     requests: Arc<Mutex<Vec<Method>>>,
 }
 
@@ -63,7 +63,7 @@ pub(super) struct Store {
 }
 
 impl FakeServer {
-    /// With a Lease that is released; `None` of it when `empty`.
+    /// Starts a server that has a released Lease, or no Lease if `empty` is set.
     pub(super) fn start(empty: bool) -> Self {
         let server = Self { store: Arc::default(), events: broadcast::channel(1_000).0 };
         if !empty {
@@ -83,7 +83,7 @@ impl FakeServer {
         self.store().lease.clone().unwrap_or_default()
     }
 
-    /// Somebody changes the Lease by hand.
+    /// Modifies the Lease as an external client would.
     pub(super) fn edit(&self, change: impl FnOnce(&mut Value)) {
         let mut lease = self.lease();
         change(&mut lease);
@@ -112,7 +112,7 @@ impl FakeServer {
     }
 
     fn tell(&self, kind: &str, lease: &Value) {
-        // Nobody may be watching.
+        // Sending fails if there is no watcher, which is fine.
         drop(self.events.send(json!({"type": kind, "object": lease})));
     }
 

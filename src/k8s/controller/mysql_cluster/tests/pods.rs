@@ -1,4 +1,4 @@
-//! Clusters whose servers are pods.
+//! Controller tests for clusters that select their servers with `podSelector`.
 
 use tokio::time::sleep;
 
