@@ -1,9 +1,11 @@
-//! The journal of recoveries: `MysqlFailover` objects and `status.epoch` of their cluster.
+//! Persists recoveries in `MysqlFailover` objects (records) and in `status.epoch` of their cluster.
 //!
-//! A record has the same name whoever creates it (`<cluster>-<epoch>`), so the API server admits it
-//! once; it belongs to whoever wrote its `status.executor` by compare-and-swap; and its epoch counts
-//! once the cluster's status says so, again by compare-and-swap. A call that was done but answered with
-//! an error is found out by reading again. See docs/safety.md, "Failing over", 1.
+//! The record of an automatic failover has a deterministic name (`<cluster>-<epoch>`), so the API server creates it
+//! only once. The process that writes itself into `status.executor` by compare-and-swap executes the recovery. The new
+//! epoch takes effect when a second compare-and-swap writes it to the cluster's status.
+//!
+//! A call can take effect and still return an error, so the object is read again after an ambiguous failure. See
+//! docs/safety.md, "Failing over", rule 1.
 
 mod create;
 pub mod executor;
@@ -39,31 +41,33 @@ use crate::{
 use stored::StoredCluster;
 use translate::{read_phase, status_of};
 
-/// Compare-and-swap attempts before giving up; every failed one means that somebody else wrote.
+/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const SWAPS_MAX: u32 = 5;
-/// Longest wait for one call of the journal: it is on the path of a failover.
+/// Deadline for each API call about a record. It is short, because these calls are on the failover path.
 pub(super) const BUDGET: Duration = Duration::from_secs(2);
 
-/// The journal of one cluster.
+/// Store for the recovery records and the failover state of one cluster.
 #[derive(Debug)]
 pub struct Records {
     clusters: Api<StoredCluster>,
     records: Api<MysqlFailover>,
     key: ClusterKey,
     budget: Duration,
-    /// How long others wait for a renewal of what this process claims, in seconds; `None`: it claims by its Lease.
+    /// Duration of this Job's executor lease, in seconds: how long the leader waits for a renewal. `None` in the
+    /// operator, whose authority is the leader election Lease.
     claim_s: Option<u32>,
-    /// The newest version of the record under way that this process wrote or read.
+    /// The latest version of the running recovery's record that this process has written or read.
     newest: Mutex<Option<MysqlFailover>>,
-    /// The recoveries of this process, if this journal patches finalizers. A Job has no permission to patch.
+    /// Limiter that counts this process's concurrent recoveries. Set only if this store patches finalizers, which a Job
+    /// has no permission to do.
     turns: Option<Turns>,
 }
 
-/// What a compare-and-swap on an object's status comes to.
+/// Decision of one compare-and-swap attempt on an object's status.
 enum Swap<S> {
-    /// Write this.
+    /// Write this status.
     Write(S),
-    /// It is as wanted already.
+    /// The stored status is already as desired.
     Done,
 }
 
@@ -71,7 +75,8 @@ fn unavailable(error: &CallError) -> JournalError {
     JournalError::Unavailable(error.to_string())
 }
 
-/// Why the record `name`, which was there, could not be read or written. One that somebody removed is nobody's.
+/// Converts an error from reading or writing the existing record `name`. If the record was deleted, its executor has
+/// lost it and must stop.
 fn unwritten(name: &str, error: &CallError) -> JournalError {
     if error.is_not_found() { JournalError::Lost(format!("{name} is gone")) } else { unavailable(error) }
 }
@@ -81,7 +86,7 @@ fn params() -> PostParams {
 }
 
 impl Records {
-    /// The journal of the cluster `key`.
+    /// Creates the store for the cluster `key`.
     #[must_use]
     pub fn new(client: &Client, key: ClusterKey) -> Self {
         let clusters = stored::clusters(client, &key.namespace);
@@ -89,20 +94,22 @@ impl Records {
         Self { clusters, records, key, budget: BUDGET, claim_s: None, newest: Mutex::new(None), turns: None }
     }
 
-    /// With another wait for each call.
+    /// Overrides the deadline for each API call.
     #[must_use]
     pub fn with_budget(mut self, budget: Duration) -> Self {
         self.budget = budget;
         self
     }
 
-    /// Creates the record and wins its epoch; doing it twice is doing it once.
+    /// Creates the record of a recovery and raises the cluster's epoch by compare-and-swap. Idempotent.
     ///
     /// # Errors
-    /// [`JournalError::Lost`] when the epoch or the record is somebody else's, [`JournalError::Forbidden`] when there may
-    /// be no record, [`JournalError::Unavailable`] when that is unknown.
+    /// - [`JournalError::Lost`] if another recovery has the epoch or another executor has the record.
+    /// - [`JournalError::Forbidden`] if permission to create the record is denied.
+    /// - [`JournalError::Unavailable`] if it is unknown whether the writes took effect.
     pub async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        // Before any call: the record's timings are counted from its start, which is to be when the failure was certain.
+        // Take the start time before any API call. The record's timings count from it, and it should be the moment at
+        // which the failure was confirmed.
         let recovery = &Recovery { began_ms: Timestamp::now().as_millisecond().try_into().ok(), ..recovery.clone() };
         if recovery.cause.is_forced() {
             return Box::pin(self.begin_request(recovery)).await;
@@ -110,13 +117,14 @@ impl Records {
         let cluster = self.cluster().await?;
         let name = recovery.record.clone();
         epoch_swap(&cluster, &name, recovery)?;
-        // A Job has only records that are there, and no right to make any.
+        // A Job works only on an existing record, and has no permission to create one.
         let (protected, record) = match self.claim_s {
             Some(_) => (None, self.record(&name).await),
             None => Box::pin(self.protect_during(&cluster, self.create(&cluster, &name, recovery))).await,
         };
         let (cluster, record) = (protected.unwrap_or(cluster), record?);
-        // The record's name admits one; the two swaps do not depend on each other.
+        // The record's unique name already admits only one recovery for this epoch, so the two writes can run
+        // concurrently.
         let written = Box::pin(self.write(record, recovery, Claim::Begin));
         let epoch = Box::pin(self.win_epoch(cluster, &name, recovery));
         let (written, epoch) = tokio::join!(written, epoch);
@@ -146,7 +154,7 @@ impl Records {
         within(self.budget, "read the MysqlCluster", get).await.map_err(|error| unavailable(&error))
     }
 
-    /// The cluster.
+    /// Returns the namespace and name of the cluster.
     #[must_use]
     pub fn key(&self) -> &ClusterKey {
         &self.key
@@ -168,7 +176,7 @@ impl Records {
         within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unwritten(name, &error))
     }
 
-    /// Compare-and-swap of the record's status.
+    /// Writes the record's status by compare-and-swap, if `claim` entitles this process to do so.
     async fn write(
         &self,
         mut record: MysqlFailover,
@@ -208,7 +216,8 @@ impl Records {
         if done { Ok(()) } else { Err(JournalError::Unavailable(format!("{name} changes all the time"))) }
     }
 
-    /// Compare-and-swap of the cluster's epoch; for an intermediate primary it only has to be the one known.
+    /// Raises the cluster's epoch by compare-and-swap. The recovery of an intermediate primary does not raise it, and
+    /// only checks that it is unchanged.
     async fn win_epoch(&self, mut cluster: StoredCluster, name: &str, recovery: &Recovery) -> Result<(), JournalError> {
         for _ in 0..SWAPS_MAX {
             match epoch_swap(&cluster, name, recovery)? {
@@ -235,29 +244,32 @@ impl Records {
     }
 }
 
-/// A recovery that cannot go on, because its epoch is another's.
+/// Ends a recovery that has lost its epoch to another one. It becomes `Refused` if it was still pending, and `Failed`
+/// otherwise.
 fn left(mut recovery: Recovery, reason: &str) -> Recovery {
     recovery.phase = if recovery.phase == Phase::Pending { Phase::Refused } else { Phase::Failed };
     recovery.message = format!("another recovery went ahead: {reason}");
     recovery
 }
 
-/// On what grounds a record is written.
+/// The grounds on which this process may write a record.
 #[derive(Debug, Clone, Copy)]
 enum Claim<'a> {
-    /// It is new, or was left before anything was done.
+    /// Begin the recovery. The record must not be past `Pending`, and must have no other executor.
     Begin,
-    /// It is ours.
+    /// This process is the record's executor.
     Own,
-    /// It was this executor's, which leads no more, or nobody's.
+    /// Take over from the given executor, which is no longer the leader, or from no executor.
     Over(Option<&'a str>),
-    /// The same, in the very version that was read: a Job that renews its claim meanwhile keeps it.
+    /// Take over like `Over`, but only the exact version that was read. A Job that renews its executor lease in the
+    /// meantime keeps the record.
     Taken(Option<&'a str>),
-    /// It is ours and is left to its Job.
+    /// This process is the executor, and hands the record to its Job.
     Leave,
 }
 
-/// What to write into a record whose present version is `found`.
+/// Computes the status to write to the record whose current version is `found`. Fails with `Lost` if `claim` does not
+/// entitle this process to write it.
 fn record_swap(
     found: &MysqlFailover,
     recovery: &Recovery,
@@ -290,7 +302,7 @@ fn record_swap(
     status.executor = status.executor.filter(|_| !matches!(claim, Claim::Leave));
     status.acknowledged |= before.acknowledged;
     if !before.hooks.is_empty() {
-        // How they ended is not the executor's to say.
+        // Keep the stored hook results. They are written separately, and the executor's copy lacks them.
         status.hooks.clone_from(&before.hooks);
     }
     status.started_at = before.started_at.clone().or(status.started_at).or(Some(MicroTime(now)));
@@ -304,12 +316,13 @@ fn record_swap(
     Ok(if found.status.as_ref() == Some(&status) { Swap::Done } else { Swap::Write(status) })
 }
 
-/// The record's conditions.
+/// Returns the conditions of a record in `phase`.
 fn phase_conditions(phase: Phase, message: &str) -> [Wanted; 3] {
     conditions::once(&phase, phase.finished().then_some(phase == Phase::Succeeded), message)
 }
 
-/// What to write into the cluster so that `name` begins the epoch.
+/// Computes the cluster status that assigns the recovery's epoch to the record `name`. Fails with `Lost` if another
+/// record has that epoch or a later one.
 fn epoch_swap(
     cluster: &StoredCluster,
     name: &str,

@@ -1,5 +1,8 @@
-//! What people and programs register of a cluster: read where the engine's side is told what is wanted, and written for whoever
-//! calls the API. Nobody writes it without being asked: what is over stays until then, and does not count.
+//! Reads and writes a cluster's `MysqlRegistration`, which holds downtimes, promotion rules, tags and similar entries
+//! from callers of the HTTP API.
+//!
+//! The operator writes the object only on request. Expired entries are ignored, and stay in the object until the next
+//! write.
 
 use std::sync::Arc;
 
@@ -17,11 +20,13 @@ use crate::{
     core::id::{ClusterKey, ServerAddr},
 };
 
-/// Attempts to write while others do, too.
+/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const SWAPS_MAX: u32 = 10;
 
-/// What is wanted of a cluster, with what is registered of it now: a server that is to be left alone is under maintenance. Where
-/// Baton does not act by itself anywhere, the cluster is paused.
+/// Merges a cluster's registration and the global recovery switch into its desired state.
+///
+/// Servers with a registered downtime or maintenance are put under maintenance, and registered promotion rules are
+/// added. If recoveries are disabled globally, the cluster is paused.
 #[must_use]
 pub fn honouring(mut desired: Desired, registered: &MysqlRegistrationSpec, recoveries: &Recoveries) -> Desired {
     if let Recoveries::Disabled(why) = recoveries {
@@ -36,7 +41,8 @@ pub fn honouring(mut desired: Desired, registered: &MysqlRegistrationSpec, recov
     desired
 }
 
-/// What is registered of a cluster, whether it still counts or not; nothing where it may not be read.
+/// Reads a cluster's registration, including its expired entries. Returns an empty one if it does not exist or reading
+/// it is forbidden.
 ///
 /// # Errors
 /// [`CallError`].
@@ -49,11 +55,11 @@ pub async fn registered(client: &Client, namespace: &str, name: &str) -> Result<
     }
 }
 
-/// Has `change` done to what is registered of a cluster, whose object has `uid`, and writes down there what that changed and that
-/// `who` wanted it. Answers with what is registered then.
+/// Applies `change` to a cluster's registration, and adds an audit entry by the user `who` for each difference. Returns
+/// the resulting spec. If the registration does not exist, it is created with the `MysqlCluster` `uid` as its owner.
 ///
 /// # Errors
-/// Why it is not known to be written, as a sentence.
+/// A message for the user if `change` fails, or if the write failed or its result is unknown.
 pub async fn register(
     client: &Client,
     cluster: &ClusterKey,
@@ -92,11 +98,13 @@ pub async fn register(
     Err(format!("the MysqlRegistration {} changes all the time", cluster.name))
 }
 
-/// Writes down what was done to a cluster elsewhere than in what is registered of it. Whoever could not do that has done it all
-/// the same: a pause must not wait for its entry.
+/// Adds an audit entry to a cluster's registration for a change that was made to another object, such as a pause.
+///
+/// Callers make the change first, so that it never waits for its audit entry. An error here therefore does not mean
+/// that the change failed.
 ///
 /// # Errors
-/// Why it is not known to be written, as a sentence.
+/// A message for the user if the entry may not have been written.
 pub async fn note(client: &Client, cluster: &ClusterKey, uid: &str, deed: &Deed) -> Result<(), String> {
     let add = |registered: &mut MysqlRegistrationSpec| {
         registered.changes.push(deed.clone());

@@ -1,5 +1,5 @@
-//! What the API server says about a token that somebody else sent: whose it is, and what they may do with clusters. It takes
-//! the right to create TokenReviews and SubjectAccessReviews.
+//! Authenticates the bearer token of an HTTP caller, and checks that user's permissions on Baton's resources. The
+//! operator needs permission to create TokenReviews and SubjectAccessReviews.
 
 use std::future::ready;
 
@@ -14,19 +14,19 @@ use secrecy::{ExposeSecret, SecretString};
 use super::deadline::{CallError, call};
 use crate::api::GROUP;
 
-/// What it takes to read clusters.
+/// Permissions (verb and resource) that a user needs to read clusters.
 pub const READING: &[(&str, &str)] = &[("get", "mysqlclusters")];
-/// What it takes to have them changed: the objects by which that is asked for.
+/// Permissions that a user needs to change clusters. They cover the objects through which changes are requested.
 pub const CHANGING: &[(&str, &str)] = &[
     ("patch", "mysqlclusters"),
     ("create", "mysqlswitchovers"),
     ("create", "mysqlfailovers"),
     ("create", "mysqloperations"),
 ];
-/// Questions at the same time.
+/// Maximum number of concurrent SubjectAccessReviews for one check.
 const QUESTIONS: usize = 8;
 
-/// Whose token it is; `None`: nobody's.
+/// Returns the user to whom `token` belongs, or `None` if the API server does not accept the token.
 ///
 /// # Errors
 /// [`CallError`].
@@ -38,7 +38,8 @@ pub async fn holder(client: &Client, token: &SecretString) -> Result<Option<User
     Ok(status.filter(|status| status.authenticated == Some(true)).and_then(|status| status.user))
 }
 
-/// Whether `user` may do all of `rights`, verbs with resources, in each of `namespaces`; in all where there are none.
+/// Checks whether `user` has all `rights` (verb and resource) in each of `namespaces`. An empty list requires the
+/// rights cluster-wide.
 ///
 /// # Errors
 /// [`CallError`].
@@ -88,7 +89,7 @@ mod tests {
     use super::*;
     use crate::testing::api_server::ApiServer;
 
-    /// A server on which `ann` may read everywhere, and change clusters in `prod` alone.
+    /// Returns an API server on which `ann` can read clusters in all namespaces, and change them only in `prod`.
     fn server() -> ApiServer {
         let server = ApiServer::new();
         server.set_reviewer(|review| {

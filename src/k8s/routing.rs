@@ -1,9 +1,9 @@
-//! Where writing clients go: a Service without selector whose one endpoint is the writable primary, or
-//! nobody (I9). Moving it is one write.
+//! Routes write traffic through a Service without a selector. Its only endpoint is the writable primary, or it has no
+//! endpoint (I9). Changing the endpoint takes one API write.
 //!
-//! The Service is made by the controller beforehand ([`Routing::ensure`]); a failover only patches the
-//! EndpointSlice ([`Routing::publish`]). What is there already is never written again (I12). A Service
-//! of the wished name that is not Baton's is never touched.
+//! The Service is created in advance ([`Routing::ensure`]), so a failover only patches the EndpointSlice
+//! ([`Routing::publish`]). An object that is already correct is not written again (I12). A Service with the requested
+//! name that Baton does not own is never modified.
 
 pub mod leftover;
 pub mod objects;
@@ -27,30 +27,30 @@ use super::{
 use crate::core::id::{ClusterKey, ServerAddr};
 use objects::{Family, claim, endpoint_of, owned_by_uid, service, slice, slice_name};
 
-/// Longest wait for one call: routing is on the path of a failover.
+/// Deadline for each API call. It is short, because routing is on the failover path.
 const BUDGET: Duration = Duration::from_secs(2);
 
-/// Why clients cannot be routed.
+/// Reasons why a Service cannot be pointed to its servers.
 #[derive(Debug, thiserror::Error)]
 pub enum RoutingError {
-    /// The API server.
+    /// A call to the API server failed.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// The Service is somebody else's.
+    /// A Service with this name exists, and this cluster does not own it or it has a selector.
     #[error("service {service} is not Baton's ({reason}): remove it or choose another name")]
     Foreign {
-        /// Its name.
+        /// Name of the Service.
         service: String,
-        /// How that shows.
+        /// Evidence that the Service is not Baton's: its owner or its selector.
         reason: String,
     },
-    /// An EndpointSlice can only name IP addresses.
+    /// The server is addressed by host name, but an EndpointSlice needs an IP address.
     #[error("{0} is not an IP address, and a Service can only lead to IP addresses: name the server by its address")]
     NotAnAddress(ServerAddr),
 }
 
 impl RoutingError {
-    /// One word for conditions, Events and metrics.
+    /// Returns the CamelCase reason for conditions, Events and metrics.
     #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
@@ -61,23 +61,23 @@ impl RoutingError {
     }
 }
 
-/// Who a Service leads to.
+/// Role of the servers to which a Service points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
     /// The writable primary.
     Primary,
-    /// Replicas.
+    /// The replicas that receive read traffic.
     Replica,
 }
 
-/// A Service that a cluster wishes for.
+/// A Service that a cluster's spec requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wish {
     /// Name of the Service.
     pub service: String,
-    /// Its port.
+    /// Port of the Service.
     pub port: u16,
-    /// Who it leads to.
+    /// Role of the servers behind the Service.
     pub part: Part,
 }
 
@@ -91,29 +91,28 @@ pub struct Routing {
     wish: Wish,
     /// Servers whose pods are being deleted.
     leaving: std::sync::Mutex<BTreeSet<ServerAddr>>,
-    /// What each family's slice leads to, as last read or written: absent: there is no slice, or what it
-    /// says is not known.
+    /// Cached state of the Service and its EndpointSlices, as last read or written.
     published: Mutex<Published>,
 }
 
-/// What is known of the slices.
+/// Cached state of the primary Service and of its EndpointSlice for each address family.
 #[derive(Debug, Default)]
 struct Published {
-    /// The Service was looked at and is not somebody else's.
+    /// The Service has been read, and is either missing or owned by this cluster.
     service_checked: bool,
     ipv4: Known,
     ipv6: Known,
 }
 
-/// What is known of one slice.
+/// Cached state of one EndpointSlice.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 enum Known {
-    /// Not read yet, or a write ended unclear.
+    /// The slice has not been read, has unexpected content, or the result of the last write is unknown.
     #[default]
     Unclear,
-    /// It is not there.
+    /// The slice does not exist.
     Absent,
-    /// It leads here; whether that server's pod was being deleted.
+    /// The slice points to this server, or to none. The flag says whether the endpoint is marked as terminating.
     Leads(Option<ServerAddr>, bool),
 }
 
@@ -127,7 +126,7 @@ impl Published {
 }
 
 impl Routing {
-    /// Routing of the cluster `key` with object UID `uid`.
+    /// Creates the router for the `MysqlCluster` with this `key` and `uid`.
     #[must_use]
     pub fn new(client: &Client, key: ClusterKey, uid: &str, wish: Wish) -> Self {
         let services = Api::namespaced(client.clone(), &key.namespace);
@@ -143,7 +142,8 @@ impl Routing {
         }
     }
 
-    /// The pods of these servers are being deleted, and of no others. Slices say so from the next [`Self::publish`] on.
+    /// Replaces the set of servers whose pods are being deleted. The next [`Self::publish`] marks such a server's
+    /// endpoint as terminating.
     pub fn set_leaving(&self, servers: impl IntoIterator<Item = ServerAddr>) {
         *self.leaving() = servers.into_iter().collect();
     }
@@ -160,16 +160,16 @@ impl Routing {
         primary.is_some_and(|primary| self.leaving().contains(primary))
     }
 
-    /// What it was made for.
+    /// Returns the Service settings with which this router was created.
     #[must_use]
     pub fn wish(&self) -> &Wish {
         &self.wish
     }
 
-    /// Makes the Service where it is missing or differs, and reads what the slices say.
+    /// Creates or updates the Service if needed, and refreshes the cached state of its EndpointSlices.
     ///
     /// # Errors
-    /// [`RoutingError`]; nothing was changed when the Service is not ours.
+    /// [`RoutingError`]. A Service that Baton does not own is left unchanged.
     pub async fn ensure(&self) -> Result<(), RoutingError> {
         let mut published = self.published.lock().await;
         published.service_checked = false;
@@ -181,7 +181,7 @@ impl Routing {
         Ok(())
     }
 
-    /// Somebody else may have moved clients meanwhile: what is known is void.
+    /// Discards the cached state, because another process may have changed the EndpointSlices.
     pub async fn forget(&self) {
         *self.published.lock().await = Published::default();
     }
@@ -191,7 +191,8 @@ impl Routing {
         let found = within(BUDGET, "read the EndpointSlice", self.slices.get_opt(&name)).await?;
         Ok(match found {
             None => Known::Absent,
-            // One that a cluster of the same name left behind is about to be collected with its owner.
+            // A slice left by a deleted cluster of the same name is about to be garbage-collected, so it must be
+            // rewritten.
             Some(found) if !owned_by_uid(&found, &self.uid) => Known::Unclear,
             Some(found) => {
                 let led = endpoint_of(&found).map(|to| (self.leaves(to.as_ref()), to));
@@ -201,16 +202,17 @@ impl Routing {
         })
     }
 
-    /// Leads clients to `primary`, or to nobody. Where nothing changes, nothing is written.
+    /// Points the Service to `primary`, or removes its endpoint for `None`. Writes nothing if the slices are already
+    /// correct.
     ///
     /// # Errors
-    /// [`RoutingError`]; with [`RoutingError::NotAnAddress`] clients are led to nobody.
+    /// [`RoutingError`]. With [`RoutingError::NotAnAddress`], the endpoint has been removed.
     pub async fn publish(&self, primary: Option<&ServerAddr>) -> Result<(), RoutingError> {
         self.publish_if(primary, || true).await.map(|_| ())
     }
 
-    /// The same if `holds` still says so when it is this call's turn: what was true when it was asked for
-    /// may have been overtaken by a failover. Whether it did.
+    /// Publishes `primary` only if `holds` returns true after this call has acquired the lock. A failover may have made
+    /// the request obsolete while it waited. Returns whether it published.
     ///
     /// # Errors
     /// As [`Self::publish`].
@@ -229,11 +231,11 @@ impl Routing {
             return Ok(false);
         }
         if !published.service_checked {
-            // A slice would give somebody else's Service our endpoint.
+            // Check ownership first: the slice would otherwise add the primary as an endpoint of an unrelated Service.
             differs(&self.services, &self.key, &self.uid, &self.wish).await?;
             published.service_checked = true;
         }
-        // Nobody first: two slices must never name two servers.
+        // Clear the other address family first, so that the two slices never point to two different servers.
         for family in [Family::Ipv4, Family::Ipv6].into_iter().filter(|family| home != Some(*family)) {
             self.write(&mut published, family, None).await?;
         }
@@ -271,7 +273,7 @@ impl Routing {
         Ok(())
     }
 
-    /// Leads clients to nobody.
+    /// Removes the endpoint of the Service, so that clients reach no server through it.
     ///
     /// # Errors
     /// As [`Self::publish`].
@@ -280,14 +282,15 @@ impl Routing {
     }
 }
 
-/// Whether a slice leads as it was written: others may have changed who is ready, or which Service it is of.
+/// Checks whether a slice has the desired endpoints and labels. Another writer may have changed an endpoint's
+/// readiness, or the label that links the slice to its Service.
 fn same(found: &EndpointSlice, wanted: &EndpointSlice) -> bool {
     let endpoints = |slice: &EndpointSlice| slice.endpoints.clone().unwrap_or_default();
     endpoints(found) == endpoints(wanted)
         && wanted.labels().iter().all(|(name, value)| found.labels().get(name) == Some(value))
 }
 
-/// Makes a Service where it is missing or differs.
+/// Creates the Service if it is missing, and updates it if it differs.
 async fn ensure(services: &Api<Service>, key: &ClusterKey, uid: &str, wish: &Wish) -> Result<(), RoutingError> {
     if differs(services, key, uid, wish).await? {
         apply(services, &wish.service, "apply the Service", &service(key, uid, wish)).await?;
@@ -295,7 +298,7 @@ async fn ensure(services: &Api<Service>, key: &ClusterKey, uid: &str, wish: &Wis
     Ok(())
 }
 
-/// Whether a Service has to be written.
+/// Checks whether the Service is missing or differs from the desired one. Fails if Baton does not own it.
 async fn differs(services: &Api<Service>, key: &ClusterKey, uid: &str, wish: &Wish) -> Result<bool, RoutingError> {
     let name = &wish.service;
     let found = within(BUDGET, "read the Service", services.get_opt(name)).await?;

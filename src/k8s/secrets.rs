@@ -1,6 +1,7 @@
-//! Secrets by name in the namespace of the object that names them: never listed, never watched, so
-//! Baton needs no more than `get` on the Secrets it is pointed at. They are read again every few
-//! seconds; a changed one is used at once.
+//! Reads Secrets by name, in the namespace of the object that refers to them.
+//!
+//! Secrets are never listed or watched, so Baton needs only the `get` permission on them. Callers read them again every
+//! few seconds, and use a changed Secret immediately.
 
 use std::fmt;
 
@@ -17,7 +18,8 @@ use crate::core::redact::redact;
 /// The keys of a route's Secret that hold a password, a token or a TSIG key.
 const SECRET_KEYS: [&str; 3] = ["password", "token", "secret"];
 
-/// A Secret as it was read. Equal when it is the same version; its content never prints.
+/// A Secret read from the API server. Two values are equal if they have the same name, UID and `resourceVersion`.
+/// `Debug` never prints the data.
 #[derive(Clone)]
 pub struct Loaded {
     name: String,
@@ -37,51 +39,51 @@ impl fmt::Debug for Loaded {
     }
 }
 
-/// Why a Secret cannot be used.
+/// Reasons why a Secret cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
-    /// The name cannot be that of a Secret in this namespace.
+    /// The name is not a valid Kubernetes object name.
     #[error("secret {}", names::refusal(.0))]
     InvalidName(String),
-    /// It is not there.
+    /// The Secret does not exist.
     #[error("secret {0} does not exist in this namespace: create it, or correct the reference")]
     Missing(String),
-    /// Baton may not read it.
+    /// Baton lacks permission to read the Secret.
     #[error("secret {0} may not be read: allow `get` on it to Baton's service account")]
     Forbidden(String),
-    /// It lacks a key.
+    /// A required key is missing.
     #[error("secret {name} has no key {key}")]
     NoKey {
-        /// Its name.
+        /// Name of the Secret.
         name: String,
-        /// The key.
+        /// The missing key.
         key: &'static str,
     },
-    /// A value is no text.
+    /// A value is not valid UTF-8.
     #[error("secret {name}: the value of {key} is not text in utf-8")]
     NotText {
-        /// Its name.
+        /// Name of the Secret.
         name: String,
-        /// The key.
+        /// Key of the invalid value.
         key: &'static str,
     },
     /// The keys that Baton uses are too large.
     #[error("secret {name}: the keys that Baton uses have {size} bytes, and the limit is {limit} bytes")]
     TooLarge {
-        /// Its name.
+        /// Name of the Secret.
         name: String,
-        /// Their size in bytes.
+        /// Total size of the values, in bytes.
         size: usize,
         /// The limit in bytes.
         limit: usize,
     },
-    /// The API server.
+    /// A call to the API server failed.
     #[error(transparent)]
     Call(#[from] CallError),
 }
 
 impl SecretError {
-    /// One word for conditions, Events and metrics.
+    /// Returns the CamelCase reason for conditions, Events and metrics.
     #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
@@ -114,7 +116,8 @@ pub async fn fetch(api: &Api<Secret>, name: &str) -> Result<Loaded, SecretError>
 }
 
 impl Loaded {
-    /// Keeps only `keys`, for a Secret that stays in memory. `limit` is their total size in bytes.
+    /// Drops everything except `keys`, for a Secret that stays in memory. Fails if their values exceed `limit` bytes in
+    /// total.
     pub(crate) fn only(self, keys: &[&str], limit: usize) -> Result<Self, SecretError> {
         let mut data = std::sync::Arc::unwrap_or_clone(self.content).data.unwrap_or_default();
         data.retain(|key, _| keys.contains(&key.as_str()));
@@ -125,13 +128,13 @@ impl Loaded {
         Ok(Self { content: Secret { data: Some(data), ..Secret::default() }.into(), ..self })
     }
 
-    /// Its name.
+    /// Returns the name of the Secret.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The bytes of a key.
+    /// Returns the raw value of a key.
     ///
     /// # Errors
     /// [`SecretError::NoKey`].
@@ -141,7 +144,7 @@ impl Loaded {
         Ok(found.0.clone())
     }
 
-    /// The text of a key that must be there; a line break at its end is not part of it.
+    /// Returns the value of a required key as text, without trailing line breaks.
     ///
     /// # Errors
     /// [`SecretError::NoKey`], [`SecretError::NotText`].
@@ -151,19 +154,19 @@ impl Loaded {
         Ok(SecretString::from(text.trim_end_matches(['\r', '\n']).to_owned()))
     }
 
-    /// All keys whose values are texts.
+    /// Returns all keys whose values are valid UTF-8, with those values.
     pub fn texts(&self) -> impl Iterator<Item = (String, String)> {
         let values = self.content.data.iter().flatten();
         values.filter_map(|(key, value)| Some((key.clone(), String::from_utf8(value.0.clone()).ok()?)))
     }
 
-    /// `text` without this Secret's password, token or key.
+    /// Returns `text` with this Secret's password, token or key redacted.
     pub(crate) fn redact(&self, text: &str) -> String {
         let values = SECRET_KEYS.into_iter().filter_map(|key| self.content.data.as_ref()?.get(key));
         redact(text, values.filter_map(|value| str::from_utf8(&value.0).ok()))
     }
 
-    /// The text of a key that may be missing.
+    /// Returns the value of an optional key as text.
     ///
     /// # Errors
     /// [`SecretError::NotText`].
@@ -184,7 +187,7 @@ mod tests {
     use super::*;
     use crate::testing::api_server::{ApiServer, Fault};
 
-    /// `data` is base64.
+    /// Stores the Secret `s`. The values in `data` are base64-encoded.
     fn put(server: &ApiServer, data: &serde_json::Value) {
         server.put(
             "secrets",

@@ -1,5 +1,7 @@
-//! What files of orchestrator's settings say of clusters, in their specs. It has a field manager of its own: the next file
-//! replaces what the one before said, and nothing else.
+//! Applies settings from an orchestrator configuration file to the spec of a `MysqlCluster`.
+//!
+//! The settings have their own field manager, so the next file replaces the fields that the previous file set and
+//! leaves the rest of the spec alone.
 
 use jiff::Timestamp;
 use kube::{
@@ -16,11 +18,11 @@ use crate::{
 
 const MANAGER: &str = "baton-orchestrator-settings";
 
-/// Gives a cluster this part of a `spec`, whoever said something else before, and writes down which `file` it is of and that
-/// `who` wants it.
+/// Applies the partial `spec` to a cluster, taking over fields from other managers. Then adds an audit entry with the
+/// `file` name and the user `who`.
 ///
 /// # Errors
-/// Why it is not known to be done, as a sentence.
+/// A message for the user if the change or its audit entry may not have been written.
 pub async fn apply(
     client: &Client,
     (cluster, uid): (&ClusterKey, &str),
@@ -28,7 +30,7 @@ pub async fn apply(
     (file, who): (&str, &str),
 ) -> Result<(), String> {
     let api: Api<MysqlCluster> = Api::namespaced(client.clone(), &cluster.namespace);
-    // With its UID: one that is gone meanwhile must not be made.
+    // Include the UID, so that the apply fails instead of recreating a cluster that has been deleted.
     let wanted = json!({
         "apiVersion": format!("{GROUP}/{VERSION}"),
         "kind": "MysqlCluster",

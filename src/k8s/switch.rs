@@ -1,5 +1,7 @@
-//! One switch for everything that Baton does by itself, in all clusters: a ConfigMap beside the Lease, so that every replica of
-//! the operator knows, and whoever leads next. That there is none means on. It also says who used it, for the audit.
+//! The global switch that enables or disables automatic recoveries in all clusters.
+//!
+//! The switch is a ConfigMap in the namespace of the Lease, so all operator replicas and later leaders see it. A
+//! missing ConfigMap means enabled. The ConfigMap also holds the audit entries for its changes.
 
 use std::net::IpAddr;
 
@@ -21,47 +23,48 @@ use super::{
 };
 use crate::api::{FIELD_MANAGER, mysql_registration::Deed};
 
-/// Attempts to write while others do, too.
+/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const SWAPS_MAX: u32 = 5;
-/// What a write of it is called where it fails.
+/// Description of a write to the ConfigMap, for error messages.
 const WRITE: &str = "write the ConfigMap of the switch";
-/// The key in the ConfigMap.
+/// ConfigMap key that holds the state of the switch.
 const KEY: &str = "recoveries";
-/// Its value when the switch is off.
+/// Value that disables recoveries. Any other value enables them.
 const OFF: &str = "disabled";
-/// The key of who put it on or off, as JSON.
+/// ConfigMap key that holds the audit entries, as JSON.
 const DEEDS: &str = "changes";
-/// What putting it off is called there.
+/// Action name of the audit entry for disabling recoveries.
 const DISABLE: &str = "disable-global-recoveries";
 
-/// Whether Baton acts by itself.
+/// State of the global switch for automatic recoveries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Recoveries {
-    /// It does.
+    /// Automatic recoveries are enabled.
     #[default]
     Enabled,
-    /// In no cluster; with who did that and since when, as far as it is written down, and how it ends.
+    /// Automatic recoveries are disabled in all clusters. The message says how to enable them and, if recorded, who
+    /// disabled them and when.
     Disabled(String),
 }
 
 impl Recoveries {
-    /// Whether it does.
+    /// Checks whether automatic recoveries are enabled.
     #[must_use]
     pub fn enabled(&self) -> bool {
         *self == Self::Enabled
     }
 }
 
-/// How the switch is; `None`: not known yet.
+/// Receiver of the global recovery switch. The value is `None` until the ConfigMap has been read.
 pub type Acts = watch::Receiver<Option<Recoveries>>;
 
-/// The switch of one operator.
+/// Reads and writes the global recovery switch of one operator installation.
 #[derive(Clone)]
 pub struct Switch {
     api: Api<ConfigMap>,
     namespace: String,
     name: String,
-    /// Who put it on or off, as last read.
+    /// Audit entries of the switch, as last read.
     deeds: watch::Sender<Vec<Deed>>,
 }
 
@@ -72,17 +75,18 @@ impl std::fmt::Debug for Switch {
 }
 
 impl Switch {
-    /// That of the operator whose Lease has this namespace and name.
+    /// Creates the switch for the installation whose Lease has this namespace and name.
     #[must_use]
     pub fn new(client: &Client, namespace: &str, lease: &str) -> Self {
         let (api, name) = (Api::namespaced(client.clone(), namespace), format!("{lease}-recoveries"));
         Self { api, namespace: namespace.to_owned(), name, deeds: watch::Sender::new(Vec::new()) }
     }
 
-    /// Puts it on or off, and writes down that `who` wanted it.
+    /// Enables or disables automatic recoveries, and adds an audit entry for the user `who`. Does nothing if the switch
+    /// is already in that state.
     ///
     /// # Errors
-    /// [`CallError`]: it is not known to be done.
+    /// [`CallError`]. The change may still have taken effect.
     pub async fn put(&self, on: bool, who: &str) -> Result<(), CallError> {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         let mut attempt = 1;
@@ -94,7 +98,7 @@ impl Switch {
             let object = self.object(before.as_ref(), on, who);
             let written = match before {
                 Some(_) => apply(&self.api, &self.name, WRITE, &object).await,
-                // Applied, it would take the place of one that somebody else has just made.
+                // Use create, because an apply would overwrite a ConfigMap that another writer has just created.
                 None => call(WRITE, self.api.create(&params, &object)).await,
             };
             match written {
@@ -104,12 +108,13 @@ impl Switch {
         }
     }
 
-    /// The ConfigMap in place of the one `before`, and of no other: each has the entries of those before it.
+    /// Builds the next version of the ConfigMap, with a new audit entry appended. It carries the `resourceVersion` of
+    /// `before`, so a concurrent change causes a conflict and no entry is lost.
     fn object(&self, before: Option<&ConfigMap>, on: bool, who: &str) -> ConfigMap {
         let (value, what) = if on { ("enabled", "enable-global-recoveries") } else { (OFF, DISABLE) };
         let mut deeds = before.map(deeds).unwrap_or_default();
         Deed::add(&mut deeds, [Deed::new(Timestamp::now(), what, None, who, "")]);
-        // Times and texts can always be written.
+        // Serializing timestamps and strings cannot fail.
         let deeds = serde_json::to_string(&deeds).unwrap_or_default();
         ConfigMap {
             metadata: ObjectMeta {
@@ -122,13 +127,13 @@ impl Switch {
         }
     }
 
-    /// Who put it on or off, oldest first, as long as somebody follows it.
+    /// Returns the audit entries of the switch, oldest first. They are up to date only while `follow` is running.
     #[must_use]
     pub fn deeds(&self) -> Vec<Deed> {
         self.deeds.borrow().clone()
     }
 
-    /// Tells how it is, as long as somebody listens.
+    /// Watches the ConfigMap and publishes the state of the switch to `told`, until that channel has no receivers.
     pub async fn follow(self, told: watch::Sender<Option<Recoveries>>) {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", self.name));
         let mut stream = mirror::watch(self.api.clone(), config);
@@ -136,7 +141,7 @@ impl Switch {
         while let Some(event) = stream.next().await {
             match event {
                 Ok(event) => self.tell(&mut mirror, event, &told),
-                // Who may not read it has none.
+                // If the operator has never been allowed to read the ConfigMap, treat it as missing.
                 Err(watcher::Error::InitialListFailed(kube::Error::Api(status))) if status.code == 403 => {
                     if told.send_if_modified(|on| on.is_none() && on.replace(Recoveries::Enabled).is_none()) {
                         tracing::warn!("the ConfigMap {} may not be read: recoveries are enabled", self.name);
@@ -166,7 +171,8 @@ impl Switch {
         }
     }
 
-    /// What people are told while it is off. Who changes the ConfigMap by hand is not written down.
+    /// Builds the message that users see while recoveries are disabled. `last` is `None` after a manual edit of the
+    /// ConfigMap, which leaves no audit entry.
     fn off(&self, last: Option<&Deed>) -> String {
         let Self { namespace, name, .. } = self;
         let who = last.map(|deed| format!(" since {:.0} by {}", deed.at.0, asker(&deed.by))).unwrap_or_default();
@@ -177,18 +183,19 @@ impl Switch {
     }
 }
 
-/// Whether Baton acts by itself with this ConfigMap, or without one.
+/// Checks whether the ConfigMap enables recoveries. A missing ConfigMap or key enables them.
 fn is_on(object: Option<&ConfigMap>) -> bool {
     object.and_then(|object| object.data.as_ref()?.get(KEY)).is_none_or(|value| value != OFF)
 }
 
-/// Who it was, without the address that they asked from: owners of clusters are told this, and the audit has the rest.
+/// Strips the client IP address from an audit author such as `ann at 192.0.2.1`. The owners of all clusters see the
+/// result, and the audit keeps the address.
 fn asker(by: &str) -> &str {
     let place = by.rsplit_once(" at ").filter(|(_, from)| from.parse::<IpAddr>().is_ok());
     place.map_or(by, |(name, _)| name)
 }
 
-/// Who put it on or off. People may write it, too: what cannot be read has no entries.
+/// Parses the audit entries in the ConfigMap. Users can edit it, so invalid JSON counts as no entries.
 fn deeds(object: &ConfigMap) -> Vec<Deed> {
     let text = object.data.as_ref().and_then(|data| data.get(DEEDS));
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()

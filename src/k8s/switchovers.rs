@@ -1,6 +1,7 @@
-//! What a `MysqlSwitchover` asks for and what it tells: its checks first, then what its record comes to.
+//! Converts `MysqlSwitchover` objects to requests for the engine, and writes their status.
 //!
-//! The record, a `MysqlFailover`, is the journal; whoever leads brings the object in line with it.
+//! The status first shows the results of the checks. Once the switchover has started, its `MysqlFailover` record is the
+//! source of truth, and the leader copies the progress from there.
 
 #[cfg(test)]
 mod tests;
@@ -37,26 +38,28 @@ use crate::{
     engine::ports::JournalError,
 };
 
-/// How long checks that fail are repeated where nobody says, in milliseconds.
+/// Time for which failing checks are retried if `spec.deadline` is not set, in milliseconds.
 const PATIENCE_MS: u64 = 3000;
-/// The same where the primary's pod is being deleted: few wait longer.
+/// Deadline of a switchover that is triggered by the deletion of the primary's pod. Few pods wait longer before they
+/// terminate.
 const DELETION_PATIENCE: Duration = Duration::from_secs(30);
-/// For how long hooks are told of a refusal: one that is added later has nothing to do with it.
+/// Time after a refusal during which its hooks are still run. The limit keeps a hook that is added later from running
+/// for old refusals.
 const UNTOLD: Duration = Duration::from_secs(600);
-/// A dry run expects what so many switchovers took.
+/// Number of recent switchovers from which a dry run estimates how long writes will be blocked.
 const USUAL: usize = 5;
-/// Compare-and-swap attempts before giving up.
+/// Maximum number of compare-and-swap attempts.
 const SWAPS_MAX: u32 = 5;
 /// Longest message, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
-/// Whether a pod with these labels is to hand over before it is deleted.
+/// Checks whether a pod's labels request a switchover when the pod is deleted while it is the primary.
 #[must_use]
 pub fn wished_before_deletion(labels: &BTreeMap<String, String>) -> bool {
     labels.get(LABEL_ON_DELETION).is_some_and(|value| value == "SwitchOver")
 }
 
-/// What people ask of `cluster` and nobody has begun, oldest first.
+/// Returns the switchovers of `cluster` that are due and have not started, oldest first.
 #[must_use]
 pub fn requests(
     switchovers: &[MysqlSwitchover],
@@ -76,7 +79,7 @@ pub fn requests(
     open.into_iter().map(|asked| request(asked, now)).collect()
 }
 
-/// Those of `cluster` that are over, with their conditions.
+/// Returns the finished switchovers of `cluster`, each with its conditions.
 #[must_use]
 pub fn over<'a>(switchovers: &'a [MysqlSwitchover], cluster: &str) -> Vec<(&'a MysqlSwitchover, &'a [Condition])> {
     let own = switchovers.iter().filter(|asked| asked.spec.cluster_name == cluster);
@@ -88,17 +91,18 @@ pub fn over<'a>(switchovers: &'a [MysqlSwitchover], cluster: &str) -> Vec<(&'a M
 /// A switchover that was refused.
 #[derive(Debug, Clone)]
 pub struct Refused {
-    /// What was asked for.
+    /// The refused request.
     pub request: Request,
-    /// The primary that was to hand over, where one was known.
+    /// The primary at the time, if known.
     pub from: Option<ServerAddr>,
-    /// The server that was to take over, where one was named or found.
+    /// The intended new primary, if one was named or chosen.
     pub to: Option<ServerAddr>,
-    /// Why.
+    /// Reason for the refusal.
     pub message: String,
 }
 
-/// Switchovers of `cluster` that were refused a moment ago, and whose hooks have not told people.
+/// Returns the recently refused switchovers of `cluster` whose `PostUnsuccessfulFailover` hooks have not run. Dry runs
+/// are excluded.
 #[must_use]
 pub fn untold(switchovers: &[MysqlSwitchover], cluster: &str, now: Timestamp) -> Vec<Refused> {
     let refused = |asked: &MysqlSwitchover| {
@@ -126,7 +130,7 @@ fn request(asked: &MysqlSwitchover, now: Timestamp) -> Request {
     Request {
         record: asked.name_any(),
         uid: asked.uid().unwrap_or_default(),
-        // Whoever led before may have told whom it is about.
+        // An earlier leader may already have recorded which primary this switchover is to replace.
         server: asked.status.as_ref().and_then(|status| status.from.as_ref()?.parse().ok()),
         skip_hooks: false,
         gone: Vec::new(),
@@ -142,7 +146,7 @@ fn request(asked: &MysqlSwitchover, now: Timestamp) -> Request {
     }
 }
 
-/// The record of the switchover with this UID.
+/// Finds the `MysqlFailover` record of the switchover with this UID.
 fn record_of<'a>(uid: &str, records: &'a [MysqlFailover]) -> Option<&'a MysqlFailover> {
     let of = |record: &&MysqlFailover| {
         let switchover = record.status.as_ref().and_then(|status| status.switchover.as_ref());
@@ -151,32 +155,35 @@ fn record_of<'a>(uid: &str, records: &'a [MysqlFailover]) -> Option<&'a MysqlFai
     records.iter().find(of)
 }
 
-/// How a switchover ended, or how far it is, by its record.
+/// Derives the phase of a switchover from its record.
 fn phase_of(recovery: &Recovery) -> SwitchoverPhase {
     let of_old = |step: &&StepRecord| step.server == recovery.old_primary && (closes(step) || opens(step));
     let last = recovery.steps.iter().rfind(of_old);
     match recovery.phase {
         phase if phase.promoted() => SwitchoverPhase::Succeeded,
         phase if !phase.finished() => SwitchoverPhase::Running,
-        // Whoever was closed was opened again, and nobody else was opened before.
+        // No other server was promoted, and the old primary was either never made read-only or was made writable again.
         _ if last.is_none_or(opens) => SwitchoverPhase::RolledBack,
         _ => SwitchoverPhase::Failed,
     }
 }
 
-/// Whether a server may refuse writes since a step. One that was asked to and declined goes on.
+/// Checks whether a step may have stopped the server from accepting writes. A failed `BlockWrites` does not count,
+/// because a server that declines it stays writable.
 fn closes(step: &StepRecord) -> bool {
     let asked = step.step == Action::BlockWrites.name() && step.outcome == Outcome::Done;
     asked || step.step == Action::Fence.name() || step.step == Action::SetReadOnly.name()
 }
 
-/// Whether a server accepts writes since a step. Who takes over looks at it, and gives up at once only if it does.
+/// Checks whether a step shows that the server accepts writes. A successful probe counts: an executor that takes over
+/// probes the old primary, and abandons the switchover immediately only if it is writable.
 fn opens(step: &StepRecord) -> bool {
     let open = [Action::Unfence.name(), Action::Look.name()];
     open.contains(&step.step.as_str()) && step.outcome == Outcome::Done
 }
 
-/// What a switchover tells by its record, or before its time; `None`: nothing, or it tells it already.
+/// Returns the new status of a switchover, derived from its record, or `Pending` while `spec.notBefore` is in the
+/// future. Returns `None` if there is nothing to update.
 fn followed(asked: &MysqlSwitchover, records: &[MysqlFailover], now: Timestamp) -> Option<MysqlSwitchoverStatus> {
     let before = asked.status.clone().unwrap_or_default();
     let Some(record) = record_of(&asked.uid()?, records) else {
@@ -193,11 +200,11 @@ fn followed(asked: &MysqlSwitchover, records: &[MysqlFailover], now: Timestamp) 
         ..told(asked, phase, &recovery.message)
     };
     let over = before.phase.is_some_and(SwitchoverPhase::finished);
-    // A late record takes nothing back.
+    // A stale version of the record must not turn a finished switchover back into a running one.
     (before != status && (!over || phase.finished())).then_some(status)
 }
 
-/// The status with a phase and a message, and everything else as it was.
+/// Returns the current status with a new phase and message, and the matching conditions.
 fn told(asked: &MysqlSwitchover, phase: SwitchoverPhase, message: &str) -> MysqlSwitchoverStatus {
     let before = asked.status.clone().unwrap_or_default();
     let generation = asked.metadata.generation;
@@ -212,7 +219,8 @@ fn told(asked: &MysqlSwitchover, phase: SwitchoverPhase, message: &str) -> Mysql
     }
 }
 
-/// How long nobody could write in the last switchovers of the cluster that `asked` is about: the longest, in milliseconds.
+/// Returns the longest time for which writes were blocked in the recent switchovers of a cluster, in milliseconds.
+/// `asked` is the name of any switchover of that cluster.
 fn usual_block_ms(mut all: Vec<MysqlSwitchover>, asked: &str) -> Option<i64> {
     let cluster = all.iter().find(|known| known.name_any() == asked)?.spec.cluster_name.clone();
     all.retain(|asked| asked.spec.cluster_name == cluster);
@@ -220,7 +228,8 @@ fn usual_block_ms(mut all: Vec<MysqlSwitchover>, asked: &str) -> Option<i64> {
     all.into_iter().filter_map(|asked| asked.status?.write_block_ms).take(USUAL).max()
 }
 
-/// The status after the checks. `usual_ms`: of a dry run, how long nobody could write before.
+/// Builds the status from the results of the checks. For a dry run, `usual_ms` is the expected time for which writes
+/// will be blocked.
 fn checked(asked: &MysqlSwitchover, found: &Checked, usual_ms: Option<i64>) -> MysqlSwitchoverStatus {
     let phase = match (found.servers(), asked.spec.dry_run) {
         (None, _) if found.waits => SwitchoverPhase::Pending,
@@ -246,19 +255,19 @@ fn checked(asked: &MysqlSwitchover, found: &Checked, usual_ms: Option<i64>) -> M
 #[derive(Debug, Clone)]
 pub struct Switchovers {
     api: Api<MysqlSwitchover>,
-    /// The same, whether they can be read or not.
+    /// API for lists that tolerates objects that cannot be parsed.
     guarded: Api<DeserializeGuard<MysqlSwitchover>>,
 }
 
 impl Switchovers {
-    /// Those of a namespace.
+    /// Creates the client for one namespace.
     #[must_use]
     pub fn new(client: &Client, namespace: &str) -> Self {
         let guarded = Api::namespaced(client.clone(), namespace);
         Self { api: Api::namespaced(client.clone(), namespace), guarded }
     }
 
-    /// All of the namespace, as the API server has them now, but for those that cannot be read.
+    /// Lists the switchovers of the namespace from the API server. Skips objects that cannot be parsed.
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].
@@ -268,11 +277,11 @@ impl Switchovers {
         Ok(found.into_iter().filter_map(|guard| guard.0.ok()).collect())
     }
 
-    /// Asks for a switchover because the pod of `primary`, with that UID, is being deleted; its name, which is the same for
-    /// everybody who asks.
+    /// Creates a `MysqlSwitchover` from `primary` to `to`, because the primary's pod is being deleted. Returns its
+    /// name. The name is derived from the pod's UID, `pod`, so all leaders create the same object.
     ///
     /// # Errors
-    /// [`CallError`]: it is not known whether it was made.
+    /// [`CallError`]. The object may still have been created.
     pub async fn before_deletion(
         &self,
         cluster: &ClusterKey,
@@ -292,7 +301,8 @@ impl Switchovers {
             requested_by: Some(FIELD_MANAGER.to_owned()),
         };
         let mut object = MysqlSwitchover::new(&name, spec);
-        // Nobody applies it again, though its name is given: with this it is removed as if the name was generated.
+        // Set `generateName` although the name is explicit, so that the finished object is garbage-collected. No user
+        // has a manifest that would recreate it.
         object.metadata.generate_name = Some(format!("{}-deletion-", cluster.name));
         object.metadata.owner_references = Some(vec![owned_by(cluster, uid)]);
         match call("make a MysqlSwitchover", self.api.create(&PostParams::default(), &object)).await {
@@ -301,10 +311,12 @@ impl Switchovers {
         }
     }
 
-    /// Writes what the checks came to. One that is over, gone, or another of the same name stays as it is.
+    /// Writes the results of the checks to the switchover's status. An object that has finished, or was recreated with
+    /// the same name, is left unchanged.
     ///
     /// # Errors
-    /// [`JournalError::Lost`]: it is over or gone. [`JournalError::Unavailable`]: it is not known whether it was written.
+    /// [`JournalError::Lost`] if the switchover has finished or was deleted. [`JournalError::Unavailable`] if it is
+    /// unknown whether the write took effect.
     pub async fn checked(&self, asked: &Request, found: &Checked) -> Result<(), JournalError> {
         let dry_run = asked.switchover.is_some_and(|wish| wish.dry_run);
         let usual_ms = if dry_run { usual_block_ms(self.all().await?, &asked.record) } else { None };
@@ -315,10 +327,11 @@ impl Switchovers {
         self.change(&asked.record, &asked.uid, status).await
     }
 
-    /// Adds how hooks ended that ran for a switchover without a record.
+    /// Adds hook results to the status of a switchover that has no `MysqlFailover` record.
     ///
     /// # Errors
-    /// [`JournalError::Lost`]: it is gone. [`JournalError::Unavailable`]: it is not known whether it was written.
+    /// [`JournalError::Lost`] if the switchover was deleted. [`JournalError::Unavailable`] if it is unknown whether the
+    /// write took effect.
     pub async fn ran(&self, asked: &Switchover, runs: &[Ran]) -> Result<(), JournalError> {
         self.change(&asked.name, &asked.uid, |object| {
             let mut status = object.status.clone().unwrap_or_default();
@@ -333,7 +346,8 @@ impl Switchovers {
         .await
     }
 
-    /// Writes what `status` makes of the object with this name and UID; `None`: it is too late.
+    /// Writes the result of `status` to the switchover with this name and UID, by compare-and-swap. Fails with `Lost`
+    /// if the object is gone or `status` returns `None`.
     async fn change(
         &self,
         name: &str,
@@ -357,10 +371,10 @@ impl Switchovers {
         Err(JournalError::Unavailable(format!("{name} changes all the time")))
     }
 
-    /// Brings the objects in line with their records.
+    /// Updates the status of each switchover from its `MysqlFailover` record.
     ///
     /// # Errors
-    /// [`CallError`]; a conflict is none: the next version comes by the watch.
+    /// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version.
     pub async fn follow(&self, all: &[MysqlSwitchover], records: &[MysqlFailover]) -> Result<(), CallError> {
         for asked in all {
             let Some(status) = followed(asked, records, Timestamp::now()) else { continue };

@@ -17,7 +17,7 @@ use crate::{
 };
 
 impl Records {
-    /// Creates the record, or reads the one that is there.
+    /// Creates the record, or reads it if it already exists.
     pub(super) async fn create(
         &self,
         cluster: &StoredCluster,
@@ -32,10 +32,10 @@ impl Records {
             Ok(created) => Ok(created),
             Err(error) if error.is_forbidden() => Err(JournalError::Forbidden(error.to_string())),
             Err(error) if error.is_refusal() && !error.is_already_exists() => Err(unavailable(&error)),
-            // It is there, or may be: an answer other than success can follow success.
+            // The record exists, or may exist: a create can take effect and still return an error.
             Err(error) => {
                 let found = self.record(name).await.map_err(|_| unavailable(&error))?;
-                // One that Baton made and nobody began may tell the cause in other words.
+                // Reuse a record that Baton created but never started, even if it describes the cause differently.
                 let unbegun = found.status.is_none() && found.labels().contains_key(LABEL_CLUSTER);
                 let ours = unbegun && about_the_same(&found.spec, &wanted.spec);
                 if found.spec != wanted.spec && !ours {
@@ -47,7 +47,8 @@ impl Records {
     }
 }
 
-/// Whether two records describe the same failover. An epoch has one failover of its primary, and one for each intermediate primary.
+/// Checks whether two records describe the same failover. An epoch has one failover of its primary, and one for each
+/// intermediate primary.
 fn about_the_same(found: &MysqlFailoverSpec, wanted: &MysqlFailoverSpec) -> bool {
     let server = wanted.role == LostRole::Primary || found.cause.server == wanted.cause.server;
     found.cluster_name == wanted.cluster_name && found.role == wanted.role && server

@@ -1,8 +1,10 @@
-//! Who may execute a recovery: the leader by its Lease, or a Job by its claim on the record.
+//! Decides which process executes a recovery: the leader, under the leader election Lease, or a Job, under an executor
+//! lease on the record (`status.claim`).
 //!
-//! A Job claims a record that the leader left to it, by compare-and-swap, and renews the claim likewise. It acts
-//! for less time after the start of a renewal than others wait after the last change that they saw, and what they
-//! take over is the very version that did not change: so no two executors act at a time, as with the Lease.
+//! A Job acquires the executor lease of a record that the leader has handed to it, and renews it, both by
+//! compare-and-swap. The Job's right to act counts from the start of its last renewal. It expires sooner than the
+//! leader's wait, which counts from the last change that the leader saw. The leader then takes over only the exact
+//! version that did not change. So two executors never act at the same time.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -23,23 +25,25 @@ use crate::{
     k8s::deadline::within,
 };
 
-/// How long a whole failover waits for its Job, in milliseconds: a pod that starts takes a second or two.
+/// Time that the leader waits for a Job to pick up a whole failover, in milliseconds. A pod takes a second or two to
+/// start.
 const START_MS: u64 = 10_000;
-/// How long one waits for it that has only to be completed, in milliseconds: the Job had time to start.
+/// Time that the leader waits for a Job to pick up a failover whose new primary is already writable, in milliseconds.
+/// It is shorter, because the Job has had time to start.
 const COMPLETE_MS: u64 = 5_000;
 
-/// What a Job finds when it looks at its record.
+/// State of a record from the point of view of its Job.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Found {
-    /// It may be claimed.
+    /// The leader has handed the record to the Job, which may acquire the executor lease.
     Left,
-    /// The operator executes it, and may leave it.
+    /// The leader is still executing the recovery, and may hand it to the Job later.
     Waiting,
-    /// Nothing is to be done any more; why.
+    /// The Job has nothing to do, for the given reason.
     Over(String),
 }
 
-/// What a record is to its Job's process `me`.
+/// Returns the state of a record for the Job process with the identity `me`.
 #[must_use]
 pub fn found(record: &MysqlFailover, me: &str) -> Found {
     let Some(status) = &record.status else { return Found::Waiting };
@@ -54,14 +58,16 @@ pub fn found(record: &MysqlFailover, me: &str) -> Found {
     match (&job.message, &status.executor) {
         (Some(message), _) => Found::Over(format!("{executor} carries it out: {message}")),
         (None, None) => Found::Left,
-        // It was claimed, and the answer did not come or not everything was done.
+        // This process already acquired the executor lease, but the response was lost or a later step failed. It may
+        // acquire the lease again.
         (None, Some(executor)) if status.claim.is_some() && executor == me => Found::Left,
         (None, Some(_)) if status.claim.is_some() => Found::Over(format!("{executor} carries it out")),
         (None, Some(_)) => Found::Waiting,
     }
 }
 
-/// Why the leader is not to go on with an unfinished record; `None`: nothing keeps it from that.
+/// Returns how long the leader must wait before it takes over an unfinished record that is handed to a Job or leased by
+/// one. Returns `None` if the leader need not wait.
 pub(super) fn hold(record: &MysqlFailover) -> Option<Hold> {
     let status = record.status.as_ref()?;
     let job = status.job.as_ref().filter(|job| job.message.is_none())?;
@@ -78,14 +84,15 @@ pub(super) fn hold(record: &MysqlFailover) -> Option<Hold> {
     Some(Hold { version, patience_ms, reason: format!("Job {} {what} within {patience_ms} ms", job.name) })
 }
 
-/// Whether a record is its Job's by now, as its executor wanted it.
+/// Checks whether the record has already been handed to its Job, so that the write that hands it over can be skipped.
 pub(super) fn is_left(before: &MysqlFailoverStatus, recovery: &Recovery) -> bool {
     let ours = before.executor.as_ref() == Some(&recovery.executor);
     let usable = before.job.as_ref().is_some_and(|job| job.message.is_none());
     usable && !ours && (before.executor.is_none() || before.claim.is_some())
 }
 
-/// What a write says of the claim of its writer. That it is written is a sign of life by itself.
+/// Returns `status.claim` for an ordinary write of the record, or `None` if the writer is not a Job. The renewal time
+/// is kept, because any change to the record already shows that the Job is alive.
 pub(super) fn claim(before: &MysqlFailoverStatus, claim_s: Option<u32>, now: Timestamp) -> Option<ClaimStatus> {
     let renewed = before.claim.as_ref().map(|claim| claim.renew_time.clone());
     let renew_time = renewed.unwrap_or(MicroTime(now));
@@ -93,16 +100,20 @@ pub(super) fn claim(before: &MysqlFailoverStatus, claim_s: Option<u32>, now: Tim
 }
 
 impl Records {
-    /// The journal of a Job: what it executes it claims, for `claim_s` seconds from each renewal.
+    /// Configures the store for a Job, whose executor lease lasts `claim_s` seconds from each renewal.
     #[must_use]
     pub fn of_job(mut self, claim_s: u32) -> Self {
         self.claim_s = Some(claim_s);
         self
     }
 
-    /// Takes over the unfinished record `name` for `executor`, completes what [`Self::begin`] may have
-    /// left undone, and answers with the record as it is. One whose epoch is somebody else's is closed. One
-    /// that is held only if it is as `over` says; a Job takes what is left to it.
+    /// Makes `executor` the executor of the unfinished record `name`, and returns the stored recovery.
+    ///
+    /// Raises the epoch if an interrupted [`Self::begin`] did not. If another recovery has the epoch, ends this one as
+    /// refused or failed.
+    ///
+    /// A Job can take only a record that was handed to it. The leader can take a record from a Job only if the record
+    /// still has the version in `over`.
     ///
     /// # Errors
     /// As [`Self::begin`].
@@ -116,7 +127,8 @@ impl Records {
         }
         let ours = record.status.as_ref().and_then(|status| status.executor.as_deref()) == Some(executor);
         if ours && self.claim_s.is_some() {
-            // How long it is valid counts from now: whoever waits has to see a change.
+            // The Job counts the validity of its executor lease from now, so a waiting leader must see the record
+            // change.
             self.renew(name, executor).await?;
             record = self.record(name).await?;
         }
@@ -141,7 +153,8 @@ impl Records {
         Ok(recovery)
     }
 
-    /// Whether a record as it was read now may be claimed. Who takes it from a Job writes down why.
+    /// Checks whether `executor` may take over the record as it was just read. If the leader takes it from a Job,
+    /// stores the reason in `recovery`.
     fn may_claim(
         &self,
         record: &MysqlFailover,
@@ -165,7 +178,7 @@ impl Records {
         }
     }
 
-    /// Writes the record without its executor, which is this process: from then on it is its Job's.
+    /// Hands the record to its Job by writing it without an executor. This process must be the current executor.
     ///
     /// # Errors
     /// As [`Self::begin`].
@@ -178,11 +191,11 @@ impl Records {
         Box::pin(self.write(record, recovery, Claim::Leave)).await
     }
 
-    /// Renews the claim of `executor` on `name`.
+    /// Renews the executor lease that `executor` holds on the record `name`.
     ///
     /// # Errors
-    /// [`JournalError::Lost`]: another one executes it, or it is gone. [`JournalError::Unavailable`]: it is not known whether it is
-    /// renewed.
+    /// [`JournalError::Lost`] if the record has another executor or was deleted. [`JournalError::Unavailable`] if it is
+    /// unknown whether the lease was renewed.
     pub async fn renew(&self, name: &str, executor: &str) -> Result<(), JournalError> {
         for _ in 0..SWAPS_MAX {
             let mut record = self.record(name).await?;
@@ -208,7 +221,7 @@ impl Records {
         Err(JournalError::Unavailable(format!("{name} changes all the time")))
     }
 
-    /// Reads the record `name` for its Job's process `me`.
+    /// Reads the record `name` and returns its state for the Job process with the identity `me`.
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].

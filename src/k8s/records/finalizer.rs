@@ -33,7 +33,7 @@ const PATCH_MARGIN: Duration = Duration::from_millis(100);
 /// they would queue at the API server in front of the writes that other failovers wait for.
 const BUSY: usize = 4;
 
-/// Whether an object has the recovery finalizer.
+/// Checks whether an object has the recovery finalizer.
 pub(in crate::k8s) fn is_set(meta: &ObjectMeta) -> bool {
     meta.finalizers.iter().flatten().any(|finalizer| finalizer == FINALIZER_RECOVERY)
 }
@@ -69,7 +69,8 @@ where
 }
 
 impl Records {
-    /// Makes this journal set and remove finalizers. It makes no patches while `turns` shows many concurrent recoveries.
+    /// Makes this store add and remove the recovery finalizer. It makes no patches while the limiter `turns` shows many
+    /// concurrent recoveries.
     #[must_use]
     pub fn with_finalizers(self, turns: Turns) -> Self {
         Self { turns: Some(turns), ..self }

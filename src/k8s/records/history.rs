@@ -1,5 +1,5 @@
-//! What the records of a cluster say together: what is unfinished, what holds back the next automatic
-//! failover, what a person asks for, what may go.
+//! Derives a cluster's recovery history from its `MysqlFailover` records: unfinished recoveries, the inputs of the
+//! failover cooldown, users' pending requests, and the records that can be deleted.
 
 use std::collections::BTreeSet;
 
@@ -28,30 +28,31 @@ use crate::{
     k8s::deadline::{CallError, call},
 };
 
-/// What the records of one cluster say.
+/// Recovery history of one cluster, derived from its records.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct History {
-    /// Every recovery, newest first.
+    /// All started recoveries of the primary, newest first.
     pub past: Vec<Past>,
-    /// Name of one that was begun and is not finished; the newest if there are several.
+    /// Name of the newest recovery of the primary that has started and not finished.
     pub unfinished: Option<String>,
-    /// That one is a switchover.
+    /// The `unfinished` recovery is a switchover.
     pub switching: bool,
-    /// Why the leader is not to go on with that one.
+    /// Set if the `unfinished` recovery is handed to a Job or leased by one, so that the leader must wait before it
+    /// takes over.
     pub hold: Option<Hold>,
-    /// The newest that put one server in another's place.
+    /// The newest recovery that promoted another server to primary.
     pub last: Option<Recovery>,
-    /// What people ask for and nobody has begun, oldest first.
+    /// Forced failovers that users have requested and that have not started, oldest first.
     pub requests: Vec<Request>,
-    /// Every recovery of an intermediate primary.
+    /// All started recoveries of intermediate primaries.
     pub relocations: Vec<Earlier>,
-    /// Name of one of those that was begun and is not finished.
+    /// Name of a recovery of an intermediate primary that has started and not finished.
     pub relocating: Option<String>,
-    /// Records that cannot be read, with the reason.
+    /// Name and parse error of each record that cannot be read.
     pub unreadable: Vec<(String, String)>,
 }
 
-/// Whether Baton made the record, rather than a person.
+/// Checks whether Baton created the record, rather than a user.
 fn made_by_baton(record: &MysqlFailover) -> bool {
     record.labels().contains_key(LABEL_CLUSTER)
 }
@@ -65,7 +66,7 @@ fn epoch(record: &MysqlFailover) -> Epoch {
     Epoch(epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default())
 }
 
-/// What `records` say about `cluster` at `now`. Records of other clusters are passed over.
+/// Builds the history of `cluster` at `now`. Records of other clusters are ignored.
 #[must_use]
 pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> History {
     let mut own: Vec<_> = records.iter().filter(|record| record.spec.cluster_name == cluster).collect();
@@ -94,7 +95,7 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
                 history.last = Some(recovery);
             }
             Ok(_) => {}
-            // What was refused at once never had more.
+            // A request that was refused immediately never had a complete status, so it does not count as unreadable.
             Err(_) if phase == Phase::Refused => {}
             Err(error) => history.unreadable.push((record.name_any(), error.to_string())),
         }
@@ -102,7 +103,8 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
     history
 }
 
-/// The newest recovery of `cluster` in brief, for the status of its object; of switchovers alone with `switched`.
+/// Summarizes the newest recovery of the primary of `cluster`, for the cluster's status. With `switched`, only
+/// switchovers are considered.
 #[must_use]
 pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Option<FailoverSummary> {
     let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary && phase(record).is_some();
@@ -112,7 +114,8 @@ pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Opti
     let status = newest.status.as_ref()?;
     Some(FailoverSummary {
         record: newest.name_any(),
-        // As it is read again: with more digits it would differ from what is written, and be written all the time.
+        // Truncate to seconds, as the stored time is. Otherwise the summary would never equal the stored one, and the
+        // status would be rewritten constantly.
         time: Time(Timestamp::from_second(newest.began()?.as_second()).ok()?),
         phase: format!("{:?}", phase(newest)?),
         from: status.old_primary.clone(),
@@ -120,7 +123,7 @@ pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Opti
     })
 }
 
-/// Those recoveries that were not over when the records were as `before`, and how they ended.
+/// Returns the records that are finished in `now` but were not in `before`, each with its final phase.
 pub fn ended<'a>(before: &[MysqlFailover], now: &'a [MysqlFailover]) -> Vec<(Phase, &'a MysqlFailover)> {
     let over = |record: &MysqlFailover| phase(record).filter(|phase| phase.finished());
     let were_over: BTreeSet<_> = before.iter().filter(|old| over(old).is_some()).map(|old| &old.metadata.uid).collect();
@@ -133,7 +136,7 @@ fn age_ms(record: &MysqlFailover, now: Timestamp) -> u64 {
     u64::try_from(age_ms).unwrap_or_default()
 }
 
-/// `None`: it names no server that can be read, and is about none.
+/// Converts the record of an intermediate primary's recovery. Returns `None` if it names no valid server address.
 fn earlier(record: &MysqlFailover, phase: Phase, now: Timestamp) -> Option<Earlier> {
     let status = record.status.as_ref()?;
     let left = status.pending_replicas.iter().chain(&status.lost_replicas);
@@ -163,7 +166,8 @@ fn reopens(record: &MysqlFailover) -> bool {
     record.spec.cause.analysis == Code::NoWritablePrimary.name()
 }
 
-/// What a record that nobody has begun asks for; `None`: it is Baton's own, on its way.
+/// Converts a record that has not started into a user's failover request. Returns `None` if Baton created the record
+/// and has yet to write its status.
 fn request(record: &MysqlFailover) -> Option<Request> {
     if made_by_baton(record) {
         return None;
@@ -190,22 +194,22 @@ fn request(record: &MysqlFailover) -> Option<Request> {
         reason: cause.reason.clone().unwrap_or_default(),
         skip_hooks: record.spec.skip_hooks,
         gone,
-        // Only switchovers tell their checks.
+        // The name of this check is never displayed: only switchovers list their checks in the status.
         problem: problem.map(|reason| ("RequestValid", reason)),
         switchover: None,
     })
 }
 
-/// Whether a record was begun and nobody has taken note of it.
+/// Checks whether a recovery has started and no user has acknowledged it.
 #[must_use]
 pub fn unnoted(record: &MysqlFailover) -> bool {
     phase(record).is_some() && !record.acknowledged()
 }
 
-/// Writes `status.acknowledged` where the annotation says so and the status does not yet.
+/// Sets `status.acknowledged` if a user has acknowledged the recovery by annotation. Returns whether it wrote.
 ///
 /// # Errors
-/// [`CallError`]; a conflict is none: the next version of the record comes by the watch.
+/// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version of the record.
 pub async fn acknowledge(api: &Api<MysqlFailover>, record: &MysqlFailover) -> Result<bool, CallError> {
     let Some(mut status) = record.status.clone().filter(|status| !status.acknowledged) else { return Ok(false) };
     if record.acknowledger().is_none() {
@@ -221,8 +225,11 @@ pub async fn acknowledge(api: &Api<MysqlFailover>, record: &MysqlFailover) -> Re
     }
 }
 
-/// Finished records of `cluster` beyond the newest `keep` of the primary and as many of intermediate ones. What holds the
-/// next automatic failover back, within `block_ms` and until somebody takes note, stays.
+/// Selects the finished records of `cluster` to delete. Keeps the newest `keep` recoveries of the primary, and as many
+/// of intermediate primaries.
+///
+/// Also keeps each record that still blocks automatic failovers: a promotion that is younger than the cooldown
+/// `block_ms` and has not been acknowledged.
 #[must_use]
 pub fn surplus<'a>(
     records: &'a [MysqlFailover],
@@ -235,7 +242,7 @@ pub fn surplus<'a>(
     let mut own: Vec<_> =
         records.iter().filter(|record| record.spec.cluster_name == cluster).filter(finished).collect();
     own.sort_by_key(|record| std::cmp::Reverse((epoch(record), record.began())));
-    // Who was replaced last is known by it.
+    // Always keep the newest record that replaced a primary, because it identifies the old primary.
     let replaced = |record: &&MysqlFailover| phase(record).is_some_and(Phase::promoted) && !reopens(record);
     let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary;
     let newest = own.iter().copied().filter(of_primary).find(replaced);

@@ -1,5 +1,5 @@
-//! The runs of hooks in a record: planned with its first write, and how they ended when the recovery itself is over, so
-//! that nothing on its way meets a conflict for their sake.
+//! Stores hook runs in `status.hooks` of a record. The planned runs are part of the record's first write. Their results
+//! are written only after the recovery has finished, so that they cannot cause conflicts for the recovery's own writes.
 
 use super::{Records, SWAPS_MAX, params, translate::recovery_of, unavailable, unwritten};
 use crate::{
@@ -20,21 +20,21 @@ use crate::{
 /// Longest message, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
-/// How a run ended, or how far it is.
+/// Progress or result of one hook run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ran {
-    /// Which.
+    /// Hook name and event.
     pub run: Run,
-    /// Name of its Job; `None`: there is none.
+    /// Name of the hook's Job, or `None` if none was created.
     pub job: Option<String>,
-    /// How far it is.
+    /// Progress of the run.
     pub outcome: Outcome,
-    /// What it told in the end, if it succeeded.
+    /// Final output of the hook, if it succeeded.
     pub said: Option<String>,
 }
 
 impl Ran {
-    /// A run that nothing was done for yet.
+    /// Creates a pending run that has no Job yet.
     #[must_use]
     pub fn fresh(run: Run) -> Self {
         Self { run, job: None, outcome: Outcome::Pending, said: None }
@@ -52,7 +52,7 @@ fn ran_of(status: &HookStatus) -> Ran {
     Ran { run: Run { hook: status.name.clone(), on: read_event(status.on) }, job: status.job.clone(), outcome, said }
 }
 
-/// How a run is told.
+/// Converts a hook run to its status entry.
 #[must_use]
 pub fn status_of(ran: &Ran) -> HookStatus {
     let (outcome, message) = match &ran.outcome {
@@ -65,7 +65,7 @@ pub fn status_of(ran: &Ran) -> HookStatus {
     HookStatus { name: ran.run.hook.clone(), on: event_of(ran.run.on), job: ran.job.clone(), outcome, message }
 }
 
-/// Recoveries of `cluster` with runs whose end is not written down, with how far all their runs are.
+/// Returns the recoveries of `cluster` that have a hook run without a persisted result, each with all of its runs.
 #[must_use]
 pub fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<Ran>)> {
     let open = |hook: &HookStatus| matches!(hook.outcome, HookOutcome::Pending | HookOutcome::Running);
@@ -80,11 +80,12 @@ pub fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<Ran>
 }
 
 impl Records {
-    /// Writes into the ended record of `recovery` how the runs ended; those that are not named are removed.
+    /// Replaces `status.hooks` in the record of the finished `recovery` with `runs`. Entries that are not in `runs` are
+    /// removed.
     ///
     /// # Errors
-    /// [`JournalError::Lost`]: the record is gone, or another one of its name is there. [`JournalError::Unavailable`]: it is
-    /// not known whether it is written.
+    /// [`JournalError::Lost`] if the record was deleted, or replaced by another with the same name.
+    /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn ran(&self, recovery: &Recovery, runs: &[Ran]) -> Result<(), JournalError> {
         let name = &recovery.record;
         let wanted: Vec<_> = runs.iter().map(status_of).collect();

@@ -1,7 +1,7 @@
-//! `status.semiSync` of a cluster: who may acknowledge, written before it takes effect.
+//! Persists `status.semiSync` of a cluster: the replicas that may send semi-sync ACKs. A replica is persisted there
+//! before semi-sync is enabled on it.
 //!
-//! Written by compare-and-swap against what the writer believed, so that a leader who is out of date
-//! changes nothing.
+//! Each write is a compare-and-swap against the value that the writer last saw, so a stale leader changes nothing.
 
 use super::{Records, SWAPS_MAX, params, unavailable};
 use crate::{
@@ -10,11 +10,12 @@ use crate::{
 };
 
 impl Records {
-    /// Writes `to` where `from` is written; that it is there already is as good, and costs no write.
+    /// Updates the persisted set of semi-sync replicas from `from` to `to` by compare-and-swap. Succeeds without a
+    /// write if `to` is already stored.
     ///
     /// # Errors
-    /// [`JournalError::Lost`] when something else is written there, [`JournalError::Unavailable`] when that
-    /// is unknown.
+    /// [`JournalError::Lost`] if the stored value is neither `from` nor `to`. [`JournalError::Unavailable`] if it is
+    /// unknown whether the write took effect.
     pub async fn members(&self, from: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
         let mut cluster = self.cluster().await?;
         for _ in 0..SWAPS_MAX {
@@ -33,7 +34,7 @@ impl Records {
             match within(self.budget, "write the ackers", put).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
-                // It may have been written all the same.
+                // The write may have taken effect despite the error, so read the status again.
                 Err(error) => cluster = self.cluster().await.map_err(|_| unavailable(&error))?,
             }
         }
@@ -41,7 +42,7 @@ impl Records {
     }
 }
 
-/// What the status says; `None`: an address in it is none.
+/// Parses `status.semiSync`. Returns `None` if it contains an invalid address.
 #[must_use]
 pub fn membership(status: &SemiSyncStatus) -> Option<Membership> {
     let ackers = status.ackers.iter().map(|text| text.parse());

@@ -1,7 +1,8 @@
-//! `status.quarantined[].rebuild` of a cluster: what is done about overwriting a server, written before it is done.
+//! Persists `status.quarantined[].rebuild` of a cluster: the state of overwriting a quarantined server with a clone.
+//! The intent is persisted before the server is touched.
 //!
-//! Written by compare-and-swap on the newest version of the object, in which everything that it rests on must still
-//! be written as the writer believes: a leader who is out of date begins nothing.
+//! Each write is a compare-and-swap on the latest version of the object. A rebuild starts only if that version still
+//! shows everything on which the decision was based, so a stale leader cannot start one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,29 +27,32 @@ use crate::{
     k8s::deadline::within,
 };
 
-/// What must be written when overwriting a server begins.
+/// Preconditions that the stored `MysqlCluster` must still meet when a rebuild starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Basis {
-    /// The generation that the wishes were read from.
+    /// The `metadata.generation` of the spec on which the decision was based.
     pub generation: Option<i64>,
-    /// The reign.
+    /// Expected `status.epoch`.
     pub epoch: Epoch,
-    /// The primary.
+    /// Expected `status.primary`.
     pub primary: ServerAddr,
     /// Name of the failover that replaced the server.
     pub record: String,
-    /// The Job that saved exactly what the server has alone.
+    /// Name of the Job that exported exactly the transactions in `extra`.
     pub job: String,
-    /// What that is.
+    /// The server's errant transactions.
     pub extra: GtidSet,
 }
 
 impl Records {
-    /// Writes what is said about overwriting `addr`, where `from` is written. That it is there already, or that there
-    /// is no entry and nothing to say, is as good. `basis`: what must hold besides.
+    /// Updates the rebuild state of `addr` from `from` to `to` by compare-and-swap. `basis` holds additional
+    /// preconditions.
+    ///
+    /// Succeeds without a write if `to` is already stored, or if `to` is `None` and the server is not quarantined.
     ///
     /// # Errors
-    /// [`JournalError::Lost`] when something else is written there, [`JournalError::Unavailable`] when that is unknown.
+    /// [`JournalError::Lost`] if another state is stored or a precondition fails. [`JournalError::Unavailable`] if it
+    /// is unknown whether the write took effect.
     pub async fn rebuild(
         &self,
         addr: &ServerAddr,
@@ -77,12 +81,12 @@ impl Records {
         .await
     }
 
-    /// Writes down that the old primary of a failover is overwritten now, where `running` is written about it: that is
-    /// done once, whatever comes of it.
+    /// Sets `status.rebuilt` to `record` just before that failover's old primary is overwritten. The server's stored
+    /// rebuild state must equal `running`. This allows at most one rebuild per failover, whatever its result.
     ///
     /// # Errors
-    /// [`JournalError::Lost`] when that is written already or something else is written about the server,
-    /// [`JournalError::Unavailable`] when it is unknown whether it is written.
+    /// [`JournalError::Lost`] if `status.rebuilt` already names the record, or if another rebuild state is stored.
+    /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn rebuilt(&self, addr: &ServerAddr, record: &str, running: &Rebuild) -> Result<(), JournalError> {
         self.swap(|_, status| {
             let mut entries = status.quarantined.iter();
@@ -102,7 +106,9 @@ impl Records {
         .await
     }
 
-    /// Writes down that clients may have been told that what a server has alone is committed. That stays, whoever leads.
+    /// Sets `acknowledged: Possible` for a quarantined server, meaning that clients may have seen its errant
+    /// transactions commit. Later leaders keep that value. Does nothing if the server has no entry for the failover
+    /// `record`.
     ///
     /// # Errors
     /// [`JournalError`].
@@ -121,7 +127,8 @@ impl Records {
         .await
     }
 
-    /// Changes the newest status; `false`: there is nothing to change.
+    /// Applies `change` to the latest cluster status and writes it by compare-and-swap. `change` returns `false` if no
+    /// write is needed.
     async fn swap(
         &self,
         change: impl Fn(&StoredCluster, &mut MysqlClusterStatus) -> Result<bool, JournalError>,
@@ -138,7 +145,7 @@ impl Records {
             match within(self.budget, "write the rebuild", put).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
-                // It may have been written all the same.
+                // The write may have taken effect despite the error, so read the status again.
                 Err(error) => cluster = self.cluster().await.map_err(|_| unavailable(&error))?,
             }
         }
@@ -146,10 +153,10 @@ impl Records {
     }
 }
 
-/// Why nothing begins a second time.
+/// Error message for a second rebuild after the same failover.
 const ONCE: &str = "it was overwritten, or was to be, since that failover already";
 
-/// What is not as the writer believes.
+/// Returns the first precondition for rebuilding `addr` that the stored cluster does not meet.
 fn against(cluster: &StoredCluster, status: &MysqlClusterStatus, addr: &ServerAddr, basis: &Basis) -> Option<String> {
     let epoch = status.epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default();
     let running = |entry: &&QuarantineStatus| {
@@ -186,14 +193,15 @@ fn against(cluster: &StoredCluster, status: &MysqlClusterStatus, addr: &ServerAd
     Some(format!("{addr}: {problem}"))
 }
 
-/// What a status says about each server.
+/// Returns the rebuild state of each quarantined server that has one.
 #[must_use]
 pub fn rebuilds(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, Rebuild> {
     let all = status.quarantined.iter();
     all.filter_map(|entry| Some((entry.address.parse().ok()?, rebuild(entry.rebuild.as_ref()?)))).collect()
 }
 
-/// Servers that are being overwritten, or that may have lost their data by it; never the primary.
+/// Returns the servers that are being overwritten, or that may have lost their data in a failed rebuild. The primary is
+/// never included.
 #[must_use]
 pub fn unusable(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
     let primary = status.primary.as_ref().and_then(|text| text.parse().ok());
@@ -202,7 +210,7 @@ pub fn unusable(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
     all.map(|(addr, _)| addr).collect()
 }
 
-/// Whether an entry stays until it is known how what was begun has ended.
+/// Checks whether a quarantine entry must be kept because its rebuild is running, or failed after it had started.
 #[must_use]
 pub fn stays(entry: &QuarantineStatus) -> bool {
     entry.rebuild.as_ref().is_some_and(|rebuild| self::rebuild(rebuild).unusable())

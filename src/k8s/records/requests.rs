@@ -1,4 +1,5 @@
-//! What a person asks for in the journal: their object becomes the record, or says why it does not.
+//! Handles a `MysqlFailover` that a user created. The object either becomes the record of the forced failover, or its
+//! status says why it was refused.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -15,8 +16,10 @@ use crate::{
 const REASON_LEN_MAX: usize = 1024;
 
 impl Records {
-    /// Begins what a person asks for: the object is there and becomes the record. In this order: whoever
-    /// finds a record without its epoch can still win the epoch or refuse the record.
+    /// Begins a forced failover, using the user's object as its record.
+    ///
+    /// The record's status is written before the epoch is raised. If this process dies in between, the next leader
+    /// finds the record and can still raise the epoch or refuse the request.
     pub(super) async fn begin_request(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let (cluster, record) = tokio::join!(self.cluster(), self.record(&recovery.record));
         let cluster = cluster?;
@@ -31,10 +34,10 @@ impl Records {
         won
     }
 
-    /// Writes into an object that nobody has begun that it is refused. One that is begun stays as it is.
+    /// Marks a requested failover as `Refused`. Does nothing if it has already started or was deleted.
     ///
     /// # Errors
-    /// [`JournalError::Unavailable`]: it is not known whether it was done.
+    /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
         for _ in 0..SWAPS_MAX {
             let get = self.records.get_opt(name);
@@ -57,7 +60,7 @@ impl Records {
     }
 }
 
-/// The status of an object that is refused at once.
+/// Builds the status of a request that is refused before it starts.
 fn refused(found: &MysqlFailover, reason: &str) -> MysqlFailoverStatus {
     let now = Timestamp::now();
     let (generation, before) = (found.metadata.generation, found.status.clone().unwrap_or_default());

@@ -1,5 +1,5 @@
-//! A `MysqlCluster` as the API server has it: its status is read and written also where this version cannot read
-//! its `spec`. A failover goes by the wishes before that.
+//! Access to a `MysqlCluster` without parsing its spec. The status can then be read and written even if this version of
+//! the operator cannot parse the spec. Failovers continue with the last valid spec in that case.
 
 use kube::{
     Api, Client,
@@ -9,15 +9,15 @@ use serde_json::Value;
 
 use crate::api::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus};
 
-/// Its `spec` is as it was written.
+/// A `MysqlCluster` whose spec is kept as raw JSON.
 pub(in crate::k8s) type StoredCluster = Object<Value, MysqlClusterStatus>;
 
-/// Those of a namespace.
+/// Returns the API for the clusters of a namespace.
 pub(in crate::k8s) fn clusters(client: &Client, namespace: &str) -> Api<StoredCluster> {
     Api::namespaced_with(client.clone(), namespace, &ApiResource::erase::<MysqlCluster>(&()))
 }
 
-/// What the owner wishes for; `None`: it cannot be read.
+/// Parses the spec. Returns `None` if this version of the operator cannot parse it.
 pub(in crate::k8s) fn wishes(cluster: &StoredCluster) -> Option<MysqlClusterSpec> {
     serde_json::from_value(cluster.spec.clone()).ok()
 }

@@ -1,4 +1,4 @@
-//! The journal over the fake API server: who wins an epoch, what an unclear answer means, what is kept.
+//! Tests of the record store against the fake API server: races for an epoch, ambiguous responses and retention.
 
 mod executor;
 mod finalizer;
@@ -36,7 +36,7 @@ fn key() -> ClusterKey {
     ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() }
 }
 
-/// A recovery in which every field says something.
+/// Returns a recovery with non-default values in most fields.
 fn recovery(epoch: u64, executor: &str) -> Recovery {
     let set = GtidSet::try_from(SET.to_owned()).unwrap();
     Recovery {
@@ -94,7 +94,7 @@ fn recovery(epoch: u64, executor: &str) -> Recovery {
     }
 }
 
-/// What was written, without when that was.
+/// Parses a stored record and clears its start time, which differs between runs.
 fn read_back(stored: &MysqlFailover) -> Recovery {
     let recovery = recovery_of(stored).unwrap();
     assert!(recovery.began_ms.is_some());
@@ -142,7 +142,7 @@ async fn a_begun_recovery_is_read_back_as_it_was() {
     assert_eq!(cluster["status"]["primary"], "db-1:3306", "the rest of the status is kept");
 }
 
-/// A date that jiff does not know, and the API server does.
+/// The spec contains a date that the API server accepts and jiff cannot parse.
 #[tokio::test]
 async fn a_recovery_begins_also_where_the_clusters_wishes_cannot_be_read() {
     let server = server();
@@ -362,7 +362,8 @@ async fn a_record_that_nobody_began_blocks_nobody() {
     let server = server();
     let journal = records(&server);
     let cluster = journal.cluster().await.unwrap();
-    // Its maker died before the status, and saw one replica less.
+    // The process that created this record died before it wrote the status. It had seen one replica fewer, so its
+    // analysis differs.
     let mut left = recovery(7, "a");
     left.cause.analysis = "DeadPrimaryAndSomeReplicas".to_owned();
     journal.create(&cluster, "shop-7", &left).await.unwrap();

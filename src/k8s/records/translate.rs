@@ -1,5 +1,5 @@
-//! Between the core's [`Recovery`] and the stored [`MysqlFailoverStatus`]: field by field, both ways,
-//! losing nothing.
+//! Converts between the core's [`Recovery`] and the stored [`MysqlFailoverStatus`]. A recovery survives the round trip
+//! without loss.
 
 use std::num::TryFromIntError;
 
@@ -31,16 +31,16 @@ use crate::{
     k8s::hooks::{event_of, read_event},
 };
 
-/// Why a stored record cannot be read.
+/// Reasons why a stored record cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// Something is missing that every begun recovery has.
+    /// A field that every started recovery has is missing.
     #[error("the record has no {0}")]
     Missing(&'static str),
-    /// An address cannot be read.
+    /// A server address is invalid.
     #[error("the record has an unreadable address")]
     Address(#[from] AddrError),
-    /// A GTID set cannot be read.
+    /// A GTID set is invalid.
     #[error("the record has an unreadable set of transactions")]
     Gtid(#[from] GtidError),
     /// A number is out of range.
@@ -48,7 +48,7 @@ pub enum RecordError {
     Number(#[from] TryFromIntError),
 }
 
-/// A number as the API stores it; beyond what it can store: the largest.
+/// Converts a number to the API's `i64`, saturating at the maximum.
 fn stored(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
@@ -65,7 +65,7 @@ fn set(text: &str) -> Result<GtidSet, RecordError> {
     Ok(GtidSet::try_from(text.to_owned())?)
 }
 
-/// `spec.cause` of a record.
+/// Converts a cause to `spec.cause` of a record.
 #[must_use]
 pub fn cause_of(cause: &Cause) -> FailoverCause {
     FailoverCause {
@@ -75,7 +75,7 @@ pub fn cause_of(cause: &Cause) -> FailoverCause {
     }
 }
 
-/// `spec.role` of a record.
+/// Converts the failed server's role to `spec.role` of a record.
 #[must_use]
 pub fn role_of(part: Part) -> LostRole {
     match part {
@@ -84,7 +84,7 @@ pub fn role_of(part: Part) -> LostRole {
     }
 }
 
-/// The core's word for `spec.role`.
+/// Converts `spec.role` of a record to its core form.
 #[must_use]
 pub fn read_role(role: LostRole) -> Part {
     match role {
@@ -93,7 +93,8 @@ pub fn read_role(role: LostRole) -> Part {
     }
 }
 
-/// `status` of a record; conditions, the claim and the wall clock are the writer's.
+/// Converts a recovery to the status of its record. The caller fills in the conditions, the executor lease, the
+/// observed generation and a missing start time.
 #[must_use]
 pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
     MysqlFailoverStatus {
@@ -137,7 +138,7 @@ pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
     }
 }
 
-/// A phase as it is stored.
+/// Converts a phase from its core form to its API form.
 #[must_use]
 pub fn phase_of(phase: Phase) -> FailoverPhase {
     match phase {
@@ -153,7 +154,7 @@ pub fn phase_of(phase: Phase) -> FailoverPhase {
     }
 }
 
-/// The core's word for a stored phase.
+/// Converts a phase from its API form to its core form.
 #[must_use]
 pub fn read_phase(phase: FailoverPhase) -> Phase {
     match phase {
@@ -207,7 +208,7 @@ fn lost_of(loss: &Loss) -> LostStatus {
     }
 }
 
-/// A step as it is written down.
+/// Converts a step to its status entry.
 #[must_use]
 pub fn step_of(step: &StepRecord) -> StepStatus {
     let (outcome, reason) = match &step.outcome {
@@ -241,10 +242,10 @@ fn hook_of(run: &Run) -> HookStatus {
     HookStatus { name, on, job: None, outcome: HookOutcome::Pending, message: None }
 }
 
-/// Reads a record that a recovery was begun with.
+/// Parses the record of a started recovery.
 ///
 /// # Errors
-/// [`RecordError`] when it was never begun or was changed by somebody else.
+/// [`RecordError`] if the recovery never started, or if another writer has made its status invalid.
 pub fn recovery_of(record: &MysqlFailover) -> Result<Recovery, RecordError> {
     let status = record.status.as_ref().ok_or(RecordError::Missing("status"))?;
     let old_primary: ServerAddr = status.old_primary.as_ref().ok_or(RecordError::Missing("oldPrimary"))?.parse()?;

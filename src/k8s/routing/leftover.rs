@@ -1,5 +1,5 @@
-//! EndpointSlices of Services that a cluster does not wish for any more: left as they are they would lead clients for ever
-//! to whoever was right once.
+//! Deletes the EndpointSlices of Services that a cluster's spec no longer requests. Such a slice would otherwise keep
+//! routing clients to its last servers, even after a failover.
 
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::{
@@ -16,7 +16,8 @@ use crate::{
     k8s::deadline::{CallError, call},
 };
 
-/// Removes every slice of the cluster `key` with object UID `uid` that is of none of `wishes`; how many there were.
+/// Deletes each EndpointSlice that the `MysqlCluster` with this `key` and `uid` owns and that belongs to none of the
+/// Services in `wishes`. Returns the number of deleted slices.
 ///
 /// # Errors
 /// [`CallError`].
@@ -33,7 +34,7 @@ pub async fn remove(client: &Client, key: &ClusterKey, uid: &str, wishes: &[Wish
     Ok(removed)
 }
 
-/// Removes a slice; one that is gone is as good.
+/// Deletes an EndpointSlice. Succeeds if it is already gone.
 pub(super) async fn remove_one(slices: &Api<EndpointSlice>, slice: &EndpointSlice) -> Result<(), CallError> {
     match call("remove an EndpointSlice", slices.delete(&slice.name_any(), &DeleteParams::default())).await {
         Err(error) if !error.is_not_found() => Err(error),

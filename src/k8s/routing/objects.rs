@@ -1,4 +1,4 @@
-//! The objects of routing as they shall be, and whose an object of that name is. Pure.
+//! Builds the desired Services and EndpointSlices, and checks the ownership of existing ones. Performs no IO.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -18,14 +18,14 @@ use crate::{
     k8s::apply::owned_by,
 };
 
-/// Name of the port in Service and slice; they are matched by it.
+/// Port name in the Service and in its slices. Kubernetes matches the ports by this name.
 const PORT_NAME: &str = "mysql";
-/// Label by which a Service finds its slices.
+/// Label that links an EndpointSlice to its Service.
 const LABEL_SERVICE: &str = "kubernetes.io/service-name";
-/// Label that keeps other controllers away from a slice.
+/// Label that names a slice's controller, so that other controllers do not modify the slice.
 const LABEL_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
 
-/// Address family; a slice has one for life.
+/// IP address family. The family of an EndpointSlice is immutable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Family {
     /// IPv4.
@@ -35,7 +35,7 @@ pub enum Family {
 }
 
 impl Family {
-    /// The family of an address; `None` for a host name.
+    /// Returns the family of an IP address, or `None` for a host name.
     #[must_use]
     pub fn of(addr: &ServerAddr) -> Option<Self> {
         match addr.host().parse().ok()? {
@@ -52,7 +52,7 @@ impl Family {
     }
 }
 
-/// Name of a Service's slice.
+/// Returns the name of a Service's EndpointSlice for one address family.
 #[must_use]
 pub fn slice_name(service: &str, family: Family) -> String {
     match family {
@@ -80,7 +80,7 @@ fn metadata(key: &ClusterKey, uid: &str, part: Part, name: String, labels: &[(&s
     }
 }
 
-/// A Service without selector.
+/// Builds the desired Service, which has no selector.
 #[must_use]
 pub fn service(key: &ClusterKey, uid: &str, wish: &Wish) -> Service {
     let port = ServicePort {
@@ -91,7 +91,7 @@ pub fn service(key: &ClusterKey, uid: &str, wish: &Wish) -> Service {
     };
     Service {
         metadata: metadata(key, uid, wish.part, wish.service.clone(), &[("app.kubernetes.io/managed-by", "baton")]),
-        // Servers may have addresses of either family.
+        // Servers can have IPv4 or IPv6 addresses.
         spec: Some(ServiceSpec {
             ports: Some(vec![port]),
             ip_family_policy: Some("PreferDualStack".to_owned()),
@@ -101,7 +101,8 @@ pub fn service(key: &ClusterKey, uid: &str, wish: &Wish) -> Service {
     }
 }
 
-/// The slice that leads to `primary`, or to nobody. `leaving`: its pod is being deleted.
+/// Builds the EndpointSlice that points to `primary`, or has no endpoint for `None`. `leaving` means that the primary's
+/// pod is being deleted.
 #[must_use]
 pub fn slice(
     key: &ClusterKey,
@@ -116,7 +117,7 @@ pub fn slice(
     slice_of(key, uid, wish, slice_name(&wish.service, family), family, port, endpoints)
 }
 
-/// The slice of this name that leads to these endpoints at this port.
+/// Builds an EndpointSlice with the given name, port and endpoints.
 pub(super) fn slice_of(
     key: &ClusterKey,
     uid: &str,
@@ -141,8 +142,10 @@ pub(super) fn slice_of(
     }
 }
 
-/// A server that serves. A replica that is `leaving` gets new clients only when there is no other. For the primary there never
-/// is, and ingress-nginx looks at `ready` alone.
+/// Builds the endpoint of a server. `leaving` means that its pod is being deleted.
+///
+/// Such a replica is marked as terminating and not ready, so it gets new connections only if there is no other replica.
+/// Such a primary stays ready, because there is no other primary and ingress-nginx checks only `ready`.
 pub(super) fn endpoint(addr: &ServerAddr, part: Part, leaving: bool) -> Endpoint {
     let ready = !leaving || part == Part::Primary;
     Endpoint {
@@ -152,18 +155,19 @@ pub(super) fn endpoint(addr: &ServerAddr, part: Part, leaving: bool) -> Endpoint
     }
 }
 
-/// Selects the slices that Baton made for a cluster.
+/// Returns the label selector for the EndpointSlices that Baton created for a cluster.
 pub(super) fn made_by_baton(key: &ClusterKey) -> String {
     format!("{LABEL_CLUSTER}={},{LABEL_MANAGED_BY}={GROUP}", key.name)
 }
 
-/// Whether a slice was made for this wish.
+/// Checks whether a slice has the Service name and the role of `wish`.
 pub(super) fn is_of(slice: &EndpointSlice, wish: &Wish) -> bool {
     let label = |name: &str| slice.labels().get(name).map(String::as_str);
     label(LABEL_SERVICE) == Some(&wish.service) && label(LABEL_ROLE) == Some(role(wish.part))
 }
 
-/// Where a slice leads; `None`: it says something that Baton did not write.
+/// Returns the single server to which a slice points, or `Some(None)` if it has no endpoint. Returns `None` if the
+/// slice has a form that Baton does not write.
 #[must_use]
 pub fn endpoint_of(slice: &EndpointSlice) -> Option<Option<ServerAddr>> {
     let endpoints = slice.endpoints.as_deref().unwrap_or_default();
@@ -181,26 +185,27 @@ pub fn endpoint_of(slice: &EndpointSlice) -> Option<Option<ServerAddr>> {
     }
 }
 
-/// Whether a slice goes with the cluster object that has this UID.
+/// Checks whether a slice has an owner reference to the `MysqlCluster` with this UID.
 #[must_use]
 pub fn owned_by_uid(slice: &EndpointSlice, uid: &str) -> bool {
     slice.owner_references().iter().any(|owner| owner.uid == uid)
 }
 
-/// Whose a Service is.
+/// Ownership and state of an existing Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Claim {
-    /// It is not there.
+    /// The Service does not exist.
     Missing,
-    /// Somebody else's, with the reason.
+    /// The Service is not this cluster's, for the given reason.
     Foreign(String),
-    /// Ours, and not as wanted.
+    /// The cluster owns the Service, but its ports or labels need an update.
     Differs,
-    /// Ours, as wanted.
+    /// The cluster owns the Service, and it is up to date.
     AsWanted,
 }
 
-/// Whose `found` is, and whether it is as wanted.
+/// Checks whether the `MysqlCluster` with this `uid` owns the Service `found`, and whether the Service matches
+/// `wanted`.
 #[must_use]
 pub fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
     let Some(found) = found else { return Claim::Missing };

@@ -1,5 +1,4 @@
-//! What leads clients from outside: a name in DNS, proxies and keys in Consul, as an object wishes for them, and the
-//! Secrets for those.
+//! Desired state of the routes outside Kubernetes (a DNS name, proxies and Consul keys), and access to their Secrets.
 
 use std::time::Duration;
 
@@ -10,80 +9,80 @@ use tokio::time::timeout;
 use super::Wish;
 use crate::k8s::secrets::{Loaded, SecretError, fetch};
 
-/// A key that is known is used when reading it again takes longer.
+/// Longest wait for reading a route's Secret again. After that, the cached copy is used.
 const PATIENCE: Duration = Duration::from_millis(300);
 
-/// A name in DNS.
+/// A DNS name that points to the primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DnsWish {
     /// Name server as host:port.
     pub server: String,
-    /// The zone.
+    /// DNS zone to update.
     pub zone: String,
-    /// The name.
+    /// DNS name to update.
     pub name: String,
-    /// How long others may remember it, in seconds.
+    /// TTL of the record, in seconds.
     pub ttl_s: u32,
     /// Secret with the TSIG key.
     pub secret: Option<String>,
 }
 
-/// A server in an HAProxy.
+/// An HAProxy server entry that points to the primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProxyWish {
-    /// The proxy's name in the cluster.
+    /// Name of the proxy in `spec.routing.proxies`.
     pub name: String,
-    /// Its Runtime API as host:port.
+    /// Address of the HAProxy Runtime API, as host:port.
     pub address: String,
-    /// backend/server.
+    /// Server entry to update, as `backend/server`.
     pub server: String,
 }
 
-/// Hostgroups in a ProxySQL.
+/// ProxySQL hostgroups that point to the cluster's servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostgroupsWish {
-    /// The proxy's name in the cluster.
+    /// Name of the proxy in `spec.routing.proxies`.
     pub name: String,
-    /// Its admin interface as host:port.
+    /// Address of the ProxySQL admin interface, as host:port.
     pub address: String,
-    /// Secret with the account there.
+    /// Secret with the ProxySQL admin account.
     pub secret: String,
     /// The hostgroup of the primary.
     pub writer: u32,
-    /// That of the replicas for reading.
+    /// The hostgroup of the replicas that receive read traffic.
     pub reader: Option<u32>,
 }
 
-/// Keys in Consul.
+/// Consul keys that hold the primary's address, in one datacenter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsulWish {
-    /// Its HTTP API.
+    /// URL of the Consul HTTP API.
     pub url: String,
-    /// The first key.
+    /// Main key. The keys for the host name, port and IP addresses are below it.
     pub key: String,
-    /// The datacenter.
+    /// Consul datacenter. `None` uses the agent's own.
     pub datacenter: Option<String>,
     /// Secret with a token and certificates.
     pub secret: Option<String>,
 }
 
-/// What a cluster wishes for besides its primary Service.
+/// All routes that a cluster's spec requests, except the primary Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wishes {
-    /// A name for writing clients.
+    /// DNS name of the primary.
     pub dns: Option<DnsWish>,
-    /// Proxies for writing clients.
+    /// HAProxy server entries for the primary.
     pub proxies: Vec<ProxyWish>,
-    /// ProxySQLs.
+    /// ProxySQL hostgroups.
     pub hostgroups: Vec<HostgroupsWish>,
-    /// Keys, once for each datacenter.
+    /// Consul keys, with one entry per datacenter.
     pub keys: Vec<ConsulWish>,
-    /// The Service for reading clients.
+    /// The Service that points to the replicas.
     pub readers: Option<Wish>,
 }
 
 impl Wishes {
-    /// What leads writing clients, each in a few words.
+    /// Returns a short description of each route that points to the primary, for messages.
     #[must_use]
     pub fn writers(&self) -> Vec<String> {
         let names = self.dns.iter().map(|dns| format!("the name {}", dns.name));
@@ -98,7 +97,8 @@ impl Wishes {
     }
 }
 
-/// The Secret of a route. What was read last is used while the API server is away: a failover is not to depend on it.
+/// Reads the Secret of an external route. The last copy is cached and used while the API server is unavailable, so that
+/// a failover does not depend on this read.
 #[derive(Debug)]
 pub struct RouteSecret {
     api: Api<Secret>,
@@ -106,13 +106,13 @@ pub struct RouteSecret {
 }
 
 impl RouteSecret {
-    /// None yet, of this namespace.
+    /// Creates a reader with an empty cache for Secrets in `namespace`.
     #[must_use]
     pub fn new(client: &Client, namespace: &str) -> Self {
         Self { api: Api::namespaced(client.clone(), namespace), known: None }
     }
 
-    /// The Secret `name`.
+    /// Reads the Secret `name`. Returns the cached copy if the API server is slow or unavailable.
     ///
     /// # Errors
     /// [`SecretError`].
@@ -129,7 +129,7 @@ impl RouteSecret {
         Ok(loaded)
     }
 
-    /// `text` without the password, token or key that was read last.
+    /// Returns `text` with the password, token or key of the cached Secret redacted.
     pub(crate) fn redact(&self, text: &str) -> String {
         self.known.as_ref().map_or_else(|| text.to_owned(), |known| known.redact(text))
     }

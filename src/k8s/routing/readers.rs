@@ -1,6 +1,7 @@
-//! Where reading clients go: a Service without selector whose endpoints are the replicas that may be read from.
+//! Routes read traffic through a Service without a selector, whose endpoints are the replicas that are fit for reads.
 //!
-//! A slice has the same port for all its endpoints, so there is one for each family of addresses and port.
+//! All endpoints of an EndpointSlice share one port, so there is one slice for each combination of address family and
+//! port.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +31,7 @@ pub struct Readers {
 }
 
 impl Readers {
-    /// That of the cluster `key` with object UID `uid`.
+    /// Creates the router for the `MysqlCluster` with this `key` and `uid`.
     #[must_use]
     pub fn new(client: &Client, key: ClusterKey, uid: &str) -> Self {
         let services = Api::namespaced(client.clone(), &key.namespace);
@@ -38,11 +39,12 @@ impl Readers {
         Self { services, slices, key, uid: uid.to_owned() }
     }
 
-    /// Leads clients of the wished Service to the servers `to`, those of `leaving` only when there is no other. Whether
-    /// anything had to be written for it.
+    /// Points the replica Service to the servers in `to`. Servers in `leaving` are marked as terminating, and get new
+    /// connections only if there is no other. Returns whether any EndpointSlice was changed.
     ///
     /// # Errors
-    /// [`RoutingError`]; with [`RoutingError::NotAnAddress`] clients are led to the others.
+    /// [`RoutingError`]. With [`RoutingError::NotAnAddress`], the servers that do have an IP address have been
+    /// published.
     pub async fn lead(
         &self,
         wish: &Wish,
@@ -111,7 +113,7 @@ mod tests {
         addrs.iter().map(|addr| addr.parse().unwrap()).collect()
     }
 
-    /// Where a slice leads: `address ready terminating`, with its port.
+    /// Returns `address ready terminating` for each endpoint of a slice, and the slice's port.
     fn led(server: &ApiServer, slice: &str) -> Option<(Vec<String>, Value)> {
         let slice = server.object("endpointslices", "default", slice)?;
         let shown = |endpoint: &Value| {

@@ -1,4 +1,4 @@
-//! Service and slices over the fake API server: where clients are led, and when nobody is.
+//! Tests of the primary Service and its EndpointSlices against the fake API server.
 
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ fn routing(server: &ApiServer) -> Routing {
     routing_of(server, "uid-1")
 }
 
-/// Of the cluster object with this UID.
+/// Returns a router for the `MysqlCluster` with this UID.
 fn routing_of(server: &ApiServer, uid: &str) -> Routing {
     Routing::new(
         &server.client(),
@@ -27,7 +27,7 @@ fn routing_of(server: &ApiServer, uid: &str) -> Routing {
     )
 }
 
-/// Where the slices lead: `address:port` of each endpoint.
+/// Returns the address and port of each endpoint in both slices.
 fn led(server: &ApiServer) -> Vec<String> {
     let mut found = Vec::new();
     for name in ["shop-primary-baton", "shop-primary-baton-ipv6"] {
@@ -93,7 +93,7 @@ async fn a_slice_that_somebody_changed_is_mended() {
     }
 }
 
-/// It still serves, and nobody else does: who knows nothing but `ready` must find it, too.
+/// The terminating primary is still the only writable server, so a proxy that checks only `ready` must still find it.
 #[tokio::test]
 async fn a_primary_whose_pod_is_being_deleted_is_shown_as_terminating_and_ready() {
     let server = ApiServer::new();
@@ -202,7 +202,7 @@ async fn what_a_failover_has_overtaken_is_not_published() {
     assert_eq!(led(&server), ["10.0.0.2 3306"]);
 }
 
-/// What a deleted cluster of the same name left is collected with it, however right it looks.
+/// Kubernetes garbage-collects the slice of a deleted cluster with the same name, even if its content is correct.
 #[tokio::test]
 async fn the_slice_of_a_deleted_cluster_is_not_relied_upon() {
     let server = ApiServer::new();

@@ -1,4 +1,4 @@
-//! How a MysqlSwitchover is read and told.
+//! Tests of parsing a `MysqlSwitchover` and writing its status.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ use crate::{
     testing::{api_server::ApiServer, record::recovery, snapshot::addr},
 };
 
-/// Nobody heard whether it had refused writes when it was asked to.
+/// The first `BlockWrites` got no response, so it is unknown whether the primary had blocked writes.
 #[test]
 fn a_primary_that_was_opened_last_accepts_writes_again() {
     let steps = [

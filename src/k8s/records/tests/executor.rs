@@ -1,4 +1,5 @@
-//! Who may execute: what is left to a Job, claimed by it, renewed, and taken over when it is dead.
+//! Tests of the executor lease: handing a record to a Job, acquiring and renewing the lease, and taking over from a
+//! dead Job.
 
 use super::*;
 use crate::{
@@ -6,7 +7,7 @@ use crate::{
     k8s::records::executor::{Found, found},
 };
 
-/// Executed by the operator `a`, with a Job that it may be left to.
+/// Returns a recovery that the operator `a` executes and can hand to a Job.
 fn with_job() -> Recovery {
     Recovery { job: Some(JobRecord { name: "shop-7-failover".to_owned(), problem: String::new() }), ..recovery(7, "a") }
 }
@@ -31,7 +32,7 @@ fn kept<T>(result: Result<T, JournalError>) -> bool {
     matches!(result, Err(JournalError::Unavailable(reason)) if reason.contains("is not this process' to claim"))
 }
 
-/// Whoever takes over counts the timings on from there.
+/// An executor that takes over continues to count the timings from `status.startedAt`.
 #[tokio::test]
 async fn a_record_starts_before_the_calls_that_make_it() {
     let (server, (called, calls)) = (server(), std::sync::mpsc::channel());
@@ -82,7 +83,8 @@ async fn a_renewed_claim_is_not_taken_over_and_a_dead_one_is_once() {
     assert_eq!((hold(&server).await, stored(&server).await.status.unwrap().claim), (None, None));
     assert!(lost(job.renew("shop-7", "job").await) && lost(job.save(&with_job()).await));
     assert!(kept(job.claim("shop-7", "job", None).await));
-    // Another operator that saw the same is late; it leads no more.
+    // Another operator saw the same expired executor lease, and takes over later. The previous leader then loses the
+    // record.
     let other = records(&server);
     assert!(other.claim("shop-7", "c", Some(&dead)).await.is_ok(), "as from any leader that was replaced");
     assert!(lost(leader.save(&Recovery { executor: "b".to_owned(), ..with_job() }).await));
@@ -145,7 +147,7 @@ async fn a_record_that_is_gone_is_nobodys() {
     let ours = Recovery { executor: "job".to_owned(), ..with_job() };
     let api: Api<MysqlFailover> = Api::namespaced(server.client(), "default");
     api.delete("shop-7", &DeleteParams::default()).await.unwrap();
-    // Once by what was written last, and once by a read.
+    // The first save uses the cached record, and the second one reads it.
     for _ in 0..2 {
         assert!(lost(job.save(&Recovery { phase: Phase::Fencing, ..ours.clone() }).await));
     }
@@ -158,7 +160,7 @@ async fn a_claim_that_a_job_does_not_know_that_it_has_is_claimed_again() {
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
     leader.leave(&with_job()).await.unwrap();
-    // The record is written, and then the cluster cannot be read.
+    // The record is written, but the following read of the cluster hangs.
     server.set_faults(|call| (call.resource == "mysqlclusters").then_some(Fault::Hang));
     assert!(job.claim("shop-7", "job", None).await.is_err());
     server.clear_faults();
@@ -172,7 +174,7 @@ async fn a_claim_that_a_job_does_not_know_that_it_has_is_claimed_again() {
     assert!(kept(leader.claim("shop-7", "b", Some(&held)).await));
 }
 
-/// Names of records are made of a cluster's name and a number: they may meet.
+/// A record's name consists of the cluster's name and a number, so names from different clusters can collide.
 #[tokio::test]
 async fn the_record_of_another_cluster_is_not_claimed() {
     let server = server();

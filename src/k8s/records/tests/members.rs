@@ -1,4 +1,4 @@
-//! Who may acknowledge: written by who knows what is written, once.
+//! Tests of the compare-and-swap that persists the set of semi-sync replicas.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Overwriting a server: written before it is done, by who knows what is written, and only where all that it rests on is.
+//! Tests that a rebuild is persisted by compare-and-swap, and starts only while all of its preconditions hold.
 
 use super::*;
 use crate::core::rebuild::{Rebuild, State};

@@ -1,4 +1,4 @@
-//! Records of intermediate primaries: beside those of the primary, and in nobody's way.
+//! Tests that the records of intermediate primaries do not interfere with the records of the primary.
 
 use super::*;
 use crate::k8s::records::history::{ended, summary};
@@ -30,7 +30,7 @@ async fn a_relocation_raises_no_epoch_and_holds_back_nothing() {
     assert_eq!(brief.record, "shop-7");
     let stored: FailoverSummary = serde_json::from_value(serde_json::json!(brief)).unwrap();
     assert_eq!(stored, brief, "else it would be written all the time");
-    // The next leader goes on with it and closes it.
+    // The next leader takes over the record and finishes it.
     let mut claimed = records(&server).claim("shop-relocation-1", "b", None).await.unwrap();
     assert_eq!((claimed.executor.as_str(), claimed.part), ("b", Part::IntermediatePrimary));
     assert!(matches!(records(&server).save(&wanted).await, Err(JournalError::Lost(_))), "a leads no more");
@@ -41,7 +41,7 @@ async fn a_relocation_raises_no_epoch_and_holds_back_nothing() {
     let news: Vec<_> = ended(&before, &now).into_iter().map(|(phase, record)| (phase, record.name_any())).collect();
     assert_eq!(news, [(Phase::Succeeded, "shop-relocation-1".to_owned())], "of the two that are over");
     assert_eq!(history(&all(&server).await, "shop", Timestamp::now()).relocating, None);
-    // Records of one kind do not push out those of the other.
+    // The two kinds of record have separate retention limits.
     for number in 2..4 {
         wanted = relocation(number, "db-3:3306");
         wanted.phase = Phase::Succeeded;
@@ -69,7 +69,7 @@ async fn a_name_is_for_one_lost_server() {
     records(&server).begin(&recovery(7, "a")).await.unwrap();
     let journal = records(&server);
     let cluster = journal.cluster().await.unwrap();
-    // Its maker died before the status.
+    // The process that created this record died before it wrote the status.
     journal.create(&cluster, "shop-relocation-1", &relocation(1, "db-3:3306")).await.unwrap();
     let other = journal.begin(&relocation(1, "db-5:3306")).await;
     assert!(matches!(other, Err(JournalError::Lost(_))), "{other:?}");

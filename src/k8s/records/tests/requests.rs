@@ -1,8 +1,8 @@
-//! Failovers that people ask for, in the journal.
+//! Tests of forced failovers that users request by creating a `MysqlFailover`.
 
 use super::*;
 
-/// What a person applies.
+/// Creates a `MysqlFailover` as a user would.
 fn ask(server: &ApiServer, name: &str) {
     server.put(
         "mysqlfailovers",
@@ -40,7 +40,7 @@ async fn a_persons_object_becomes_the_record_whatever_its_name() {
 async fn a_request_that_loses_the_epoch_is_refused_and_holds_nothing_up() {
     let server = server();
     ask(&server, "drill");
-    // The record was written, the epoch was not; then somebody else began it.
+    // The request's status is written, but raising the epoch fails. Another recovery then takes that epoch.
     server.set_faults(|call| {
         let swap = call.resource == "mysqlclusters" && call.verb == Verb::Replace;
         swap.then_some(Fault::Refuse(503))
