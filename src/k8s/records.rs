@@ -104,6 +104,7 @@ impl Records {
     /// Creates the record of a recovery and raises the cluster's epoch by compare-and-swap. Idempotent.
     ///
     /// # Errors
+    ///
     /// - [`JournalError::Lost`] if another recovery has the epoch or another executor has the record.
     /// - [`JournalError::Forbidden`] if permission to create the record is denied.
     /// - [`JournalError::Unavailable`] if it is unknown whether the writes took effect.

@@ -1,4 +1,4 @@
-//! The global switch that enables or disables automatic recoveries in all clusters.
+//! The global switch for automatic recoveries. Disabling it pauses all clusters, which stops every automatic action.
 //!
 //! The switch is a ConfigMap in the namespace of the Lease, so all operator replicas and later leaders see it. A
 //! missing ConfigMap means enabled. The ConfigMap also holds the audit entries for its changes.

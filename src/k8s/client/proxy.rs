@@ -18,7 +18,7 @@ pub(super) struct Destination<'a> {
 }
 
 /// Returns the URL of the proxy for `to`, or `None` for a direct connection. `configured` is the kubeconfig's
-/// `proxy-url`, which takes precedence over all variables. `env` looks up an environment variable.
+/// `proxy-url`, which takes precedence over all variables. `env` reads an environment variable.
 pub(super) fn select(
     to: Destination<'_>,
     configured: Option<&str>,

@@ -47,9 +47,9 @@ pub(super) enum Evidence {
     /// Like `Confirmed`, but a server without a `server_uuid` must have the same address. Required to stop an owner in
     /// another namespace, because any server can be configured with the `server_id` and host name of another.
     Unguessable,
-    /// The same identity, and the same address or connected replicas. Required to start a conflict.
+    /// Equal identities, plus an equal address or common connected replicas. Required to start a conflict.
     Confirmed,
-    /// The same identity. Sufficient to keep a conflict, because replicas disconnect during a failover.
+    /// Equal identities alone. Sufficient to keep a conflict, because replicas disconnect during a failover.
     Identity,
 }
 

@@ -42,7 +42,7 @@ fn topology(replica_host: &str) -> Snapshot {
     cluster.look()
 }
 
-/// The same snapshot, probed at other addresses.
+/// Returns the snapshot as if its servers were probed at other addresses.
 fn readdressed(mut snapshot: Snapshot, port: u16) -> Snapshot {
     let moved = |addr: &ServerAddr| ServerAddr::new(&format!("{}.example", addr.host()), port).unwrap();
     snapshot.servers = snapshot.servers.iter().map(|(addr, state)| (moved(addr), state.clone())).collect();
