@@ -1,5 +1,5 @@
-//! Wires the shells to the engine: one supervisor per cluster, one elector, the probe endpoints, and an
-//! orderly end.
+//! Connects the Kubernetes and MySQL adapters to the engine. Runs leader election, one supervisor per cluster and the
+//! HTTP endpoints, and handles graceful shutdown.
 
 pub mod allowed_routes;
 mod checks;
@@ -84,82 +84,83 @@ use crate::{
     },
 };
 
-/// Longest wait for the last scrapes and probes to be answered on an orderly stop.
+/// Timeout for each of the last two shutdown steps: flushing Events and traces, and finishing open HTTP requests.
 const STOP: Duration = Duration::from_secs(2);
-/// What giving the Lease back may take beyond the time in which it has to be renewed.
+/// Time allowed for releasing the Lease, in addition to its renewal deadline.
 const RELEASE_MARGIN: Duration = Duration::from_secs(1);
-/// Changes of clusters that may wait.
+/// Capacity of the channel that carries cluster changes from the controller to the supervisor.
 const CHANGES: usize = 64;
 
-/// How the operator is set up.
+/// Configuration of the operator.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Namespaces served; empty: all.
+    /// Namespaces to watch. Empty means all namespaces.
     pub namespaces: Vec<String>,
-    /// Nodes may be read.
+    /// Whether the operator is allowed to read Node objects.
     pub nodes: bool,
-    /// Name of the Lease.
+    /// Name of the leader election Lease.
     pub lease_name: String,
-    /// Namespace of the Lease.
+    /// Namespace of the leader election Lease.
     pub lease_namespace: String,
-    /// Durations of the Lease.
+    /// Lease duration, renewal deadline and retry period.
     pub timing: Timing,
-    /// Where probes and metrics are served.
+    /// Listen addresses for health checks and metrics.
     pub listen: BTreeSet<SocketAddr>,
     /// The only address of `listen` that serves `/metrics`. `None`: all of them do.
     pub metrics: Option<SocketAddr>,
     /// The proxies, DNS servers and key stores that each namespace may use.
     pub allowed_routes: AllowedRoutes,
-    /// Where the log level is changed; meant for this machine alone.
+    /// Listen address of the endpoint that changes the log level. It has no authentication and is meant for loopback.
     pub admin: SocketAddr,
-    /// Where the API is served, and to whom.
+    /// Listen address and access control of the HTTP API and the web page.
     pub api: access::Settings,
-    /// Changes the log level.
+    /// Handle for changing the log level at runtime.
     pub level: LevelControl,
-    /// Name of this pod.
+    /// Name of the operator's own pod.
     pub pod_name: String,
-    /// Jobs that failovers are left to; `None`: none is.
+    /// Configuration of the Jobs that run failovers, hooks and exports. With `None`, the operator creates no Jobs.
     pub jobs: Option<JobSettings>,
-    /// Who collects traces of recoveries; `None`: nobody.
+    /// OTLP collector for recovery traces. `None` disables tracing.
     pub traces: Option<traces::Settings>,
-    /// Files of orchestrator whose settings clusters are given when the API is asked for it; `None`: none.
+    /// Directory of orchestrator configuration files that the `reload-configuration` API may apply to clusters. `None`
+    /// disables that feature.
     pub files: Option<reload::Files>,
 }
 
-/// How Jobs are set up.
+/// Configuration of the Jobs that the operator creates.
 #[derive(Debug, Clone)]
 pub struct JobSettings {
-    /// Their pods.
+    /// Image, resources and other settings of the Job pods.
     pub setup: Setup,
-    /// How quickly one that died is replaced, as `--lease-tier` has it.
+    /// Value of `--lease-tier` for failover Jobs. It determines how soon the operator takes over from a dead Job.
     pub tier: String,
 }
 
-/// Why the operator ended.
+/// Fatal error that stops the operator.
 #[derive(Debug, thiserror::Error)]
 pub enum AppError {
-    /// The Kubernetes configuration cannot be used.
+    /// The Kubernetes client configuration is missing or invalid.
     #[error("cannot reach Kubernetes: {0}")]
     Kubernetes(String),
-    /// The address for probes and metrics cannot be bound.
+    /// A listen address cannot be bound.
     #[error("cannot listen on {0}: {1}")]
     Listen(SocketAddr, String),
-    /// Nobody could use the API.
+    /// The access control settings of the HTTP API are unusable: no client could be authorized.
     #[error("cannot serve the API: {0}")]
     Access(String),
-    /// Leadership was lost: somebody else acts now.
+    /// This process lost the Lease, so another operator replica may be acting now.
     #[error("leadership lost: {0}")]
     Lost(#[from] Lost),
-    /// Metrics cannot be set up.
+    /// The metrics registry cannot be created.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
 }
 
-/// What every cluster's supervisor shares.
+/// State and clients shared by the supervisors of all clusters.
 #[derive(Clone)]
 struct Shared {
     client: Client,
-    /// For what only shows something.
+    /// Low-priority API client, for requests that no failover waits for, such as status updates.
     showing: Client,
     status_writes: WritePermits,
     clock: SystemClock,
@@ -186,12 +187,12 @@ impl Leadership for Shared {
 }
 
 impl Shared {
-    /// Whether this process leads for a while yet.
+    /// Checks whether this process is the leader now.
     fn leads(&self) -> bool {
         !self.leads_for().is_zero()
     }
 
-    /// For how long this process surely leads.
+    /// Returns how much longer this process is guaranteed to be the leader. Zero on a standby.
     fn leads_for(&self) -> Duration {
         let until = self.leader_until();
         Duration::from_millis(until.map_or(0, |until| until.since_ms(self.clock.now())))
@@ -205,7 +206,8 @@ impl Shared {
 pub async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     while !stop.is_cancelled() {
         Box::pin(contend(settings.clone(), stop.child_token())).await?;
-        // Another one is to lead: all that stand by look at the Lease within this time, and then this one does so, too.
+        // If the Lease was released on request, another replica should take it. Wait one retry period, within which
+        // every standby reads the Lease, before rejoining the election.
         let _stopped = timeout(Duration::from_millis(settings.timing.retry_ms()), stop.cancelled()).await;
     }
     Ok(())
@@ -224,7 +226,7 @@ fn lease_settings(settings: &Settings, identity: &str) -> lease::Settings {
     }
 }
 
-/// The API client for the Lease, and the one for everything else.
+/// Creates two API clients: one for the Lease, and one for all other requests.
 async fn clients(timing: Timing, metrics: &Arc<Metrics>, clock: &SystemClock) -> Result<(Client, Client), AppError> {
     let kubernetes = |error: &dyn std::fmt::Display| AppError::Kubernetes(error.to_string());
     let mut config = load::infer().await.map_err(|error| kubernetes(&error))?;
@@ -234,7 +236,7 @@ async fn clients(timing: Timing, metrics: &Arc<Metrics>, clock: &SystemClock) ->
     Ok((lease, writes::client(config, &counter).map_err(|error| kubernetes(&error))?))
 }
 
-/// Does everything that a replica of the operator does, until `stop` is cancelled or the Lease is given back or lost.
+/// Runs one operator replica, as leader or standby, until `stop` is cancelled or the Lease is released or lost.
 async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     let clock = SystemClock::start();
     let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
@@ -298,7 +300,7 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     let result = stopped(ended, election, &release, &shared, settings.timing).await;
     stop.cancel();
     if result.is_ok() {
-        // Who tells goes first: the publishers end with the last Event and the last trace.
+        // Drop the senders first. The publishers exit once they have sent the last queued Event and trace.
         drop((shared, fleets));
         let _told = timeout(STOP, &mut publishing.0).await;
     }
@@ -312,7 +314,8 @@ fn log_start(settings: &Settings, identity: &str, metrics: &Metrics) {
     Started { version: env!("CARGO_PKG_VERSION"), identity, namespaces: &namespaces }.emit(metrics);
 }
 
-/// Stands for election once it is known what there is to lead: who cannot read that keeps nobody else from it.
+/// Joins the leader election once the initial list of resources has been read. A replica that cannot read the resources
+/// must not hold the Lease, because it would block a replica that can.
 async fn elect(
     elector: Elector<SystemClock>,
     mut synced: watch::Receiver<bool>,
@@ -325,7 +328,7 @@ async fn elect(
     elector.run(release).await
 }
 
-/// Gives the Lease back after an orderly stop, or tells how it was lost.
+/// Releases the Lease after a graceful stop, or returns the error with which the Lease was lost.
 async fn stopped(
     ended: Option<Result<Result<Outcome, Lost>, JoinError>>,
     election: JoinHandle<Result<Outcome, Lost>>,
@@ -336,12 +339,14 @@ async fn stopped(
     match ended {
         Some(Ok(Err(lost))) => return Err(AppError::Lost(lost)),
         Some(_) => {}
-        // Who leads next must not come before such a statement, and a claim on a server is valid as long as the Lease was.
+        // A statement that allows or blocks writes got no response and may still reach its server. Its promotion lock
+        // stays valid as long as the Lease would. Let the Lease expire, so that the next leader cannot act before that
+        // statement.
         None if shared.ending.unanswered() => {
             tracing::warn!("stopped while a server was being opened or closed: the Lease is left to expire");
             election.abort();
         }
-        // Everything that acted has ended: the next leader may begin at once.
+        // All tasks that act on servers have stopped, so the next leader can start immediately.
         None => {
             release.cancel();
             let limit = Duration::from_millis(timing.deadline_ms()) + RELEASE_MARGIN;
@@ -361,7 +366,7 @@ fn scope(settings: &Settings) -> Scope {
     }
 }
 
-/// Serves probes, metrics, the log level and the API.
+/// Starts the HTTP servers for health checks, metrics, the log level, and the API with the web page.
 async fn serve(
     settings: &Settings,
     endpoints: &http::Endpoints,
@@ -392,7 +397,7 @@ async fn serve(
     Ok(tasks)
 }
 
-/// A task that ends with its owner.
+/// Task handle that aborts the task when dropped.
 pub(crate) struct AbortOnDrop(JoinHandle<()>);
 
 impl Drop for AbortOnDrop {

@@ -1,5 +1,5 @@
-//! What proxies ask about one server of a cluster: is it the primary, may it be read from. Every replica of the operator
-//! answers, whoever leads, from what it last showed.
+//! HTTP health checks for proxies: whether a server is the primary, and whether it may serve reads. Every operator
+//! replica, leader or standby, responds from its latest view of the cluster.
 
 use axum::{
     extract::{Path, State},
@@ -12,7 +12,8 @@ use crate::core::{
     status::ClusterView,
 };
 
-/// `/clusters/NAMESPACE/NAME/primary/HOST:PORT`: 200 while writing clients belong there, else 503.
+/// Handles `/clusters/NAMESPACE/NAME/primary/HOST:PORT`. Returns 200 if writes should be routed to the server,
+/// otherwise 503.
 pub(super) async fn primary(
     state: State<Pictures>,
     path: Path<(String, String, String)>,
@@ -20,7 +21,8 @@ pub(super) async fn primary(
     answer(&state.0, path.0, |view, server| view.writer.as_ref().is_some_and(|writer| writer.server == *server))
 }
 
-/// `/clusters/NAMESPACE/NAME/replica/HOST:PORT`: 200 while reading clients may go there, else 503.
+/// Handles `/clusters/NAMESPACE/NAME/replica/HOST:PORT`. Returns 200 if reads may be routed to the server, otherwise
+/// 503.
 pub(super) async fn replica(
     state: State<Pictures>,
     path: Path<(String, String, String)>,

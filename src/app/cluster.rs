@@ -1,5 +1,5 @@
-//! The supervisor of one cluster: turns its resource, Secrets and pods into what the engine is fed with,
-//! and what the engine shows into status. Bad input is a condition, never a crash and never a hot loop.
+//! Supervisor of one cluster. Converts the MysqlCluster, its Secrets and its pods into engine inputs, and the engine's
+//! view into status. Invalid input is reported as a condition and never causes a crash or a busy loop.
 
 mod exports;
 mod lag;
@@ -52,16 +52,16 @@ use crate::{
     telemetry::event::{Event, cluster::ClusterAccepted},
 };
 
-/// Time between rounds without events.
+/// Interval between supervisor iterations when nothing changes.
 const ROUND: Duration = Duration::from_millis(500);
-/// Sessions for actions are kept warm this often.
+/// Interval at which the sessions for actions are checked and, if necessary, reopened.
 const WARM: Duration = Duration::from_secs(5);
-/// Questions on their way to the engine.
+/// Capacity of the channel for cluster state requests to the engine.
 const ASKS: usize = 64;
-/// Looks on their way to the engine.
+/// Capacity of the channel for probe results to the engine.
 pub(super) const LOOKS: usize = 1024;
 
-/// Serves one cluster until the task is ended.
+/// Supervises one cluster until the task is aborted or `wanted` is closed.
 pub(super) async fn run(shared: Shared, key: ClusterKey, mut wanted: watch::Receiver<Wanted>) {
     let mut report = report::Report::new(shared.clone(), key.clone());
     let measuring = lag::measure(shared.pictures.clone(), Arc::clone(&shared.metrics), key.clone());
@@ -96,7 +96,8 @@ pub(super) async fn run(shared: Shared, key: ClusterKey, mut wanted: watch::Rece
     }
 }
 
-/// Waits until the engine shows something else. One that has failed makes room for another, after a pause.
+/// Waits until the engine's view changes. If the engine task has died, drops the engine and pauses, so that the caller
+/// starts a new one without a busy loop.
 async fn viewed(engine: &mut Option<Engine>, key: &ClusterKey) {
     let Some(running) = engine else { return std::future::pending().await };
     if running.view.changed().await.is_err() {
@@ -106,22 +107,23 @@ async fn viewed(engine: &mut Option<Engine>, key: &ClusterKey) {
     }
 }
 
-/// The engine of one cluster with everything that feeds it; ends when dropped.
+/// Running engine of one cluster, with its input channels and helper tasks. Dropping it aborts all of those tasks.
 struct Engine {
     desired: watch::Sender<Desired>,
     options: watch::Sender<Arc<Options>>,
     history: watch::Sender<History>,
     routing: watch::Sender<Option<Arc<Routing>>>,
-    /// The newest reign that its servers tell of.
+    /// Highest epoch read from the epoch table on the servers. It can be higher than `status.epoch`, for example if the
+    /// MysqlCluster was recreated.
     reigned: watch::Receiver<Epoch>,
     hooks: Hooks,
     routes: Routes,
-    /// What it works by.
+    /// Validated spec that the engine and its helper tasks currently use.
     told: watch::Sender<Arc<validate::Desired>>,
     view: watch::Receiver<Option<ClusterView>>,
     asks: mpsc::Sender<Ask>,
     published: watch::Receiver<Option<Arc<Picture>>>,
-    /// The HTTP API lists the cluster.
+    /// Whether the cluster is registered with the HTTP API.
     listed: bool,
     _tasks: Vec<AbortOnDrop>,
 }
@@ -208,7 +210,7 @@ impl Engine {
     }
 
     fn update(&mut self, shared: &Shared, key: &ClusterKey, wanted: &Arc<validate::Desired>, now: &Wanted) {
-        // The age of records counts too.
+        // Recompute the history even if no object changed, because it also depends on the age of the records.
         self.history.send_replace(feed::history(&now.objects, key));
         self.hooks.read(&now.objects);
         let reigned = *self.reigned.borrow();
@@ -239,7 +241,7 @@ impl Engine {
     }
 }
 
-/// What its task acts with.
+/// Builds the ports through which the cluster's engine task reaches MySQL and Kubernetes.
 fn world(
     shared: &Shared,
     key: &ClusterKey,
@@ -265,20 +267,21 @@ fn world(
     })
 }
 
-/// Jobs for its failovers.
+/// Returns the factory for the cluster's failover Jobs, or `None` if Jobs are disabled.
 fn jobs(shared: &Shared, key: &ClusterKey, uid: &str) -> Option<FailoverJobs> {
     let JobSettings { setup, tier } = shared.jobs.clone()?;
     Some(FailoverJobs { jobs: Jobs::new(&shared.client, setup), key: key.clone(), uid: uid.to_owned(), tier })
 }
 
-/// The Service that the cluster wishes for.
+/// Returns the manager of the primary Service, or `None` if the spec requests no such Service.
 pub(super) fn routing(client: &Client, wanted: &validate::Desired) -> Option<Arc<Routing>> {
     let routing = Routing::new(client, wanted.key.clone(), &wanted.uid, wanted.routing.clone()?);
     routing.set_leaving(wanted.leaving.keys().cloned());
     Some(Arc::new(routing))
 }
 
-/// Keeps one watch per server, at the pace the engine asks for, and a warm session beside it.
+/// Runs two tasks per server: one probes it at the interval that the engine requests, and one keeps a session open for
+/// actions. Also runs the write canary and the epoch table tasks on the servers that the engine selects.
 pub(super) async fn watches(
     mut watching: watch::Receiver<Watching>,
     options: watch::Receiver<Arc<Options>>,
@@ -336,13 +339,13 @@ pub(super) async fn watches(
         }
         tokio::select! {
             changed = watching.changed() => if changed.is_err() { return },
-            // A watch may have failed.
+            // Wake up periodically to restart probe tasks that have died.
             () = tokio::time::sleep(ROUND) => {}
         }
     }
 }
 
-/// Has a task run for one server, and none for the one before.
+/// Keeps one task running for the `wanted` server, and aborts the task of the previous server.
 fn keep_at<F: Future<Output = ()> + Send + 'static>(
     running: &mut Option<(ServerAddr, AbortOnDrop)>,
     wanted: Option<&ServerAddr>,
@@ -353,7 +356,7 @@ fn keep_at<F: Future<Output = ()> + Send + 'static>(
     }
 }
 
-/// A recovery must not have to connect first.
+/// Keeps a session for actions open, so that a recovery does not have to connect first.
 async fn warm(servers: Arc<MysqlServers>, addr: ServerAddr) {
     loop {
         if let Err(error) = servers.warm(&addr, 2000).await {

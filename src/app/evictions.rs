@@ -1,5 +1,6 @@
-//! Hands over before the pod of the primary ends, where its label asks for that: it goes on serving while its `preStop`
-//! hook waits. The switchover is an object like any that a person makes.
+//! Starts a switchover when the primary's pod is being deleted and has the label `mysql.baton.dev/on-deletion:
+//! SwitchOver`. The primary keeps serving while its `preStop` hook waits. The operator creates an ordinary
+//! MysqlSwitchover, as a user would.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,16 +20,16 @@ use crate::{
     },
 };
 
-/// What failed is tried again after so long: the pod does not wait for ever.
+/// Retry interval for creating the MysqlSwitchover. It is short because the pod's grace period is limited.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// A primary that is to hand over.
+/// Primary whose pod is being deleted and that needs a switchover.
 #[derive(Debug, PartialEq, Eq)]
 struct Leaving {
     primary: ServerAddr,
-    /// UID of its pod: one deletion is one switchover, whatever comes of it.
+    /// UID of the primary's pod. Each pod deletion causes one switchover, whatever its outcome.
     pod: String,
-    /// The best server that could take over and stays.
+    /// Best candidate whose own pod is not being deleted.
     to: ServerAddr,
 }
 
@@ -46,7 +47,7 @@ fn due(desired: &Desired, view: &ClusterView) -> Option<Leaving> {
     (wished && may && well).then_some(Leaving { primary, pod, to })
 }
 
-/// Asks once for each pod.
+/// Creates one MysqlSwitchover for each deletion of a primary's pod.
 pub(super) async fn run(mut means: Means) {
     let switchovers = Switchovers::new(&means.shared.client, &means.key.namespace);
     let mut asked = None;

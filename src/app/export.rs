@@ -1,8 +1,8 @@
-//! `baton job export`: saves transactions that only one server has as a binary log in a folder, and from there in a
-//! bucket where that is wished for, before anything is discarded.
+//! Implements `baton job export`. Saves a server's errant transactions as a binary log in a directory, and optionally
+//! uploads it to a bucket, before they are discarded.
 //!
-//! The file appears under its name only when it is whole and on the disk: written beside it, synced, checked,
-//! renamed; its manifest after it. Run again it finds both and is done.
+//! The file gets its final name only when it is complete and durable: it is written under a temporary name, synced,
+//! hashed and renamed. The manifest is written after it. A second run finds both files and does nothing.
 
 pub mod s3;
 
@@ -26,91 +26,91 @@ use crate::{
     },
 };
 
-/// What is to be saved and where.
+/// Parameters of one export.
 #[derive(Debug)]
 pub struct Order {
-    /// The server that has it.
+    /// Server that has the errant transactions.
     pub server: ServerAddr,
-    /// The account to read it with.
+    /// MySQL account for reading the binary log.
     pub account: Account,
-    /// TLS of the connection.
+    /// TLS settings of the MySQL connection.
     pub tls: Tls,
-    /// The transactions.
+    /// GTID set to export.
     pub extra: GtidSet,
-    /// Whose they are, for people.
+    /// Cluster as `namespace/name`. Only recorded in the manifest.
     pub cluster: String,
-    /// The failover that left them behind; empty: none.
+    /// Name of the failover record that replaced the server. Empty if there is none.
     pub record: String,
-    /// Folder; it must be there.
+    /// Output directory. It must exist.
     pub folder: PathBuf,
-    /// Name of the files in it, without their endings.
+    /// Base name of the output files, without extension.
     pub name: String,
-    /// Where they go from there; `None`: they stay.
+    /// Bucket to upload the files to. With `None`, they only stay in the directory.
     pub bucket: Option<s3::Bucket>,
-    /// Longest time it may take.
+    /// Timeout for the whole export.
     pub deadline: Duration,
 }
 
-/// Why it was not saved.
+/// Error from an export.
 #[derive(Debug, thiserror::Error)]
 pub enum SaveError {
-    /// The server does not answer as it should.
+    /// The connection to the server or a statement on it failed.
     #[error("{0}: {1}")]
     Server(ServerAddr, SessionError),
-    /// What the server has.
+    /// The transactions cannot be exported from the server's binary logs.
     #[error(transparent)]
     Export(ExportError),
-    /// The folder.
+    /// A file in the output directory cannot be read or written.
     #[error("{path}: {error}")]
     File {
-        /// Which file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// Underlying I/O error.
         error: io::Error,
     },
-    /// It took too long.
+    /// The export timed out.
     #[error("not done within {0:?}")]
     Late(Duration),
-    /// The bucket.
+    /// The bucket cannot be accessed, or an upload failed.
     #[error("{place}: {reason}")]
     Bucket {
-        /// It or what is in it.
+        /// URL of the bucket or object.
         place: String,
-        /// Why.
+        /// Description of the failure.
         reason: String,
     },
-    /// A name that would leave the folder.
+    /// The base name is not a plain file name, so it could refer to a path outside the directory.
     #[error("{0:?} is no file name")]
     Name(String),
 }
 
-/// What stands beside the file, as JSON.
+/// JSON manifest that is stored next to the exported binary log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
-    /// Name of the binary log in the same folder.
+    /// File name of the binary log, in the same directory.
     pub file: String,
-    /// Its size in bytes.
+    /// Size of the binary log in bytes.
     pub bytes: u64,
-    /// Its SHA-256, in hexadecimal digits.
+    /// SHA-256 of the binary log, in hexadecimal.
     pub sha256: String,
-    /// The cluster, as namespace/name.
+    /// Cluster as `namespace/name`.
     pub cluster: String,
-    /// The failover that left the transactions behind; empty: none.
+    /// Name of the failover record that replaced the server. Empty if there is none.
     pub record: String,
-    /// The server that had them.
+    /// Address of the server that had the transactions.
     pub server: String,
-    /// Its version.
+    /// MySQL version of that server.
     pub server_version: String,
-    /// The transactions that were asked for.
+    /// GTID set that was requested.
     pub asked: String,
-    /// The transactions in the file.
+    /// GTID set that the file contains.
     pub transactions: String,
-    /// How many they are.
+    /// Number of transactions in the file.
     pub count: u64,
 }
 
-/// Saves what is ordered, unless that was done before.
+/// Runs the export, unless a complete one already exists, and returns its manifest.
 ///
 /// # Errors
 /// [`SaveError`].
@@ -139,7 +139,7 @@ async fn keep(order: &Order) -> Result<Manifest, SaveError> {
     Ok(manifest)
 }
 
-/// What was saved before, if it is whole and the same was asked for.
+/// Returns the manifest of an earlier export in the directory, if it matches this request and the file is intact.
 fn saved(order: &Order) -> Option<Manifest> {
     let text = fs::read_to_string(order.folder.join(order.file("json"))).ok()?;
     let manifest: Manifest = serde_json::from_str(&text).ok()?;
@@ -148,7 +148,7 @@ fn saved(order: &Order) -> Option<Manifest> {
 }
 
 impl Order {
-    /// Where the binary log of `manifest` is, for people.
+    /// Returns the path or URL of the binary log of `manifest`, for display.
     #[must_use]
     pub fn place(&self, manifest: &Manifest) -> String {
         let here = || self.folder.join(&manifest.file).display().to_string();
@@ -159,7 +159,7 @@ impl Order {
         format!("{}.{ending}", self.name)
     }
 
-    /// Whether a manifest is about what is ordered.
+    /// Checks whether a manifest is for the same file name, GTID set and server as this export.
     fn is_told_by(&self, manifest: &Manifest) -> bool {
         manifest.file == self.file("binlog")
             && manifest.asked == self.extra.to_string()
@@ -190,7 +190,7 @@ async fn write(order: &Order) -> Result<Manifest, SaveError> {
     })?;
     let file = out.into_inner().map_err(|error| at(&partial)(error.into_error()))?;
     file.sync_all().map_err(at(&partial))?;
-    // What is on the disk counts, not what was sent to it.
+    // Hash the file as read back, not the bytes that were passed to the writer.
     let (bytes, sha256) = digest(&partial).map_err(at(&partial))?;
     fs::rename(&partial, &path).map_err(at(&path))?;
     let manifest = manifest(order, &exported, bytes, sha256);
@@ -222,7 +222,7 @@ fn manifest(order: &Order, exported: &Exported, bytes: u64, sha256: String) -> M
     }
 }
 
-/// A file's name, and the one under which it is written first.
+/// Returns the final path of a file, and the temporary path under which it is written.
 fn paths(order: &Order, ending: &str) -> (PathBuf, PathBuf) {
     let path = |more: &str| order.folder.join(order.file(ending) + more);
     (path(""), path(".partial"))
@@ -233,7 +233,7 @@ fn at(path: &Path) -> impl Fn(io::Error) -> SaveError + use<> {
     move |error| SaveError::File { path: path.clone(), error }
 }
 
-/// Size and SHA-256 of a file.
+/// Returns the size and SHA-256 of a file.
 fn digest(path: &Path) -> io::Result<(u64, String)> {
     let (mut file, mut hash, mut size) = (File::open(path)?, Sha256::new(), 0);
     let mut buffer = vec![0; 64 * 1024];
@@ -246,7 +246,7 @@ fn digest(path: &Path) -> io::Result<(u64, String)> {
     Ok((size, digits(hash)))
 }
 
-/// A finished hash, in hexadecimal digits.
+/// Finalizes a hash and returns it in hexadecimal.
 fn digits(hash: Sha256) -> String {
     hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }

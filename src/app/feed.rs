@@ -1,4 +1,4 @@
-//! What the engine and the sessions are fed with: the words of the Kubernetes side in theirs.
+//! Converts Kubernetes resources into the inputs of the engine and the options of the MySQL sessions.
 
 use std::sync::Arc;
 
@@ -18,13 +18,14 @@ use crate::{
     mysql::options::{Account, Networks, Options, Pem, Queries, Tls, TlsMode},
 };
 
-/// Longest wait for a connection to a MySQL server, in milliseconds.
+/// Timeout for connecting to a MySQL server, in milliseconds.
 const CONNECT_MS: u64 = 1000;
 
-/// What the engine is to work by.
+/// Converts the validated spec into the engine's desired state.
 pub(super) fn desired(wanted: &validate::Desired) -> Desired {
     Desired {
-        // What nobody keeps grows old.
+        // If the operator does not manage semi-sync, the persisted set of semi-sync replicas is not maintained and may
+        // be stale. Ignore it.
         semi_sync: wanted.semi_sync.clone().filter(|_| wanted.policy.semi_sync.is_some()),
         known: wanted.known.clone(),
         workload: wanted.workload.clone(),
@@ -32,26 +33,27 @@ pub(super) fn desired(wanted: &validate::Desired) -> Desired {
     }
 }
 
-/// What is wanted of a cluster, as last told.
+/// Latest state of a cluster's resources, as reported by the controller.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Wanted {
-    /// What the engine works by; `None`: it must not work.
+    /// Validated spec for the engine. With `None`, the engine must not run.
     pub(super) desired: Option<Arc<validate::Desired>>,
-    /// Why the object is not served as it is now.
+    /// Reason why the current version of the MysqlCluster was rejected.
     pub(super) refusal: Option<Refusal>,
-    /// What was done, and what is asked for.
+    /// Records, switchovers and operations of the cluster.
     pub(super) objects: Objects,
 }
 
 impl Wanted {
-    /// Whether the cluster is not served before somebody mends its resources.
+    /// Checks whether the cluster will stay unmanaged until a user corrects its resources.
     pub(super) fn refused(&self) -> bool {
-        // That the API server does not answer passes.
+        // An unavailable API server is a temporary problem that needs no user action.
         let lasts = |refusal: &Refusal| refusal.problem.category != "ApiUnavailable";
         self.desired.is_none() && self.refusal.as_ref().is_some_and(lasts)
     }
 
-    /// What is registered of the cluster, as it counts, with all entries of the audit: those of an invalid one, too.
+    /// Returns the MysqlRegistration that is in effect. Its audit entries are always the latest ones, even if the
+    /// cluster's current resources were rejected.
     pub(super) fn registered(&self) -> Arc<MysqlRegistrationSpec> {
         let mut registered = self.desired.as_ref().map(|desired| Arc::clone(&desired.registered)).unwrap_or_default();
         if let Some(refusal) = &self.refusal {
@@ -61,7 +63,7 @@ impl Wanted {
     }
 }
 
-/// What was done to one cluster, and what is asked of it, as last read.
+/// Cached MysqlFailover, MysqlSwitchover and MysqlOperation objects of one cluster.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Objects {
     pub(super) records: Arc<Vec<MysqlFailover>>,
@@ -74,7 +76,7 @@ impl Objects {
         self.records.is_empty() && self.switchovers.is_empty() && self.operations.is_empty()
     }
 
-    /// Whether these are the very same.
+    /// Checks by pointer comparison whether none of the three lists has been replaced.
     pub(super) fn same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.records, &other.records)
             && Arc::ptr_eq(&self.switchovers, &other.switchovers)
@@ -82,12 +84,12 @@ impl Objects {
     }
 }
 
-/// The same as the engine wants it.
+/// Converts the objects into the engine's history of recoveries and pending requests.
 pub(super) fn history(objects: &Objects, key: &ClusterKey) -> History {
     history_at(objects, key, Timestamp::now())
 }
 
-/// The same as it will be at `now`.
+/// Builds the engine's history as of the time `now`.
 pub(super) fn history_at(objects: &Objects, key: &ClusterKey, now: Timestamp) -> History {
     let Objects { records, switchovers, operations } = objects;
     let read = records::history::history(records, &key.name, now);
@@ -106,7 +108,7 @@ pub(super) fn history_at(objects: &Objects, key: &ClusterKey, now: Timestamp) ->
     }
 }
 
-/// How the servers are reached.
+/// Converts the connection settings of the spec into MySQL session options.
 pub(in crate::app) fn options(connect: &Connect) -> Options {
     Options {
         operator: account(&connect.account),
@@ -160,7 +162,7 @@ fn queries(connect: &Connect) -> Queries {
     }
 }
 
-/// Whether two options reach servers in the same way.
+/// Checks whether two sets of session options are equivalent, so that open sessions can be kept.
 pub(super) fn same_options(a: &Options, b: &Options) -> bool {
     let same = |a: &Option<Account>, b: &Option<Account>| match (a, b) {
         (Some(a), Some(b)) => a.is(b),

@@ -1,5 +1,5 @@
-//! Keeps the clusters of each `MysqlFleet` in step with its inventory, while this process leads. One that is slow keeps
-//! no other.
+//! Synchronizes the MysqlCluster objects of each `MysqlFleet` with its inventory while this process is the leader. Each
+//! fleet has its own task, so a slow inventory does not delay other fleets.
 
 pub mod answer;
 mod json;
@@ -27,12 +27,12 @@ use crate::{
     },
 };
 
-/// Time between two looks at the fleets themselves.
+/// Interval at which the MysqlFleet objects are listed.
 const LOOK: Duration = Duration::from_secs(5);
-/// The same where this operator may not look: it was installed without fleets.
+/// Listing interval when the operator was installed without the MysqlFleet CRD or the permission to read it.
 const SELDOM: Duration = Duration::from_secs(60);
 
-/// Keeps a task for every fleet.
+/// Keeps one task running for each fleet.
 pub(super) async fn run(shared: Shared, namespaces: Vec<String>) {
     let fleets = Fleets::new(&shared.client, &namespaces);
     let mut keepers: BTreeMap<String, (watch::Sender<Arc<Fleet>>, AbortOnDrop)> = BTreeMap::new();
@@ -53,7 +53,7 @@ pub(super) async fn run(shared: Shared, namespaces: Vec<String>) {
                 }
                 LOOK
             }
-            // The kind, or the right to it, is not there: an installation without fleets.
+            // The CRD or the permission to list it is missing, so this installation does not use fleets.
             Err(error) if error.is_forbidden() || error.is_not_found() => {
                 keepers.clear();
                 SELDOM
@@ -90,14 +90,15 @@ fn keep(
     keepers.insert(uid, (sender, AbortOnDrop(tokio::spawn(keeper.run(wanted)))));
 }
 
-/// Keeps one fleet.
+/// Task that synchronizes one fleet.
 struct Keeper {
     shared: Shared,
     fleets: Fleets,
     members: Members,
-    /// Objects whose clusters have not been listed since then, as this process saw without a break.
+    /// MysqlCluster objects that are missing from the inventory, each with the time since which this process has
+    /// continuously seen it missing.
     missing: BTreeMap<String, Mono>,
-    /// What was last said, of which generation.
+    /// Result that was last written to the fleet's status, with the generation it applies to.
     told: Option<(Option<i64>, Found)>,
 }
 
@@ -138,7 +139,8 @@ impl Keeper {
         }
     }
 
-    /// One comparison of the inventory with the objects. `missing`: as it was before; nobody is once it failed.
+    /// Reads the inventory and reconciles the MysqlCluster objects with it once. `missing` comes from the previous
+    /// comparison. It is discarded if this one fails, which restarts the pruning delay.
     async fn pass(&mut self, fleet: &Fleet, missing: BTreeMap<String, Mono>) -> Found {
         let failed = |reason, problem: String| Found { problems: vec![problem], reason, ..Found::default() };
         if let Some(excess) = fleet.excess() {

@@ -1,5 +1,5 @@
-//! Runs the hooks of one cluster. Each recovery that calls for some has a task of its own, which makes their Jobs as
-//! soon as what they are for has happened: no failover waits for it, but for a hook that may refuse it.
+//! Runs the hooks of one cluster. Each recovery with hooks has its own task, which creates a hook's Job as soon as its
+//! event occurs. A failover waits only for hooks that can veto it.
 
 mod course;
 mod look;
@@ -33,13 +33,14 @@ use crate::{
     },
 };
 
-/// So much sooner than whoever waits for hooks the task that runs them gives up: it can say why one is late.
+/// Margin by which the hook task times out before the caller that waits for it, so that the task can still report why a
+/// hook is late.
 const ANSWER: Duration = Duration::from_millis(500);
 
-/// Why a hook that something waits for has failed when its time is over.
+/// Failure reason of a blocking hook that timed out.
 const LATE: &str = "it did not end in time";
 
-/// What the runs of one cluster are made with.
+/// Inputs and clients for running the hooks of one cluster.
 pub(super) struct Means {
     pub(super) shared: Shared,
     pub(super) key: ClusterKey,
@@ -49,17 +50,17 @@ pub(super) struct Means {
     pub(super) view: watch::Receiver<Option<ClusterView>>,
 }
 
-/// One recovery whose hooks run, or something that none is recorded for.
+/// Hook task of one recovery, or of one event that has no record.
 struct Occasion {
     news: watch::Sender<Recovery>,
-    /// How each run ended, as far as it did.
+    /// Current outcome of each hook run.
     outcomes: watch::Receiver<Vec<Outcome>>,
-    /// A watch has shown the record.
+    /// Whether the record has appeared in the watch cache.
     listed: bool,
     task: AbortOnDrop,
 }
 
-/// The hooks of one cluster.
+/// Hook runner of one cluster.
 #[derive(Clone)]
 pub(super) struct Hooks {
     means: Arc<Means>,
@@ -75,18 +76,18 @@ impl Hooks {
         self.occasions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The record of a recovery was written so by this process.
+    /// Notifies the hook task that this process has just persisted `recovery`.
     pub(super) fn told(&self, recovery: &Recovery) {
         if !recovery.hooks.is_empty() {
             self.follow(&recovery.record, recovery, None);
         }
     }
 
-    /// The records were read: another process may have written them, or left runs behind.
+    /// Processes the records from the watch cache. Another process may have written them, or left hook runs unfinished.
     pub(super) fn read(&self, read: &Objects) {
         let refused = self.refused(read);
         let open = records::hooks::open(&read.records, &self.means.key.name);
-        // Of one that is under way here more is known than a watch shows.
+        // Skip recoveries that this process is executing. Its own state is newer than the watch cache.
         let told = |recovery: &Recovery| recovery.executor == self.means.shared.identity && !recovery.phase.finished();
         for (recovery, runs) in open.iter().filter(|(recovery, _)| !told(recovery)) {
             self.follow(&recovery.record, recovery, Some(runs));
@@ -100,13 +101,14 @@ impl Hooks {
         });
     }
 
-    /// Hands the news on to the task of `name`, which begins with them. `recorded`: they were read, with how far the runs were.
+    /// Passes `recovery` to the hook task `name`, and starts that task if necessary. `recorded` holds the persisted
+    /// state of the runs if `recovery` was read from the watch cache.
     fn follow(&self, name: &str, recovery: &Recovery, recorded: Option<&[Ran]>) -> watch::Receiver<Vec<Outcome>> {
         let mut occasions = self.lock();
         let same = |occasion: &&mut Occasion| occasion.news.borrow().epoch == recovery.epoch;
         if let Some(occasion) = occasions.get_mut(name).filter(same) {
             occasion.news.send_if_modified(|old| {
-                // A watch may be late.
+                // The watch cache can lag, so it must not overwrite a recovery that is known to have finished.
                 let newer = *old != *recovery && (recorded.is_none() || !old.phase.finished());
                 if newer {
                     old.clone_from(recovery);
@@ -126,10 +128,10 @@ impl Hooks {
         outcomes
     }
 
-    /// Waits for the hooks that may refuse a failover whose record is written, where there are any.
+    /// Waits for the `PreFailover` hooks that can veto a failover. The failover's record must already exist.
     ///
     /// # Errors
-    /// The reason of the first that does.
+    /// The failure reason of the first hook that vetoes it.
     pub(super) async fn ask(&self, recovery: &Recovery) -> Result<(), String> {
         self.gate(&recovery.record, recovery, Event::PreFailover).await
     }
@@ -161,13 +163,13 @@ impl Hooks {
     }
 }
 
-/// The runs that `on` has to wait for.
+/// Returns the indexes of the runs for the event `on` that block the recovery and can veto it.
 fn gates(desired: &Desired, runs: &[Run], on: Event) -> Vec<usize> {
     let gate = |(_, run): &(usize, &Run)| run.on == on && hook::gates(&desired.policy.hooks, run);
     runs.iter().enumerate().filter(gate).map(|(index, _)| index).collect()
 }
 
-/// How long `on` waits for them in all, the start of their pods included.
+/// Returns the total timeout of the blocking hooks for the event `on`. It includes the startup time of their pods.
 fn patience(desired: &Desired, runs: &[Run], on: Event) -> Duration {
     let of = |index: usize| desired.hooks.iter().find(|hook| Some(&hook.name) == runs.get(index).map(|run| &run.hook));
     let timeouts = gates(desired, runs, on).into_iter().filter_map(of).map(|hook| hook.timeout.as_ms());

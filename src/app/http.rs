@@ -1,5 +1,5 @@
-//! The endpoints of probes and scrapes (alive, ready, metrics) and, apart from them, of the log level.
-//! They take copies and wait for nothing.
+//! HTTP endpoints for liveness, readiness and metrics, and a separate one for the log level. The handlers read copies
+//! of the state and never wait.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::telemetry::{
     metrics::Metrics,
 };
 
-/// What the endpoints show and change.
+/// State that the endpoints read or change.
 #[derive(Clone)]
 pub(super) struct Endpoints {
     pub(super) metrics: Arc<Metrics>,
@@ -26,7 +26,7 @@ pub(super) struct Endpoints {
     pub(super) served: Served,
 }
 
-/// The read-only routes for probes, proxies and the plugin.
+/// Returns the unauthenticated, read-only routes for kubelet probes, proxies and the kubectl plugin.
 pub(super) fn open(endpoints: &Endpoints) -> Router {
     let checks = Router::new()
         .route("/clusters/{namespace}/{name}/primary/{server}", get(checks::primary))
@@ -45,7 +45,7 @@ pub(super) fn open_with_metrics(endpoints: &Endpoints) -> Router {
     open(endpoints).merge(Router::new().route("/metrics", get(scrape)).with_state(endpoints.clone()))
 }
 
-/// For people on this machine: `GET` shows the log level, `PUT` changes it.
+/// Returns the route for the loopback admin port: `GET` reads the log level and `PUT` changes it.
 pub(super) fn admin(endpoints: &Endpoints) -> Router {
     let level = get(level).put(set_level).layer(DefaultBodyLimit::max(LEVEL_LEN_MAX));
     Router::new().route("/log-level", level).with_state(endpoints.clone())
@@ -97,7 +97,8 @@ mod tests {
         telemetry::logging::{Format, subscriber},
     };
 
-    /// The paths of a router's routes, and the methods that they answer to. It names them only to whoever debugs it.
+    /// Returns the paths and methods of a router. They are parsed from its `Debug` output, because axum has no API for
+    /// listing them.
     fn routes(router: &Router) -> Vec<String> {
         let told = format!("{router:?}");
         let (own, _) = told.split_once("fallback_router").unwrap();
@@ -105,8 +106,8 @@ mod tests {
         named.into_iter().map(str::to_owned).collect()
     }
 
-    /// Nobody is asked who he is there. What is added here is open to whoever reaches the port: it reads only, and tells nothing
-    /// that has to be kept from anybody, or only to who names the UID of the resource.
+    /// These ports have no authentication, so any client that reaches them can use a new route. A route must be
+    /// read-only, and must either reveal nothing confidential or require the UID of the MysqlCluster.
     #[tokio::test]
     async fn the_ports_without_a_door_have_these_routes_and_no_others() {
         let (_, level) = subscriber(&"info".parse().unwrap(), Format::Json, io::sink);

@@ -1,5 +1,5 @@
-//! What `baton job failover` does: claims one recovery that the operator left to it, carries it out or completes
-//! it, and ends. Its log is the story of the failover.
+//! Implements `baton job failover`. The Job acquires the executor lease on a record that the operator delegated to it,
+//! executes or completes that failover, and exits. Its log lists each step of the failover.
 
 use std::{sync::Arc, time::Duration};
 
@@ -48,60 +48,61 @@ use crate::{
     telemetry::metrics::{Metrics, MetricsError},
 };
 
-/// Time between two looks at a record that is not left yet.
+/// Polling interval for a record that the operator has not delegated yet.
 const ASK: Duration = Duration::from_millis(100);
-/// The same for one that was not left in time, as when a failover waits for servers.
+/// Slower polling interval for a record that is still not delegated after `SOON_MS`, for example because the failover
+/// is waiting for servers.
 const ASK_SELDOM: Duration = Duration::from_secs(1);
-/// In time, in milliseconds.
+/// Duration of the fast polling, in milliseconds.
 const SOON_MS: u64 = 10_000;
-/// How long it is tried to read what the Job is about, and to claim it.
+/// Maximum number of failed attempts to read the Job's resources, and again to acquire the executor lease.
 const TRIES: u32 = 50;
-/// Longest wait for the last Events.
+/// Timeout for flushing the remaining Events on exit.
 const EVENTS: Duration = Duration::from_secs(2);
 
-/// What one Job is to do.
+/// Configuration of one failover Job.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Namespace of cluster and record.
+    /// Namespace of the MysqlCluster and the record.
     pub namespace: String,
-    /// Name of the record.
+    /// Name of the MysqlFailover record.
     pub record: String,
-    /// Durations of its claim.
+    /// Duration, renewal deadline and retry period of the executor lease.
     pub timing: Timing,
-    /// Name of this pod.
+    /// Name of the Job's own pod.
     pub pod_name: String,
 }
 
-/// How a Job ended in order.
+/// Result of a Job that exited normally.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Ended {
-    /// The recovery has ended as its record says.
+    /// The Job executed the recovery to its end. Holds the final state of the record.
     Carried(Box<Recovery>),
-    /// There was nothing to do for it; why.
+    /// The Job had nothing to do, for the given reason.
     Idle(String),
 }
 
-/// Why a Job could not do its work.
+/// Error that stops a failover Job.
 #[derive(Debug, thiserror::Error)]
 pub enum JobError {
-    /// The Kubernetes configuration cannot be used.
+    /// The Kubernetes client configuration is missing or invalid.
     #[error("cannot reach Kubernetes: {0}")]
     Kubernetes(String),
-    /// Cluster, record or Secret cannot be read.
+    /// The MysqlCluster, the record or a Secret cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The record cannot be read or claimed.
+    /// The record cannot be read, or its executor lease cannot be acquired.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// Another one executes the recovery.
+    /// The executor lease expired or was lost, so another executor continues the recovery.
     #[error("the claim has ended: another executor goes on")]
     Lost(#[from] NotLeading),
-    /// Metrics cannot be set up.
+    /// The metrics registry cannot be created.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
 }
 
-/// The right to act, as the claim's task knows it.
+/// Expiry time of the executor lease, as published by the renewal task. The Job may act until then.
 #[derive(Debug)]
 struct Claimed(watch::Receiver<Option<Mono>>);
 
@@ -111,7 +112,7 @@ impl Leadership for Claimed {
     }
 }
 
-/// Does what the Job is for.
+/// Runs the failover Job.
 ///
 /// # Errors
 /// [`JobError`].
@@ -124,12 +125,12 @@ pub async fn run(settings: Settings) -> Result<Ended, JobError> {
     let (events, publishing) = Events::new(&client, &identity);
     let publishing = tokio::spawn(publishing);
     let result = Box::pin(work(&client, settings, identity, desired, events)).await;
-    // Whoever tells has ended.
+    // All Event senders have been dropped, so the publisher exits once its queue is empty.
     drop(timeout(EVENTS, publishing).await);
     result
 }
 
-/// Reads what the Job is about; the API server may be away for a moment.
+/// Reads the record's cluster and its Secrets. Retries while the API server is unavailable.
 async fn read(client: &Client, settings: &Settings) -> Result<Desired, JobError> {
     for _ in 1..TRIES {
         match Box::pin(of_record(client, &settings.namespace, &settings.record)).await {
@@ -164,7 +165,7 @@ async fn work(
         switchovers: Switchovers::new(client, &key.namespace),
         operations: None,
         routing: routed,
-        // The operator runs them, by what the record says.
+        // The operator runs the hooks, based on the progress in the record.
         hooks: None,
         right: Arc::new(Claimed(until)),
         jobs: None,
@@ -191,12 +192,12 @@ async fn work(
     Ok(Ended::Carried(Box::new(carrier.carry(recovery).await?)))
 }
 
-/// The pause before a record is looked at again that was waited for so long, in milliseconds.
+/// Returns the pause before the next read of the record, given the time waited so far in milliseconds.
 fn pause(waited_ms: u64) -> Duration {
     if waited_ms < SOON_MS { ASK } else { ASK_SELDOM }
 }
 
-/// The claim on the record.
+/// Acquires and renews the executor lease on the record.
 struct Claim {
     journal: Records,
     record: String,
@@ -206,7 +207,8 @@ struct Claim {
 }
 
 impl Claim {
-    /// Waits until the record is left to this Job and claims it. `Err` inside: there is nothing to do.
+    /// Waits until the operator delegates the record to this Job, and acquires the executor lease. The inner `Err` is
+    /// the reason why the Job has nothing to do.
     async fn take(
         &self,
         world: &ClusterWorld,
@@ -248,7 +250,7 @@ impl Claim {
         tracing::info!(%cluster, epoch = epoch.0, recovery = record, "{cluster}: {identity} goes on with the failover of {old_primary} from {phase:?}");
     }
 
-    /// Renews the claim until it has ended.
+    /// Renews the executor lease until it expires or is lost.
     async fn keep(self, mut right: Right, until: watch::Sender<Option<Mono>>) {
         let pause = Duration::from_millis(self.timing.retry_ms());
         loop {

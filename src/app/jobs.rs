@@ -1,34 +1,35 @@
-//! The Jobs that recoveries of one cluster are left to.
+//! Creates the Jobs to which the operator delegates the failovers of one cluster.
 
 use crate::{
     core::id::ClusterKey,
     k8s::jobs::{self, Jobs, Task, Work, pod::Program},
 };
 
-/// Purpose of these Jobs, in their names.
+/// Part of the Job name that marks it as a failover Job.
 const PURPOSE: &str = "failover";
-/// Longest time that a Job runs, in seconds: a failover may have to wait for servers to come back.
+/// Deadline of a failover Job in seconds. It is long because a failover may have to wait for servers to return.
 const DEADLINE_S: i64 = 3600;
-/// How long its log can be read after its end, in seconds.
+/// Time for which a finished Job and its log are kept, in seconds.
 const KEEP_S: i32 = 86_400;
 
-/// Jobs for the recoveries of one cluster.
+/// Factory for the failover Jobs of one cluster.
 #[derive(Debug, Clone)]
 pub(super) struct FailoverJobs {
     pub(super) jobs: Jobs,
     pub(super) key: ClusterKey,
     pub(super) uid: String,
-    /// How quickly a Job that died is replaced, as `--lease-tier` has it.
+    /// Value of `--lease-tier` for the Job. It determines how soon the operator takes over from a dead Job.
     pub(super) tier: String,
 }
 
 impl FailoverJobs {
-    /// Name of the Job for `record`; `request`: UID of the object that a person made, else empty.
+    /// Returns the name of the Job for `record`. `request` is the UID of the user's request object, or empty for an
+    /// automatic failover.
     pub(super) fn name(&self, record: &str, request: &str) -> String {
         jobs::name(&format!("{}{request}", self.uid), record, PURPOSE)
     }
 
-    /// Creates the Job `name` for `record`. The error says why not.
+    /// Creates the Job `name` for `record`.
     pub(super) async fn start(&self, name: &str, record: &str) -> Result<(), String> {
         let words = ["job", "failover", record, "--namespace", &self.key.namespace, "--lease-tier", &self.tier];
         let task = Task {

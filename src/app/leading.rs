@@ -1,4 +1,4 @@
-//! Tells when this process begins or ceases to lead.
+//! Reports leadership changes, and lets running recoveries finish before the leader steps down.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,11 +17,12 @@ use crate::{
     },
 };
 
-/// How long a failover or a switchover that is under way may keep a leader that is to go, and how often it is looked.
+/// Maximum time for which a running failover or switchover delays a leader that is stepping down. `AGAIN` is the
+/// polling interval during that wait.
 const PATIENCE: Duration = Duration::from_secs(10);
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// Watches the leadership until nothing more will be known of it.
+/// Logs each gain and loss of leadership and updates the metrics, until the election ends.
 pub(super) async fn tell(mut leader: Leader, identity: String, lease: String, metrics: Arc<Metrics>) {
     let mut led = false;
     while leader.changed().await {
@@ -36,7 +37,7 @@ pub(super) async fn tell(mut leader: Leader, identity: String, lease: String, me
     }
 }
 
-/// Waits until this process leads and somebody wants another one to, and for a while until nothing is under way.
+/// Waits until this leader is asked to step down, and then for a limited time until running recoveries have finished.
 pub(super) async fn unwanted(shared: &Shared) {
     let mut leader = shared.leader.clone();
     while !leader.standing().unwanted {
@@ -48,8 +49,11 @@ pub(super) async fn unwanted(shared: &Shared) {
     tracing::info!("somebody wants another replica to lead: the Lease is given back");
 }
 
-/// Lets no failover and no switchover begin any more, and waits for a while until none is under way, as long as this process leads:
-/// clients would have to wait until the next leader carries it on. Those of another cluster wait already once its failover is refused.
+/// Blocks new failovers and switchovers, and waits for a limited time for the running ones. Interrupting one would keep
+/// its clients waiting until the next leader resumes it.
+///
+/// The wait ends early if this process loses leadership. It also ends once a failover of another cluster has been
+/// blocked, because that cluster's clients are already waiting for the next leader.
 pub(super) async fn finish(shared: &Shared) {
     shared.ending.announce();
     let ended = async {

@@ -1,8 +1,8 @@
-//! What `kubectl baton` asks beyond the resources, through the API server's proxy to this pod: how the servers are at this
-//! moment, what the death of one would lead to, and all of it to be played again.
+//! Endpoints that `kubectl baton` calls through the API server's pod proxy: the current state of the servers, a
+//! prediction of what the failure of one server would cause, and a recording of the cluster state for replay.
 //!
-//! The port is open, so whoever asks names the UID of the cluster's resource: nobody guesses it, and who may read the
-//! resource knows it. Answers are copies; nothing is changed.
+//! The port has no authentication, so each request must include the UID of the MysqlCluster. The UID cannot be guessed,
+//! and is known to every user who may read the resource. All endpoints are read-only.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use crate::{
     k8s::switch::Recoveries,
 };
 
-/// Longest recording, in bytes: thousands of servers.
+/// Maximum size of a recording in bytes, enough for thousands of servers.
 const RECORDING_MAX: usize = 8 << 20;
 
 type Refusal = (StatusCode, String);
@@ -41,7 +41,8 @@ pub(super) fn routes(served: Served) -> Router {
 }
 
 impl Served {
-    /// The cluster, for who knows its resource. Others are not told whether it is there.
+    /// Returns the cluster's handle if `uid` matches. A wrong UID gets the same 404 as an unknown cluster, so the
+    /// response does not reveal whether the cluster exists.
     fn known(&self, namespace: String, name: String, uid: &str) -> Result<Door, Refusal> {
         let door = self.pictures.door(&ClusterKey { namespace, name });
         let own = |door: &Door| door.wanted.borrow().desired.as_ref().is_some_and(|desired| desired.uid == uid);
@@ -53,7 +54,8 @@ impl Served {
         Told { operator: node.name, version: node.version.to_owned(), leads: node.leads, what }
     }
 
-    /// What else holds Baton back, in all clusters.
+    /// Returns notes about the whole operator that qualify a prediction: this replica is a standby, there is no leader,
+    /// or recoveries are disabled.
     fn holds(&self) -> Vec<String> {
         let (node, mut told) = (self.node(), Vec::new());
         match &node.leader {
@@ -99,7 +101,7 @@ async fn kill(
     Ok(Json(served.told(found)))
 }
 
-/// What leads writing clients.
+/// Returns descriptions of the Service and the other routes that direct writes to the primary.
 fn led(door: &Door) -> Vec<String> {
     let wanted = door.wanted.borrow();
     let Some(desired) = &wanted.desired else { return Vec::new() };
@@ -148,7 +150,8 @@ mod tests {
         testing::snapshot::{Cluster, policy},
     };
 
-    /// The routes over a cluster `default/shop`, whose resource has the UID `u`, while the sender is there.
+    /// Returns the routes for a cluster `default/shop` with the UID `u`. The cluster is managed until the returned
+    /// sender is dropped.
     async fn shop() -> (Router, watch::Sender<Option<ClusterView>>) {
         let mut served = served(&with_shop()).await;
         served.acts = watch::channel(Some(Recoveries::Disabled("all clusters are paused".to_owned()))).1;

@@ -1,11 +1,12 @@
-//! The order in which writes go to the API server when there are many: what a failover waits for goes before what
-//! only shows something. When a zone is lost, all clusters write at once, and none is to wait for another's Events.
+//! Prioritizes requests to the API server under load. Writes that a failover waits for go before informational writes
+//! such as status and Events. When a zone fails, all clusters write at once, and no failover should wait for another
+//! cluster's Events.
 //!
-//! At most [`ALL`] writes are under way, of which at most [`CALM`] can wait; each kind in the order in which they
-//! came. After the server asked for patience, what can wait does. Leases and the reads of failovers are never held up.
-//! At most [`READS`] other reads are under way, because each needs a connection of its own. A request that waits
-//! too long gives up by its own deadline; that failovers do not wait too long for each other is the work of
-//! [`crate::engine::turns`].
+//! At most [`ALL`] writes are in flight, of which at most [`CALM`] have low priority. Each class is served in arrival
+//! order. After a 429 response, low-priority writes pause. Lease requests and the reads of failovers are never delayed.
+//! At most [`READS`] background reads are in flight, because each needs its own connection. A request that is queued
+//! for too long fails by its own deadline. [`crate::engine::turns`] limits the number of concurrent failovers, so that
+//! they do not delay each other too much.
 //!
 //! A request first takes a permit of its namespace, so the backlog of one namespace never enters the common queues. At
 //! most [`PER_NAMESPACE`] writes are for one namespace, which leaves room for the failovers of the others.
@@ -26,36 +27,36 @@ use tokio::{
 };
 use tower::{Layer, Service, ServiceExt, service_fn};
 
-/// Writes under way.
+/// Maximum number of concurrent writes.
 const ALL: usize = 40;
-/// Of those, writes that can wait.
+/// Maximum number of concurrent low-priority writes. They also count toward `ALL`.
 const CALM: usize = 8;
-/// Concurrent writes for one namespace.
+/// Maximum number of concurrent writes for one namespace.
 const PER_NAMESPACE: usize = 32;
-/// Background reads under way.
+/// Maximum number of concurrent background reads.
 const READS: usize = 16;
-/// Patience, when the server does not say how much, and at most.
+/// Pause after a 429 response: the default without a `Retry-After` header, and the maximum.
 const PATIENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
-/// What a write is for.
+/// Priority class of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Class {
-    /// A read that a failover may wait for, or a request for the Lease.
+    /// A read that a failover may wait for, or a request for the Lease. Never queued.
     Free,
     /// A read that every cluster makes, to refresh a Secret or to find leftover EndpointSlices.
     Background,
-    /// A failover waits for it.
+    /// A write that a failover may wait for.
     Urgent,
-    /// It shows something.
+    /// A low-priority, informational write, such as a status update or an Event.
     Calm,
 }
 
-/// Marks a request that only shows something.
+/// Request extension that marks a request as low priority.
 #[derive(Debug, Clone, Copy)]
 struct Shows;
 
-/// The same client for whoever only shows something. The epoch is won, and ackers are written down, by the same call
-/// on the same object that shows the cluster: it does not tell.
+/// Wraps a client so that its requests have low priority. The path alone cannot identify them: the epoch and the set of
+/// semi-sync replicas, which are urgent, are written to the same status subresource as informational updates.
 pub(super) fn showing(client: &Client) -> Client {
     let namespace = client.default_namespace().to_owned();
     let client = client.clone();
@@ -93,7 +94,7 @@ struct Share {
     reads: Semaphore,
 }
 
-/// Puts writes in order.
+/// Tower layer that queues API requests by priority.
 #[derive(Debug, Clone)]
 pub(super) struct Order {
     all: Arc<Semaphore>,
@@ -153,7 +154,7 @@ impl<S> Layer<S> for Order {
     }
 }
 
-/// A client's way to the API server, in order.
+/// Service that queues requests by priority before passing them to the inner service.
 #[derive(Debug, Clone)]
 pub(super) struct Ordered<S> {
     inner: S,
@@ -247,8 +248,8 @@ mod tests {
         }
     }
 
-    /// A thousand clusters lose their primaries at once, and the server takes 50 writes in a second, one after the
-    /// other (F54): Events wait, records do not wait for them, and no cluster waits for all others twice.
+    /// 1,000 clusters lose their primaries at once, and the API server handles 50 writes per second, one at a time
+    /// (F54). Record writes must not queue behind Events, and must complete in arrival order.
     #[tokio::test(start_paused = true)]
     async fn a_thousand_failovers_are_not_held_up_by_what_they_tell() {
         let server = Arc::new(Semaphore::new(1));
@@ -280,7 +281,7 @@ mod tests {
         }
         assert!(ended.is_sorted(), "in the order in which they came");
         let last = ended.last().copied().unwrap();
-        // 20 s for themselves, and a quarter more for what goes beside them.
+        // The records alone take 20 s. The Events that are interleaved with them add about a quarter.
         assert!(last < 30_000, "{last} ms");
         for event in events {
             assert!(event.await.unwrap() <= 61_000, "events come in the end");

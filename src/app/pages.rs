@@ -1,4 +1,4 @@
-//! What the web page is made from: every cluster's resource, its records, and what its task sees at this moment.
+//! Data source of the web page: each cluster's MysqlCluster, its records, and the current state in its engine task.
 
 use std::sync::{
     Arc,
@@ -27,7 +27,7 @@ use crate::{
     k8s::{asked, changes, registrations},
 };
 
-/// What the audit tells of a change. Who took note of a recovery is told by its record.
+/// Returns the audit entry for a change. An acknowledged recovery gets none, because its record already names the user.
 fn deed(change: &Change, now: Timestamp) -> Option<Deed> {
     let (what, server, said) = match change {
         Change::Pause { paused, reason, .. } => (if *paused { "pause" } else { "resume" }, None, reason.clone()),
@@ -41,7 +41,7 @@ fn deed(change: &Change, now: Timestamp) -> Option<Deed> {
 }
 
 impl Served {
-    /// `late`: as it was a moment ago will do.
+    /// Collects the data of one cluster. With `late`, a recently cached state is accepted.
     async fn cluster(&self, key: ClusterKey, object: Arc<MysqlCluster>, late: bool) -> Cluster {
         let picture = match self.pictures.door(&key) {
             Some(door) if late => door.recent(self.clock.now()).await,
@@ -153,7 +153,7 @@ pub(super) mod tests {
             "metadata": { "name": name, "namespace": "prod" } })
     }
 
-    /// An operator that has read its clusters and looks at none.
+    /// Returns the state of an operator that has listed its clusters but probes none of them.
     pub(in crate::app) async fn served(server: &ApiServer) -> Served {
         let clock = SystemClock::start();
         let (namespace, name, identity) = ("prod".to_owned(), "baton".to_owned(), "baton-0".to_owned());

@@ -1,6 +1,6 @@
-//! What orchestrator's API is answered from: each cluster's task is asked for what it knows, and one that does not answer soon is
-//! left out. A list of all clusters takes what they published a moment ago, and fails where one is missing. Every replica of the
-//! operator can tell: all of them look.
+//! Data source of the orchestrator-compatible API. Requests the current state from each cluster's task, and omits a
+//! task that does not respond quickly. A list of all clusters uses the recently published states instead, and fails if
+//! a cluster would be missing. Every operator replica can serve the API, because standbys probe the servers too.
 
 mod looks;
 mod named;
@@ -55,33 +55,33 @@ use crate::{
     mysql::binlog,
 };
 
-/// Longest wait for a cluster's task.
+/// Timeout for a response from a cluster's task.
 const ANSWER: Duration = Duration::from_millis(500);
 /// Longest wait for the cached cluster state to show a promotion that its record already shows.
 const PROMOTION_SHOWS: Duration = Duration::from_secs(3);
-/// A list has no cluster as it was longer ago, in milliseconds.
+/// Maximum age of a cached cluster state in a list, in milliseconds.
 const LATE_MS: u64 = 5000;
 
-/// How to ask one cluster.
+/// Handle for querying the task of one cluster.
 #[derive(Debug, Clone)]
 pub(super) struct Door {
-    /// What it shows; ends with the cluster's task.
+    /// Current view of the cluster. The channel closes when the cluster's task ends.
     pub(super) view: watch::Receiver<Option<ClusterView>>,
     asks: mpsc::Sender<Ask>,
     pub(super) wanted: watch::Receiver<Wanted>,
-    /// What its task knew when it last decided.
+    /// Cluster state that the task published after its latest pass.
     published: watch::Receiver<Option<Arc<Picture>>>,
 }
 
-/// How to ask each cluster.
+/// Registry of the handles of all clusters.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Pictures {
     doors: Arc<Mutex<BTreeMap<ClusterKey, Door>>>,
-    /// Clusters that cannot be served, as this process found, with what is known of them all the same.
+    /// Clusters that this process has rejected and does not manage, with their last known resources.
     refused: Arc<Mutex<BTreeMap<ClusterKey, Wanted>>>,
 }
 
-/// What the API is served with.
+/// State from which the HTTP API and the web page are served.
 #[derive(Clone)]
 pub(super) struct Served {
     pub(super) pictures: Pictures,
@@ -91,11 +91,11 @@ pub(super) struct Served {
     pub(super) pod_name: String,
     pub(super) switch: Switch,
     pub(super) acts: Acts,
-    /// All clusters, served or not.
+    /// All MysqlCluster objects, whether managed or not.
     pub(super) known: watch::Receiver<Known>,
-    /// They were read.
+    /// Whether the initial list of resources has been read.
     pub(super) synced: watch::Receiver<bool>,
-    /// Files of orchestrator whose settings clusters may be given; `None`: none.
+    /// Directory of orchestrator configuration files for `reload-configuration`. `None` disables that feature.
     pub(super) files: Option<Files>,
 }
 
@@ -104,7 +104,7 @@ impl Pictures {
         self.doors.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// From now on `door` leads to the cluster.
+    /// Registers the handle of a cluster, and removes the handles of tasks that have ended.
     pub(super) fn open(&self, key: &ClusterKey, door: Door) {
         let mut doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);
         doors.retain(|_, door| door.view.has_changed().is_ok());
@@ -116,13 +116,14 @@ impl Pictures {
         self.doors.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 
-    /// How to ask a cluster; `None`: it is not served.
+    /// Returns the handle of a cluster, or `None` if the cluster is not managed.
     pub(super) fn door(&self, key: &ClusterKey) -> Option<Door> {
         let doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);
         doors.get(key).filter(|door| door.view.has_changed().is_ok()).cloned()
     }
 
-    /// What is known of a cluster that cannot be served: lists do without it. `None`: it can be.
+    /// Marks a cluster as rejected, so that lists are complete without it, and stores its last known resources. `None`
+    /// removes the mark.
     pub(super) fn refuse(&self, key: &ClusterKey, refused: Option<Wanted>) {
         let mut all = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
         match refused {
@@ -135,26 +136,26 @@ impl Pictures {
         self.refused.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
     }
 
-    /// What is known of a cluster, whether or not it can be served.
+    /// Returns the last known resources of a cluster, whether it is managed or rejected.
     pub(super) fn wanted(&self, key: &ClusterKey) -> Wanted {
         let served = self.door(key).map(|door| door.wanted.borrow().clone());
         served.or_else(|| self.refused(key)).unwrap_or_default()
     }
 
-    /// Whether a failover or switchover is under way anywhere.
+    /// Checks whether a failover or switchover is running in any cluster.
     pub(super) fn recover(&self) -> bool {
         let doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);
         doors.values().any(|door| door.view.borrow().as_ref().is_some_and(|view| view.recovering.is_some()))
     }
 
-    /// What a cluster shows; `None`: it is not served.
+    /// Returns the current view of a cluster, or `None` if the cluster is not managed or has no view yet.
     pub(super) fn view(&self, key: &ClusterKey) -> Option<ClusterView> {
         self.door(key)?.view.borrow().clone()
     }
 }
 
 impl Door {
-    /// A door to a task that has to be asked.
+    /// Creates a handle without a cached state, so that every read queries the task.
     pub(super) fn new(
         view: watch::Receiver<Option<ClusterView>>,
         asks: mpsc::Sender<Ask>,
@@ -163,23 +164,24 @@ impl Door {
         Self { view, asks, wanted, published: watch::channel(None).1 }
     }
 
-    /// The same with what the task tells unasked.
+    /// Adds the channel on which the task publishes its state.
     pub(super) fn publishing(self, published: watch::Receiver<Option<Arc<Picture>>>) -> Self {
         Self { published, ..self }
     }
 
-    /// What the cluster's task knows now.
+    /// Requests the current cluster state from the task. Returns `None` if the task does not respond in time.
     pub(super) async fn picture(&self) -> Option<Arc<Picture>> {
         let (ask, answer) = oneshot::channel();
         let told = async {
-            // When many ask at the same time, there is room for one after the other.
+            // Wait for channel capacity, so that many concurrent requests are served in turn instead of failing.
             self.asks.send(ask).await.ok()?;
             answer.await.ok()
         };
         timeout(ANSWER, told).await.ok().flatten()
     }
 
-    /// What it knew a moment before `now`, if it is still there. Only one that has not told that is asked.
+    /// Returns the published cluster state if it is recent at `now` and the task is still running. Otherwise queries
+    /// the task.
     pub(super) async fn recent(&self, now: Mono) -> Option<Arc<Picture>> {
         let last = self.published.borrow().clone();
         match last.filter(|last| now.since_ms(last.snapshot.at) < LATE_MS && self.view.has_changed().is_ok()) {
@@ -189,7 +191,7 @@ impl Door {
     }
 }
 
-/// The cluster as its task knows it now; with `late`, as it was a moment ago.
+/// Builds the API representation of a cluster from its current state. With `late`, a recently cached state is accepted.
 async fn cluster(key: ClusterKey, door: Door, served: &Served, late: bool) -> Option<Cluster> {
     let picture = if late { door.recent(served.clock.now()).await } else { door.picture().await }?;
     let age = Duration::from_millis(served.clock.now().since_ms(picture.snapshot.at));
@@ -212,7 +214,7 @@ async fn cluster(key: ClusterKey, door: Door, served: &Served, late: bool) -> Op
 }
 
 impl Served {
-    /// What these lead to, by namespace and name.
+    /// Queries the given clusters concurrently, and returns those that respond, sorted by namespace and name.
     async fn ask_all(&self, doors: BTreeMap<ClusterKey, Door>, late: bool) -> Vec<Cluster> {
         let asked: FuturesUnordered<_> = doors.into_iter().map(|(key, door)| cluster(key, door, self, late)).collect();
         let mut clusters: Vec<_> = asked.filter_map(|cluster| async { cluster }).collect().await;
@@ -221,7 +223,7 @@ impl Served {
         clusters
     }
 
-    /// A cluster that is served, or will be at once, and is not among those that have answered.
+    /// Returns a cluster that is managed, or is about to be, but is missing from `answered`.
     fn missing(&self, answered: &[Cluster]) -> Option<ClusterKey> {
         let known = self.known.borrow();
         let mut missing = known.keys().filter(|key| answered.binary_search_by(|one| one.key.cmp(key)).is_err());
@@ -229,17 +231,19 @@ impl Served {
     }
 }
 
-/// Who asks, for objects that have no field for it.
+/// Returns the name of the current API caller, for objects that have no field of their own for it.
 pub(super) fn who() -> String {
     caller::current().map_or_else(|| "somebody".to_owned(), |caller| caller.to_string())
 }
 
 impl Clusters for Served {
-    /// A busy task does not spoil the list: orchestrator's own tells of servers as they were looked at last, every five seconds
-    /// by default, and whoever reads it expects no newer state, but all clusters.
+    /// Lists all clusters from their cached states, so that a busy task does not fail the request. Orchestrator also
+    /// returns the result of its last poll, which runs every five seconds by default. Its clients therefore tolerate
+    /// slightly old data, but expect the list to be complete.
     fn complete(&self) -> BoxFuture<'_, Result<Vec<Cluster>, String>> {
         Box::pin(async move {
-            // Where none is known yet, none would be missing.
+            // Before the initial sync no cluster is known, so the check for missing clusters would pass on an empty
+            // list.
             if !*self.synced.borrow() {
                 return Err("the clusters are not read yet, and the list would lack them: ask again".to_owned());
             }
@@ -315,7 +319,8 @@ impl Clusters for Served {
                 Wish::Switchover(spec) => asked::switchover(&client, &namespace, *spec).await?,
                 Wish::Failover(spec) => asked::failover(&client, &namespace, *spec).await?,
             };
-            // A script asks for `master` or `downtimed` next.
+            // Wait until the cached state shows the new primary, because a script may request `master` or `downtimed`
+            // next.
             let promoted =
                 record.status.as_ref().and_then(|status| status.new_primary.as_ref()?.parse::<ServerAddr>().ok());
             if let Some(mut door) = door.filter(|_| promoted.is_some()) {
@@ -340,9 +345,10 @@ impl Clusters for Served {
             let uid = uid.ok_or_else(|| format!("{cluster} is not served as it is now"))?;
             let written = registrations::register(&self.client, &cluster, &uid, &who(), &change).await?;
             let counts = |wanted: &Wanted| wanted.desired.as_ref().is_some_and(|now| *now.registered == written);
-            // It is written: where the watch is late, it counts later.
+            // The change is persisted. If the watch is slow, it takes effect later, so a timeout here is not an error.
             drop(timeout(ANSWER, wanted.wait_for(counts)).await);
-            // A script that has begun a downtime looks for it in a list next.
+            // Wait until the cached state shows the change, because a script that began a downtime may list the
+            // downtimes next.
             let resting = wanted.borrow().desired.as_ref().map(|now| now.policy.maintenance.clone());
             let shows = |last: &Option<Arc<Picture>>| {
                 last.as_ref().zip(resting.as_ref()).is_none_or(|(last, resting)| last.policy.maintenance == *resting)

@@ -1,5 +1,6 @@
-//! `reload-configuration?config=FILE`: files with settings of orchestrator, out of one folder that whoever runs the operator
-//! names. For tests and migrations; without a folder no file is read.
+//! Implements `reload-configuration?config=FILE`, which applies an orchestrator configuration file to the clusters.
+//! Files are read only from one directory that the administrator configures, and not at all without it. Intended for
+//! tests and migrations.
 
 use std::{
     fs::{self, File},
@@ -13,27 +14,27 @@ use tokio::task::spawn_blocking;
 
 use crate::{core::id::ClusterKey, k8s::settings};
 
-/// Longest file, in bytes; real ones have ten thousand.
+/// Maximum file size in bytes. Real configuration files have about 10 kB.
 const FILE_LEN_MAX: u64 = 1 << 17;
 
-/// Reads the text of a file: the part of a spec that it sets, and what has become of each setting.
+/// Parser for a configuration file. Returns the spec fields that the file sets, and a report on each setting.
 pub type Reader = fn(&str) -> Result<(Value, String), String>;
 
-/// The files that may be named.
+/// Configuration files that API clients may apply.
 #[derive(Debug, Clone)]
 pub struct Files {
-    /// Where they are.
+    /// Directory that holds the files.
     pub folder: PathBuf,
-    /// Who understands them.
+    /// Parser for the files.
     pub reader: Reader,
 }
 
 impl Files {
-    /// Gives `clusters`, which come with their UIDs, the settings in the file `name`, and tells what has become of each. `who`
-    /// wants it, in words.
+    /// Applies the settings in the file `name` to `clusters`, which are given with their UIDs. Returns a report on each
+    /// setting. `who` names the requester for the audit.
     ///
     /// # Errors
-    /// Why not, or for which clusters not, as a sentence.
+    /// A message that explains why the file cannot be read, or lists the clusters that could not be updated.
     pub(super) async fn apply(
         &self,
         client: &Client,
@@ -65,7 +66,7 @@ impl Files {
             return Err(format!("it is no file of {FILE_LEN_MAX} bytes at most"));
         }
         let mut text = String::new();
-        // It may have grown since.
+        // Limit the read too, because the file may have grown since the size check.
         File::open(&path).and_then(|file| file.take(FILE_LEN_MAX).read_to_string(&mut text)).map_err(unread)?;
         Ok(text)
     }
@@ -109,7 +110,7 @@ mod tests {
         ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() }
     }
 
-    /// An operator that serves the shop while the sender is there.
+    /// Returns an operator that manages the cluster `prod/shop` until the returned sender is dropped.
     async fn operator(server: &ApiServer, files: Option<Files>) -> (Arc<Served>, watch::Sender<Option<ClusterView>>) {
         let served = Served { files, ..served(server).await };
         let (shown, view) = watch::channel(None);

@@ -1,4 +1,5 @@
-//! Whoever uses the API with a token of Kubernetes may do there what they may do in the namespaces that are served.
+//! Authorizes API clients that present a Kubernetes token. A client may read or make changes through the API if
+//! Kubernetes RBAC allows it the same in the watched namespaces.
 
 use futures::future::BoxFuture;
 use kube::Client;
@@ -12,7 +13,7 @@ use crate::{
     },
 };
 
-/// The API server, and the namespaces that are served; none: all.
+/// Reviews tokens with the API server. An empty `namespaces` means all namespaces.
 pub(super) struct Reviewer {
     pub(super) client: Client,
     pub(super) namespaces: Vec<String>,

@@ -1,5 +1,5 @@
-//! Leads clients where no failover waits for it: a name in DNS, proxies, the Service for reading. Each of these has a
-//! task of its own, so that one which hangs keeps nobody else.
+//! Maintains the routes that a failover does not wait for: the DNS name, proxies, Consul keys and the replica Service.
+//! Each route has its own task, so one that hangs does not delay the others.
 
 mod access;
 
@@ -40,16 +40,16 @@ use crate::{
     telemetry::event::{Event, route::RouteChanged},
 };
 
-/// Longest wait for a name server or a proxy.
+/// Timeout for one operation on a DNS server, a proxy or Consul.
 const LIMIT: Duration = Duration::from_secs(2);
-/// What failed is tried again after so long.
+/// Retry interval after a failed route update.
 const RETRY: Duration = Duration::from_secs(2);
-/// Longest time for the objects of one Service.
+/// Timeout for updating the Kubernetes objects of one Service.
 const SERVICE: Duration = Duration::from_secs(5);
-/// Somebody else may lead by then.
+/// Interval at which a standby checks whether it has become the leader.
 const STANDBY: Duration = Duration::from_millis(500);
 
-/// What routes are kept with, and other work that only follows a cluster.
+/// Inputs of the route tasks, and of other tasks that only react to a cluster's spec and view.
 #[derive(Clone)]
 pub(super) struct Means {
     pub(super) shared: Shared,
@@ -58,7 +58,7 @@ pub(super) struct Means {
     pub(super) view: watch::Receiver<Option<ClusterView>>,
 }
 
-/// A way for clients, and where it is to lead.
+/// Configured route, with the servers to which it should point.
 #[derive(Debug, Clone, PartialEq)]
 enum Route {
     Dns { wish: DnsWish, to: ServerAddr, epoch: Epoch },
@@ -83,10 +83,10 @@ impl Route {
     }
 }
 
-/// Why routes lead elsewhere, by the name of each.
+/// Current problems, by route name.
 type Problems = BTreeMap<String, Problem>;
 
-/// The routes of one cluster.
+/// Route tasks of one cluster.
 pub(super) struct Routes {
     problems: watch::Receiver<Problems>,
     _tasks: [AbortOnDrop; 2],
@@ -99,13 +99,13 @@ impl Routes {
         Self { problems, _tasks: [tidying, AbortOnDrop(tokio::spawn(run(means, Arc::new(sender))))] }
     }
 
-    /// The first that there is.
+    /// Returns the first problem, in order of route name.
     pub(super) fn problem(&self) -> Option<Problem> {
         self.problems.borrow().values().next().cloned()
     }
 }
 
-/// Removes what is left of Services that the owner does not wish for any more.
+/// Deletes the leftover objects of Services that are no longer in the spec.
 async fn tidy(mut means: Means) {
     let mut done = None;
     loop {
@@ -128,7 +128,7 @@ async fn tidy(mut means: Means) {
     }
 }
 
-/// Keeps a task for every route that is wished for, and tells it where to lead.
+/// Keeps one task running for each route in the spec, and passes it the current target servers.
 async fn run(mut means: Means, problems: Arc<watch::Sender<Problems>>) {
     let mut keepers: BTreeMap<String, (watch::Sender<Route>, AbortOnDrop)> = BTreeMap::new();
     loop {
@@ -143,7 +143,8 @@ async fn run(mut means: Means, problems: Arc<watch::Sender<Problems>>) {
         });
         let given: Vec<_> = view.iter().flat_map(|view| routes(&desired, view)).collect();
         if !means.shared.leads() {
-            // Somebody else leads clients: what held before may not when this process does.
+            // On a standby, drop the tasks of routes that have no current target. The leader may move those routes, so
+            // their last target could be stale by the time this process becomes the leader.
             keepers.retain(|name, _| given.iter().any(|(given, _)| given == name));
         }
         for (name, route) in given {
@@ -179,7 +180,7 @@ fn keys_name(wish: &ConsulWish) -> String {
     format!("key {}{datacenter}", wish.key)
 }
 
-/// Names of the routes that the owner wishes for.
+/// Returns the names of the routes in the spec.
 fn names(desired: &Desired) -> BTreeSet<String> {
     let wishes = &desired.routes;
     let dns = wishes.dns.as_ref().map(|wish| wish.name.clone());
@@ -189,7 +190,8 @@ fn names(desired: &Desired) -> BTreeSet<String> {
     proxies.map(|name| proxy_name(name)).chain(keys).chain(dns).chain(service).collect()
 }
 
-/// Where each route is to lead. While nobody accepts writes, those of writing clients stay as they are.
+/// Returns each route with its target servers. While no primary is known to be writable, the routes for writes are
+/// omitted, which leaves them unchanged.
 fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
     let wishes = &desired.routes;
     let mut routes = Vec::new();
@@ -213,7 +215,8 @@ fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
     routes
 }
 
-/// Who is to be in each hostgroup; one of which nobody can say that now stays as it is.
+/// Returns the desired members of each hostgroup. A hostgroup whose members are currently unknown is omitted, which
+/// leaves it unchanged.
 fn groups(wish: &HostgroupsWish, view: &ClusterView) -> Vec<proxysql::Group> {
     let writer = view.writer.as_ref().filter(|writer| writer.sure);
     let writer = writer.map(|writer| (wish.writer, proxysql::Members::Primary(writer.server.clone())));
@@ -221,7 +224,7 @@ fn groups(wish: &HostgroupsWish, view: &ClusterView) -> Vec<proxysql::Group> {
     writer.into_iter().chain(readers).map(|(id, members)| proxysql::Group { id, members }).collect()
 }
 
-/// Keeps one route.
+/// Task that maintains one route.
 struct Keeper {
     means: Means,
     name: String,
@@ -258,7 +261,8 @@ impl Keeper {
         }
     }
 
-    /// At most so long, and no longer than this process surely leads: whoever leads next may lead clients elsewhere.
+    /// Caps a timeout at the remaining guaranteed leadership time. The next leader may point the route elsewhere, and a
+    /// late update must not overwrite that.
     fn within(&self, limit: Duration) -> Duration {
         limit.min(self.means.shared.leads_for())
     }
@@ -333,13 +337,13 @@ impl Keeper {
         }
     }
 
-    /// What `of` takes from a Secret.
+    /// Reads a Secret and extracts a value from it with `of`.
     async fn secret<T>(&mut self, name: &str, of: impl Fn(&Loaded) -> Result<T, SecretError>) -> Result<T, Problem> {
         let read = self.secret.read(name).await.and_then(|loaded| of(&loaded));
         read.map_err(|error| problem(error.category(), &error))
     }
 
-    /// Notes the problem of this route; whether it is another one than before.
+    /// Sets or clears the problem of this route. Returns whether it changed.
     fn note(&self, problem: Option<&Problem>) -> bool {
         self.problems.send_if_modified(|problems| {
             let before = match problem {
@@ -389,8 +393,8 @@ fn zone_key(loaded: &Loaded) -> Result<dns::Key, SecretError> {
     Ok(dns::Key { name: text("name")?, algorithm: text("algorithm")?, secret: loaded.text("secret")? })
 }
 
-/// When a route that leads where it should is looked at again: somebody may change it, and a proxy that was started anew
-/// has forgotten.
+/// Returns the interval at which a correct route is verified again. An administrator may change the route, and a
+/// restarted proxy loses its runtime changes.
 fn again(route: &Route) -> Duration {
     match route {
         Route::Proxy { .. } | Route::Hostgroups { .. } => Duration::from_secs(2),

@@ -1,15 +1,17 @@
-//! Points at which a test ends or freezes this process from within, before and after each effect on the world, since
-//! no signal from outside comes that exactly. Only with the feature `testing`: without it, nothing happens there.
+//! Failpoints before and after each external effect, at which a test can make this process kill or freeze itself. A
+//! signal from outside could not be timed that precisely. Failpoints do nothing unless the `testing` feature is
+//! enabled.
 
 use std::{
     process::Command,
     sync::{Mutex, PoisonError},
 };
 
-/// Names a file with a line for each strike: a signal and a point, as `KILL before:Claim`. Each strikes once.
+/// Environment variable with the path of the failpoint file. Each line holds a signal and a failpoint, such as `KILL
+/// before:Claim`, and fires once.
 const VARIABLE: &str = "BATON_STRIKE";
 
-/// Has the effect `what`, and passes the points before and after it.
+/// Runs `effect` between the failpoints `before:WHAT` and `after:WHAT`.
 pub(super) async fn passing<T>(what: &str, effect: impl Future<Output = T>) -> T {
     pass("before", what);
     let done = effect.await;
@@ -27,7 +29,7 @@ fn pass(when: &str, what: &str) {
     }
 }
 
-/// The signal of the first strike at `point`, which is taken out of the file.
+/// Returns the signal of the first line for `point`, and removes that line from the file.
 fn take(file: &str, point: &str) -> Option<String> {
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);

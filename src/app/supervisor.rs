@@ -1,4 +1,4 @@
-//! A supervisor for every cluster that there is, and somebody who answers for those that there are not.
+//! Runs one supervisor per MysqlCluster, and refuses requests for clusters that do not exist.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -29,26 +29,28 @@ use crate::{
     },
 };
 
-/// A cluster that is known.
+/// Existing cluster and its supervisor task.
 struct Known {
     uid: Option<String>,
     wanted: watch::Sender<Wanted>,
     task: Option<AbortOnDrop>,
 }
 
-/// All clusters that are known.
+/// Dispatches changes from the controller to the supervisors of all clusters.
 struct Supervisor<'a> {
     shared: &'a Shared,
     clusters: BTreeMap<ClusterKey, Known>,
     objects: BTreeMap<ClusterKey, Objects>,
-    /// Who answers what is asked of clusters that are not known.
+    /// Tasks that refuse requests for clusters that do not exist.
     orphans: Orphans,
-    /// Records were read: whoever starts now knows of unfinished recoveries.
+    /// Whether the initial list of records has been read. A supervisor that starts after that knows of all unfinished
+    /// recoveries.
     open: bool,
 }
 
-/// Keeps a supervisor for every cluster that there is, and lets them end what they are about when `stop` is cancelled. `controller`
-/// tells `changes` until then: also a leader that is about to stop must learn that a cluster is paused.
+/// Runs one supervisor per cluster. When `stop` is cancelled, lets running recoveries finish first. `controller` keeps
+/// delivering `changes` during that wait, because a leader that is shutting down must still learn that a cluster was
+/// paused.
 pub(super) async fn supervise(
     shared: &Shared,
     controller: Controller,
@@ -66,8 +68,8 @@ pub(super) async fn supervise(
     follow(shared, changes, synced, ready, stop).await;
 }
 
-/// Takes changes until nobody tells any more, or `stop` is cancelled and nothing is under way. No cluster is served before the records
-/// were read.
+/// Processes changes until the channel closes, or until `stop` is cancelled and running recoveries have finished. No
+/// supervisor starts before the records have been read.
 pub(super) async fn follow(
     shared: &Shared,
     mut changes: mpsc::Receiver<ClusterChange>,
@@ -114,7 +116,8 @@ impl Supervisor<'_> {
         }
     }
 
-    /// Somebody has to answer what is asked of a cluster that is not known.
+    /// Starts or updates the task that refuses requests for a missing cluster. Stops it if the cluster exists or no
+    /// object refers to it.
     fn adopt(&mut self, key: &ClusterKey) {
         match self.objects.get(key) {
             Some(objects) if self.open && !self.clusters.contains_key(key) => {
@@ -133,12 +136,13 @@ impl Supervisor<'_> {
             }
             Change::Records(records) => {
                 let before = self.objects.get(&key).map(|objects| Arc::clone(&objects.records)).unwrap_or_default();
-                // By every replica, and whoever carried it out: a Job counts nothing that anybody reads.
+                // Every operator replica counts finished recoveries from the records, whichever process executed them,
+                // because the metrics of a Job are never scraped.
                 if self.open && self.clusters.contains_key(&key) {
                     for (phase, record) in ended(&before, &records) {
                         let outcome = RecoveryOutcome::of(phase);
                         outcome.into_iter().for_each(|outcome| self.shared.metrics.recovered(&key, outcome));
-                        // One trace is enough: that of who leads.
+                        // Only the leader sends the trace, to avoid duplicates.
                         if self.shared.leads() {
                             self.shared.traces.ended(&key, record, &self.shared.metrics);
                         }
@@ -170,7 +174,8 @@ impl Supervisor<'_> {
         self.shared.pictures.refuse(&key, wanted.filter(Wanted::refused));
     }
 
-    /// Objects about a cluster changed.
+    /// Applies a change to the records, switchovers or operations of a cluster, and passes it to the cluster's
+    /// supervisor.
     fn renew(&mut self, key: &ClusterKey, change: impl FnOnce(&mut Objects)) {
         let objects = self.objects.entry(key.clone()).or_default();
         change(objects);
@@ -183,7 +188,8 @@ impl Supervisor<'_> {
         self.adopt(key);
     }
 
-    /// The cluster `key`; another object of the same name is another cluster.
+    /// Returns the entry for `key`, and creates it if necessary. An object with the same name but another UID is a
+    /// different cluster and gets a new supervisor.
     fn known(&mut self, key: &ClusterKey, uid: Option<String>) -> &mut Known {
         let other = |known: &Known| known.uid.is_some() && uid.is_some() && known.uid != uid;
         if self.clusters.get(key).is_some_and(other) {

@@ -1,5 +1,5 @@
-//! Tells how a recovery goes, at the moment its record was written: log line, metrics and Events from
-//! one fact.
+//! Reports the progress of a recovery each time its record is written. One event produces the log line, the metrics and
+//! the Kubernetes Events.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -19,15 +19,15 @@ use crate::{
     },
 };
 
-/// Tells the recoveries of one cluster.
+/// Reports the recoveries of one cluster.
 #[derive(Debug)]
 pub(super) struct Teller {
     key: ClusterKey,
     uid: String,
     events: Events,
-    /// The record that was told last, its phase, and since when.
+    /// Name and phase of the last reported record, and the time at which it entered that phase.
     last: Mutex<Option<(String, Phase, Mono)>>,
-    /// Steps of that recovery that were told.
+    /// Name of the last reported record, and the number of its steps that have been reported.
     steps: Mutex<(String, usize)>,
 }
 
@@ -36,7 +36,7 @@ impl Teller {
         Self { key, uid: uid.to_owned(), events, last: Mutex::new(None), steps: Mutex::default() }
     }
 
-    /// The record was written as `recovery` at `now`: a phase that was entered is told, once.
+    /// Reports the new steps of a record that was written at `now`, and its phase if that changed.
     pub(super) fn written(&self, recovery: &Recovery, metrics: &Metrics, now: Mono) {
         self.steps(recovery, metrics);
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -63,7 +63,7 @@ impl Teller {
 }
 
 impl Teller {
-    /// The operator goes on with what it had left to a Job.
+    /// Reports that the operator has taken over a recovery that it had delegated to a Job.
     pub(super) fn taken_back(&self, recovery: &Recovery, reason: &str, metrics: &Metrics) {
         let fact = TakenBack { cluster: &self.key, record: &recovery.record, epoch: recovery.epoch.0, reason };
         fact.emit(metrics);
@@ -72,7 +72,7 @@ impl Teller {
         }
     }
 
-    /// Steps that the record did not have when it was last written.
+    /// Reports the steps that were added since the record was last written.
     fn steps(&self, recovery: &Recovery, metrics: &Metrics) {
         let mut told = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
         let known = if told.0 == recovery.record { told.1 } else { 0 };
@@ -93,7 +93,7 @@ impl Teller {
     }
 }
 
-/// The latest moment that a record knows, in milliseconds since the first sign.
+/// Returns the latest milestone of a record, in milliseconds since the first sign of the failure.
 fn reached_ms(timings: &Timings) -> u64 {
     let Timings { detected, recorded, fenced, chosen, writable, routed, completed } = *timings;
     [detected, recorded, fenced, chosen, writable, routed, completed].into_iter().flatten().max().unwrap_or_default()

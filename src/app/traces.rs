@@ -1,5 +1,6 @@
-//! Sends the trace of each recovery that ended to who collects them, by OTLP over HTTP. Nobody waits for that: what cannot be
-//! delivered within a few attempts, or finds the queue full, is counted and given up. The record has all of it anyway.
+//! Sends the trace of each finished recovery to a collector, using OTLP over HTTP. Nothing waits for the delivery. A
+//! trace is counted as lost and dropped if the queue is full or several attempts fail. The record holds the same
+//! information.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -20,34 +21,35 @@ use crate::{
     },
 };
 
-/// Traces that may wait: a zone with so many clusters may be lost at once.
+/// Capacity of the trace queue. A zone failure can cause this many failovers at once.
 const QUEUE: usize = 256;
-/// Attempts to deliver one.
+/// Maximum number of delivery attempts per trace.
 const ATTEMPTS: u32 = 5;
-/// Longest answer that is read, in bytes.
+/// Maximum size of a response, in bytes.
 const ANSWER_MAX: usize = 1 << 16;
-/// Answers after which the protocol lets a client try again.
+/// HTTP status codes that OTLP defines as retryable.
 const PASSING: [u16; 4] = [429, 502, 503, 504];
 
-/// Who collects traces.
+/// Configuration of the trace collector.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Where they are sent to.
+    /// URL of the OTLP traces endpoint.
     pub url: String,
-    /// Headers that it wants.
+    /// Additional request headers, for example for authentication.
     pub headers: BTreeMap<String, SecretString>,
-    /// What they say about who sends them: an object of texts.
+    /// OTLP resource attributes that identify the sender, as a JSON object of strings.
     pub resource: Value,
-    /// Longest time for an attempt. The pause after the first is a tenth of it, and then doubles.
+    /// Timeout of one attempt. The pause between attempts starts at a tenth of it and then doubles.
     pub timeout: Duration,
 }
 
-/// Takes recoveries that ended. The default one does nothing with them.
+/// Queue for the traces of finished recoveries. The default value discards them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Traces(Option<mpsc::Sender<Ended>>);
 
 impl Traces {
-    /// One that takes them, and the task that sends them, which ends with the last of its clones.
+    /// Returns the queue and the future that sends its traces. The future completes once all clones of the queue are
+    /// dropped and the queue is empty.
     pub(super) fn new(settings: Option<Settings>, metrics: &Arc<Metrics>) -> (Self, impl Future<Output = ()> + use<>) {
         let (queue, mut waiting) = mpsc::channel::<Ended>(QUEUE);
         let (traces, metrics) = (Self(settings.is_some().then_some(queue)), Arc::clone(metrics));
@@ -62,10 +64,10 @@ impl Traces {
         (traces, work)
     }
 
-    /// The recovery of `record` ended.
+    /// Queues the trace of the finished recovery in `record`.
     pub(super) fn ended(&self, cluster: &ClusterKey, record: &MysqlFailover, metrics: &Metrics) {
         let Some(queue) = &self.0 else { return };
-        // What was refused before it began has no story.
+        // A recovery that was refused before it started has no trace.
         let (Some(uid), Some(began), Ok(recovery)) = (record.uid(), record.began(), recovery_of(record)) else {
             return;
         };
@@ -81,7 +83,7 @@ fn lost(Ended { cluster, recovery, .. }: &Ended, reason: &str, metrics: &Metrics
 
 impl Settings {
     async fn deliver(&self, ended: &Ended) -> Result<(), String> {
-        // In the words of a server the client would take it for a variable of hooks.
+        // Escape `$(`, which may occur in a server's error message. The HTTP client would treat it as a hook variable.
         let body = ended.request(&self.resource).to_string().replace("$(", "\\u0024(");
         let secret = |(name, value): (&String, &SecretString)| (name.clone(), value.expose_secret().to_owned());
         let request = Request {

@@ -1,4 +1,4 @@
-//! The ports of one cluster, made of the shells: MySQL sessions, records, routing, leadership, clock.
+//! Implements the engine's ports for one cluster: MySQL sessions, records, routing, leadership and the clock.
 
 use std::sync::{
     Arc,
@@ -38,20 +38,20 @@ use crate::{
     telemetry::metrics::Metrics,
 };
 
-/// Everything the engine reaches the outside through.
+/// Adapters through which the engine reaches MySQL and Kubernetes.
 pub(super) struct ClusterWorld {
     pub(super) servers: Arc<MysqlServers>,
     pub(super) records: Records,
     pub(super) switchovers: Switchovers,
-    /// `None`: another process does what people ask for.
+    /// `None` in a failover Job, because only the operator executes MysqlOperation objects.
     pub(super) operations: Option<Operations>,
-    /// `None`: the cluster routes nobody.
+    /// Holds `None` if the cluster has no primary Service.
     pub(super) routing: watch::Receiver<Option<Arc<Routing>>>,
-    /// `None`: another process runs them.
+    /// `None` in a failover Job, because only the operator runs hooks.
     pub(super) hooks: Option<Hooks>,
-    /// By what right it acts: the operator's Lease, or a Job's claim.
+    /// Source of the permission to act: the operator's Lease, or a Job's executor lease.
     pub(super) right: Arc<dyn Leadership>,
-    /// `None`: there are no Jobs.
+    /// `None` if this process does not delegate failovers to Jobs.
     pub(super) jobs: Option<FailoverJobs>,
     pub(super) clock: SystemClock,
     pub(super) metrics: Arc<Metrics>,
@@ -60,24 +60,25 @@ pub(super) struct ClusterWorld {
     pub(super) turns: Turns,
 }
 
-/// What whoever acts and the end of this process, or of its lead, have to know of each other. Clones are the same.
+/// Coordinates a shutdown or step-down with the tasks that act on servers. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ending {
-    /// It is near.
+    /// Whether this process is about to stop or step down.
     near: Arc<AtomicBool>,
-    /// A failover could not begin for that.
+    /// Whether a failover was blocked because of the shutdown.
     refused: Arc<AtomicBool>,
-    /// Statements that let clients write or keep them from it, and of which nobody knows yet that they arrive no more.
+    /// Number of statements that allow or block writes, have had no response, and may still reach their server.
     unanswered: Arc<AtomicUsize>,
 }
 
 impl Ending {
-    /// From now on no recovery begins.
+    /// Blocks the start of new recoveries.
     pub(super) fn announce(&self) {
         self.near.store(true, Ordering::SeqCst);
     }
 
-    /// Whether a recovery may begin. One that has to be cut off would keep clients waiting for the next leader.
+    /// Fails once the shutdown has begun. A recovery that started now could be interrupted, and clients would have to
+    /// wait for the next leader to resume it.
     fn permits(&self) -> Result<(), JournalError> {
         if self.near.load(Ordering::SeqCst) {
             return Err(JournalError::Unavailable("this replica of the operator is about to stop".to_owned()));
@@ -85,7 +86,8 @@ impl Ending {
         Ok(())
     }
 
-    /// The same for one that is about to be written down. Clients of a cluster whose failover is refused wait for the next leader.
+    /// Checks whether `recovery` may start, just before its record is created. Remembers a blocked failover, because
+    /// that cluster's clients now wait for the next leader.
     fn permits_this(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let permitted = self.permits();
         if permitted.is_err() && recovery.part == Part::Primary && !recovery.cause.hands_over() {
@@ -94,17 +96,18 @@ impl Ending {
         permitted
     }
 
-    /// Whether a cluster waits for the next leader.
+    /// Checks whether a blocked failover is waiting for the next leader.
     pub(super) fn refused(&self) -> bool {
         self.refused.load(Ordering::SeqCst)
     }
 
-    /// Whether a statement may arrive yet that opens or closes a server.
+    /// Checks whether a statement that allows or blocks writes may still reach a server.
     pub(super) fn unanswered(&self) -> bool {
         self.unanswered.load(Ordering::SeqCst) > 0
     }
 
-    /// Counts one until it has an answer; for good when it gets none, or is not waited for to the end.
+    /// Counts a statement as pending until the server responds. It stays pending forever if contact with the server
+    /// fails or the future is dropped.
     async fn count<T>(&self, say: impl Future<Output = Result<T, ActionError>>) -> Result<T, ActionError> {
         self.unanswered.fetch_add(1, Ordering::SeqCst);
         let result = say.await;
@@ -122,7 +125,7 @@ impl std::fmt::Debug for ClusterWorld {
 }
 
 impl ClusterWorld {
-    /// The record is written so: whoever is to know of it is told.
+    /// Notifies the hooks and the telemetry that the record was written.
     fn written(&self, recovery: &Recovery) {
         if let Some(hooks) = &self.hooks {
             hooks.told(recovery);
@@ -133,7 +136,8 @@ impl ClusterWorld {
 
 impl Servers for ClusterWorld {
     async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
-        // The next leader must not find a server open that is closed a moment later, nor the other way round.
+        // Track statements that allow or block writes. The next leader must not find a server writable that becomes
+        // read-only a moment later, or the reverse.
         let (name, counts) = (action.name(), matches!(action, Action::Unfence | Action::BlockWrites));
         let act = self.servers.act(addr, action, budget_ms);
         let act = async { if counts { self.ending.count(act).await } else { act.await } };
@@ -169,14 +173,14 @@ impl Journal for ClusterWorld {
     async fn history(&self) -> Result<History, JournalError> {
         let (records, switchovers) = futures::try_join!(self.records.all(), self.switchovers.all())?;
         let objects = Objects { records: Arc::new(records), switchovers: Arc::new(switchovers), ..Objects::default() };
-        // Nobody waits for those before a failover.
+        // Operations are not listed, because that would delay the failover.
         Ok(History { operations: None, ..feed::history(&objects, self.records.key()) })
     }
 
     async fn claim(&self, name: &str, executor: &str, over: Option<&Hold>) -> Result<Recovery, JournalError> {
         let recovery = passing("TakeOver", Box::pin(self.records.claim(name, executor, over))).await?;
         if let Some(over) = over {
-            // Its Job may have moved clients.
+            // The Job may have changed the endpoints, so drop the cached routing state.
             let routing = self.routing.borrow().clone();
             if let Some(routing) = routing {
                 routing.forget().await;

@@ -1,5 +1,5 @@
-//! Counts what this process writes to the API server, where all of it passes: "an idle cluster causes no
-//! write" is then a number that can be seen (safety.md, I12).
+//! Client layer that counts every write of this process to the API server. The metric shows whether an idle cluster
+//! causes no writes (safety.md, I12).
 
 use std::{
     sync::Arc,
@@ -21,10 +21,10 @@ use crate::{
     },
 };
 
-/// Requests that are handed on and not sent yet.
+/// Capacity of the buffer for requests that have been admitted but not sent yet.
 const UNDER_WAY: usize = 1024;
 
-/// A client whose writes go in order and are counted.
+/// Creates an API client whose requests are prioritized and whose writes are counted.
 ///
 /// # Errors
 /// [`kube::Error`] when certificates or credentials in `config` cannot be used.
@@ -33,7 +33,7 @@ pub(super) fn client(config: Config, counter: &Counter) -> Result<Client, kube::
     Ok(counted.with_layer(&BufferLayer::new(UNDER_WAY)).with_layer(&Order::default()).build())
 }
 
-/// Counts writes.
+/// Tower layer that counts writes.
 #[derive(Debug, Clone)]
 pub(super) struct Counter {
     pub(super) metrics: Arc<Metrics>,
@@ -48,7 +48,7 @@ impl<S> Layer<S> for Counter {
     }
 }
 
-/// A client's way to the API server, with the counter on it.
+/// Service that counts the writes it passes to the inner service.
 #[derive(Debug, Clone)]
 pub(super) struct Counted<S> {
     inner: S,
@@ -89,7 +89,7 @@ where
     }
 }
 
-/// One write; told when it ends, also when nobody waits for it any more.
+/// Write in flight. It is reported when dropped, so a canceled request is counted too.
 struct Write {
     counter: Counter,
     kind: &'static str,
@@ -123,7 +123,7 @@ impl Drop for Write {
     }
 }
 
-/// Kind and name of the object that a path is about; the kinds are those that Baton writes.
+/// Returns the kind and `namespace/name` of the object in a request path. Unlisted kinds are reported as `Other`.
 fn about(path: &str) -> (&'static str, String) {
     let mut words = path.split('/').skip_while(|word| *word != "namespaces").skip(1);
     let (namespace, plural, name) = (words.next(), words.next(), words.next());

@@ -1,5 +1,5 @@
-//! Sees to it that what a server in quarantine has alone is saved, where the owner wishes for it: a Job for each,
-//! made once and looked after until it ends.
+//! Exports the errant transactions of quarantined servers if `failover.export` is set. Creates one Job per server and
+//! polls it until it finishes.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -21,14 +21,14 @@ use crate::{
     },
 };
 
-/// Jobs are looked at this often.
+/// Interval at which export Jobs are polled.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// What is to be saved now; `None`: nothing, or this process does not lead.
+/// Spec and quarantined servers to export. `None` if exports are not configured or this process is not the leader.
 type Work = Option<(Arc<Desired>, Vec<Quarantined>)>;
 
-/// The Jobs of one cluster. They are looked after by a task of its own: a slow API server must not hold up what else
-/// is written.
+/// Export Jobs of one cluster. A separate task manages them, so that slow API calls for Jobs do not delay status and
+/// routing updates.
 pub(super) struct Exports {
     work: watch::Sender<Work>,
     shown: watch::Receiver<BTreeMap<ServerAddr, Exported>>,
@@ -43,7 +43,7 @@ impl Exports {
         Self { work, shown, _task: AbortOnDrop(tokio::spawn(task)) }
     }
 
-    /// What is to be saved from now on.
+    /// Passes the current spec and list of quarantined servers to the export task.
     pub(super) fn want(&self, desired: Option<&Arc<Desired>>, quarantined: &[Quarantined]) {
         let wanted = desired.filter(|desired| desired.export.is_some());
         let work = wanted.map(|desired| (Arc::clone(desired), quarantined.to_vec()));
@@ -58,7 +58,8 @@ impl Exports {
         });
     }
 
-    /// As it is shown; what is written down as saved is, before it was looked at.
+    /// Returns the export state of each server for the status. An export that the status already records as complete is
+    /// reported as succeeded, even before its Job has been polled.
     pub(super) fn shown(
         &self,
         key: &ClusterKey,
@@ -79,7 +80,7 @@ impl Exports {
     }
 }
 
-/// Does the work.
+/// Task that creates and polls the export Jobs.
 struct Keeper {
     shared: Shared,
     key: ClusterKey,
@@ -129,7 +130,7 @@ impl Keeper {
                 continue;
             }
             let progress = match () {
-                // It is written down: the Job may be gone by now.
+                // The status records the export as complete. Do not query the Job, which may have been deleted.
                 () if desired.saved.get(&one.server) == Some(&export.job) => Progress::Succeeded,
                 () if !self.shared.leads() => return,
                 () => progress(&self.shared, &self.key, &desired.uid, wish, &export, one).await,

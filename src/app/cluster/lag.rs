@@ -1,5 +1,5 @@
-//! How far a cluster's replicas are behind, as a metric. It changes with every look, so it is not among what is shown of the
-//! cluster.
+//! Publishes the replication lag of a cluster as a metric. Lag changes with every probe, so it is not part of the
+//! cluster view from which the status is written.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,15 +8,16 @@ use tokio::time::sleep;
 use super::super::pictures::Pictures;
 use crate::{core::id::ClusterKey, telemetry::metrics::Metrics};
 
-/// Metrics are read less often.
+/// Update interval of the metric. Prometheus usually scrapes less often than this.
 const PACE: Duration = Duration::from_secs(10);
 
-/// Goes on until the task is ended.
+/// Updates the lag metric until the task is aborted.
 pub(super) async fn measure(pictures: Pictures, metrics: Arc<Metrics>, key: ClusterKey) {
     loop {
         match pictures.door(&key) {
             Some(door) => {
-                // One that is too busy to answer is as it was: an alert would begin to count anew.
+                // If the cluster task is too busy to respond, keep the previous value. Removing the series would reset
+                // the `for` timer of a pending alert.
                 if let Some(picture) = door.picture().await {
                     metrics.replica_lag(&key, picture.worst_lag());
                 }

@@ -1,5 +1,5 @@
-//! Looks on their way to the engine: each is counted, and a server that falls silent or comes back is
-//! told once.
+//! Forwards probe results to the engine. Counts every probe in the metrics, and logs once when a server stops or
+//! resumes responding.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-/// Hands looks on until either end is gone.
+/// Forwards probe results until either channel is closed.
 pub(super) async fn relay(
     key: ClusterKey,
     metrics: Arc<Metrics>,
@@ -36,7 +36,7 @@ pub(super) async fn relay(
     }
 }
 
-/// Servers that do not answer: how, and since when.
+/// Unresponsive servers, each with the kind of its latest failure and the time of its first.
 type Failing = BTreeMap<ServerAddr, (FailureKind, Mono)>;
 
 fn tell(cluster: &ClusterKey, metrics: &Metrics, failing: &mut Failing, server: &ServerAddr, look: &Look) {

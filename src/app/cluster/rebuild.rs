@@ -1,7 +1,9 @@
-//! Overwrites old primaries with the data of another server, where the owner wishes for it (safety.md, "Rebuilding"):
-//! one at a time, written down before it begins, and followed until it is known how it ended, by whoever leads.
+//! Rebuilds quarantined old primaries by cloning another server, if `failover.rebuild` is `Clone` (safety.md,
+//! "Rebuilding"). One server is rebuilt at a time. The intent is persisted before the clone starts, so that any leader
+//! can track the rebuild to its end.
 //!
-//! A task of its own with sessions of its own: a copy takes as long as the data is large, and nothing waits for it.
+//! Rebuilds run in a separate task with separate sessions. The duration of a clone depends on the data size, and
+//! nothing else may wait for it.
 
 mod follow;
 
@@ -44,16 +46,17 @@ use crate::{
     },
 };
 
-/// Pause between rounds.
+/// Pause between iterations of the rebuild task.
 const AGAIN: Duration = Duration::from_secs(1);
-/// What is written down is considered this often while something speaks against it.
+/// Interval at which a blocked or failed rebuild is evaluated again.
 const CONSIDER: Duration = Duration::from_secs(5);
-/// Servers are looked at again after [`CONSIDER`], then each time after twice as long, so often: a look costs sessions.
+/// Limit for the exponential backoff between probes for a blocked rebuild. The delay starts at [`CONSIDER`] and doubles
+/// for up to this many attempts, because each attempt opens a session on every server.
 const DOUBLINGS_MAX: u32 = 6;
-/// How long the engine may take to see what is written down.
+/// Timeout for the engine to observe a rebuild that was just persisted in the status.
 const SEEN: Duration = Duration::from_secs(10);
 
-/// What the task works with.
+/// Inputs and clients of the rebuild task.
 pub(super) struct Rebuilds {
     pub(super) shared: Shared,
     pub(super) key: ClusterKey,
@@ -65,7 +68,7 @@ pub(super) struct Rebuilds {
     pub(super) view: watch::Receiver<Option<ClusterView>>,
 }
 
-/// A copy that this process has begun.
+/// Clone operation that this process started.
 struct Copy {
     server: ServerAddr,
     task: JoinHandle<Result<(), CloneError>>,
@@ -77,16 +80,18 @@ impl Drop for Copy {
     }
 }
 
-/// The task.
+/// Rebuild task of one cluster.
 pub(super) struct Keeper {
     with: Rebuilds,
     now: Now,
     copy: Option<Copy>,
     following: Option<Following>,
     considered: Option<Instant>,
-    /// When servers were looked at in vain, and how often in a row.
+    /// Probe backoff for each quarantined server: the time of the last attempt that started no rebuild, and the number
+    /// of consecutive attempts.
     looked: BTreeMap<ServerAddr, (Instant, u32)>,
-    /// Since when another server has the address of one that needs a person.
+    /// For each server with a failed rebuild, the time since which a different server has been responding at its
+    /// address.
     strangers: BTreeMap<ServerAddr, Instant>,
 }
 
@@ -123,7 +128,7 @@ impl Keeper {
             desired.policy.servers.contains_key(addr) || view.servers.iter().any(|server| server.addr == *addr)
         };
         for (addr, rebuild) in desired.rebuilds.iter().filter(|(addr, rebuild)| rebuild.unusable() && !part(addr)) {
-            // Nobody asks about it any more.
+            // The server is no longer part of the cluster, so remove its rebuild entry.
             self.write(addr, Some(rebuild), None).await;
         }
         let mut rebuilds = desired.rebuilds.iter().filter(|(addr, _)| part(addr));
@@ -144,7 +149,8 @@ impl Keeper {
         for one in &view.quarantined {
             let written = desired.rebuilds.get(&one.server);
             if !desired.policy.failover.rebuild {
-                // It has what it had, else it would not be in quarantine: a person has read what failed.
+                // Rebuilding is disabled, which shows that the user has seen any earlier failure. The server still has
+                // its data, or it would not be quarantined, so clear its rebuild entry.
                 self.write(&one.server, written, None).await;
             } else if written.is_none_or(|written| !written.stuck())
                 && self.consider(&desired, &view, one, written).await
@@ -154,7 +160,8 @@ impl Keeper {
         }
     }
 
-    /// Writes what is said about a server, if it is something else. Whether it is written.
+    /// Updates the server's rebuild entry in the status from `from` to `to` by compare-and-swap. Returns whether the
+    /// status now holds `to`.
     async fn write(&self, addr: &ServerAddr, from: Option<&Rebuild>, to: Option<&Rebuild>) -> bool {
         if from == to {
             return true;
@@ -168,7 +175,8 @@ impl Keeper {
         }
     }
 
-    /// Decides about one server, and begins. Whether something was begun.
+    /// Decides whether to rebuild one server, and either starts the rebuild or records why not. Returns whether a start
+    /// was attempted.
     async fn consider(
         &mut self,
         desired: &Arc<Desired>,
@@ -202,7 +210,7 @@ impl Keeper {
         }
     }
 
-    /// Whether servers were looked at in vain for this one, not long ago. If not, they are now.
+    /// Checks whether the probe backoff for this server is still running. If it is not, records a new attempt.
     fn rests(&mut self, addr: &ServerAddr) -> bool {
         let (at, times) = self.looked.get(addr).copied().map_or((None, 0), |(at, times)| (Some(at), times));
         if at.is_some_and(|at| at.elapsed() < CONSIDER * 2_u32.pow(times.saturating_sub(1))) {
@@ -212,7 +220,8 @@ impl Keeper {
         false
     }
 
-    /// What is saved of a server. It is written down that it is, before anything else is asked.
+    /// Returns the export of the server's errant transactions, or a refusal if the status does not record that export
+    /// as complete. This is checked before any server is probed.
     fn saved(&self, desired: &Desired, one: &Quarantined) -> Result<(Wish, Export), Refusal> {
         let wait = |reason: &str| Refusal::Waits(reason.to_owned());
         let wish = desired.export.clone().ok_or_else(|| wait("failover.export is not set"))?;
@@ -225,7 +234,8 @@ impl Keeper {
         Ok((wish, export))
     }
 
-    /// Looks at all servers, the primary last, and decides about one whose transactions are saved.
+    /// Probes all servers, the primary last, and plans the rebuild of a server whose errant transactions have been
+    /// exported.
     async fn plan(&self, desired: &Desired, view: &ClusterView, one: &Quarantined) -> Result<Plan, Refusal> {
         let open = self.open(view);
         let primary = view.primary.as_ref().map(|addr| (addr, view.writable.value == Some(true)));
@@ -253,7 +263,7 @@ impl Keeper {
         Box::pin(look).await.map_err(|error| words(&error))
     }
 
-    /// A failover that is not over, or that somebody asks for.
+    /// Returns a description of a recovery that is unfinished or has been requested, if there is one.
     fn open(&self, view: &ClusterView) -> Option<String> {
         let history = self.with.history.borrow();
         let asked = history.requests.first().map(|request| request.record.clone());
@@ -261,8 +271,8 @@ impl Keeper {
         history.unfinished.clone().or_else(|| history.relocating.clone()).or(asked).or(recovering)
     }
 
-    /// The last thing before it is written down: the Job that saved what is discarded has done so. One that is gone is
-    /// made again, and looks at the file.
+    /// Checks that the export Job has succeeded. This is the last check before the rebuild is persisted. If the Job was
+    /// deleted, it is recreated, and it then verifies the exported file.
     async fn ready(&self, desired: &Desired, wish: &Wish, export: &Export, one: &Quarantined) -> Result<(), Refusal> {
         let Some(jobs) = &self.with.shared.jobs else {
             return Err(Refusal::Waits("the operator has no image for Jobs: it cannot know what is saved".to_owned()));
@@ -278,7 +288,8 @@ impl Keeper {
         }
     }
 
-    /// Writes it down, waits until the engine leaves the server alone, decides once more and begins.
+    /// Persists the intent to rebuild, waits until the engine stops acting on the server, repeats the decision, and
+    /// starts the clone.
     async fn begin(
         &mut self,
         desired: &Arc<Desired>,
@@ -307,7 +318,8 @@ impl Keeper {
                 self.write(addr, written, Some(&Rebuild::refused(&Refusal::Waits(reason)))).await;
                 return;
             }
-            // It may be written: whoever follows finds that nothing was begun.
+            // The write may have been applied anyway. In that case the leader that tracks the rebuild finds that no
+            // clone started.
             Err(error) => {
                 tracing::warn!(cluster = %self.with.key, server = %addr, "not written about rebuilding {addr}: {error}");
                 return;
@@ -347,14 +359,16 @@ impl Keeper {
             cluster = %key, server = %server, donor = %donor, extra = %again.extra,
             "{key}: {server} is overwritten with the data of {donor}; what only it had is saved"
         );
-        // Somebody ends it earlier; this is for a server that does not answer.
+        // The leader normally kills a clone that exceeds `failover.rebuildTimeout`. This longer timeout is the fallback
+        // for a server that does not respond.
         let budget_ms = desired.policy.failover.rebuild_timeout_ms.saturating_add(60_000);
         let task = tokio::spawn(async move { cloner.overwrite(&again, &options, until, budget_ms).await });
         self.copy = Some(Copy { server, task });
         Ok(())
     }
 
-    /// Waits until the engine knows that the server is being rebuilt, and does nothing to it from then on.
+    /// Waits until the engine reports the server as being rebuilt, after which the engine no longer acts on it. Returns
+    /// `None` on timeout.
     async fn left_alone(&self, addr: &ServerAddr) -> Option<(Arc<Desired>, ClusterView)> {
         let until = Instant::now() + SEEN;
         while Instant::now() < until {

@@ -1,4 +1,5 @@
-//! What the leader writes besides recoveries: status, and routing while nothing recovers.
+//! The leader's writes outside of recoveries: the MysqlCluster status, and the primary Service while no recovery is
+//! running.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -35,35 +36,37 @@ use crate::{
     telemetry::event::{Event, analysis::AnalysisChanged, cluster::ClusterShown, quarantine::QuarantineChanged},
 };
 
-/// Routing is compared with what is there this often.
+/// Interval at which the primary Service is read back and compared with the spec.
 const ROUTING: Duration = Duration::from_secs(30);
-/// Routing that failed is tried again this often.
+/// Retry interval after a failed routing update.
 const ROUTING_RETRY: Duration = Duration::from_secs(2);
 
-/// How long a recovery's own doing is not told as something new that is wrong: most are over by then.
+/// Time for which new analyses are not reported during a recovery, because the recovery itself causes them. Most
+/// recoveries finish sooner.
 const STEADY: Duration = Duration::from_secs(30);
-/// How long a cluster may be unserved before what is asked of it is refused.
+/// Time for which a cluster may be unmanaged before pending requests for it are refused.
 const UNSERVED: Duration = Duration::from_secs(3);
 
-/// What is written for one cluster.
+/// Writes the status, routing, Events and metrics of one cluster.
 pub(super) struct Report {
     shared: Shared,
     key: ClusterKey,
     shown: watch::Sender<Option<Shown>>,
     led: bool,
     tending: Tending,
-    /// Objects as they were when switchovers told of their records.
+    /// Objects at the time when record progress was last copied into the MysqlSwitchover statuses.
     followed: Option<Objects>,
     ensured: Option<(Arc<Routing>, Instant)>,
     failed: Option<(Problem, Instant)>,
-    /// What was last said.
+    /// View that was last reported in logs, metrics and Events.
     told: Option<ClusterView>,
-    /// When that began or ceased to be said during a recovery.
+    /// Time at which the reported view last entered or left a recovery.
     turned: Instant,
     often: Seldom,
-    /// Since when nothing serves the cluster.
+    /// Time since which the cluster has been unmanaged, because its spec is invalid or it conflicts with another
+    /// cluster.
     unserved: Option<Instant>,
-    /// UIDs of what was last asked for in vain, and refused.
+    /// UIDs of the requests that were last refused because the cluster is unmanaged.
     refused: Vec<String>,
     exports: Exports,
     conflict: ConflictLog,
@@ -97,7 +100,7 @@ impl Report {
         }
     }
 
-    /// One round: what has to be written is written, what is to be shown is handed on.
+    /// Runs one iteration: performs the leader's pending writes, and passes the current view to the status writer.
     pub(super) async fn round(&mut self, wanted: &Wanted, engine: Option<&Engine>, ownership: &Ownership) {
         let view = engine.and_then(|engine| engine.view.borrow().clone()).filter(|view| visible(view, ownership));
         let conflict = self.conflict.update(&self.key, ownership, &self.shared.metrics);
@@ -109,7 +112,8 @@ impl Report {
         let leads = self.shared.leads();
         if leads {
             self.route(routing.as_ref(), view.as_ref(), engine).await;
-            // Whose record has gone would be begun again.
+            // Delete old records only after every MysqlSwitchover shows its outcome. An unfinished switchover whose
+            // record is gone would be started again.
             if self.follow(wanted).await {
                 self.tending.tend(wanted).await;
             }
@@ -132,7 +136,7 @@ impl Report {
         self.show(wanted, view, routes, conflict);
     }
 
-    /// What changed is counted and said; the leader publishes it on the object too.
+    /// Logs the changes in the view and updates the metrics. The leader also publishes Events on the MysqlCluster.
     fn tell(&mut self, wanted: &Wanted, view: &ClusterView, leads: bool) {
         if self.told.as_ref().and_then(|told| told.recovering) != view.recovering {
             self.turned = Instant::now();
@@ -166,7 +170,7 @@ impl Report {
     fn show(&self, wanted: &Wanted, view: Option<ClusterView>, routes: Option<Problem>, conflict: Option<Problem>) {
         let problem = conflict.or_else(|| wanted.refusal.as_ref().map(|refusal| refusal.problem.clone()));
         if view.is_none() && problem.is_none() {
-            // Nothing was seen yet: what another process wrote before says more.
+            // There is no view yet. Keep the status that an earlier process wrote, which is more informative.
             return;
         }
         let told = wanted.desired.as_ref();
@@ -199,8 +203,9 @@ impl Report {
         });
     }
 
-    /// Keeps clients routed to the writable primary while no recovery does it. A primary that is not
-    /// known to be writable keeps its clients: they may see more than Baton does.
+    /// Keeps the primary Service pointing to the writable primary while no recovery is running. If the primary is not
+    /// known to be writable, its endpoint is left in place, because clients may reach a server that the operator
+    /// cannot.
     async fn route(&mut self, routing: Option<&Arc<Routing>>, view: Option<&ClusterView>, engine: Option<&Engine>) {
         let Some(routing) = routing else {
             (self.ensured, self.failed) = (None, None);
@@ -208,7 +213,8 @@ impl Report {
         };
         let Some(view) = view else { return };
         if view.recovering.is_some() {
-            // Its Job routes too, and what this process knew is void then.
+            // The recovery's Job may change the endpoints. Invalidate the cached state, so that it is read again
+            // afterwards.
             self.ensured = None;
             return;
         }
@@ -252,14 +258,16 @@ impl Report {
         }
     }
 
-    /// What is asked of a cluster that cannot be served is refused, unless that soon passes.
+    /// Refuses pending requests for a cluster that cannot be managed, unless the problem clears within a short grace
+    /// period.
     async fn refuse_unserved(&mut self, wanted: &Wanted, problem: Option<&Problem>) {
         let Some(problem) = problem else {
             self.unserved = None;
             return;
         };
         let since = *self.unserved.get_or_insert_with(Instant::now);
-        // What is to begin later is refused then, unless the cluster is served by that time.
+        // This excludes requests that are scheduled for later. They are refused when they become due, if the cluster is
+        // still unmanaged.
         let asked_for = feed::history(&wanted.objects, &self.key);
         let requests = asked_for.requests.iter().map(|request| request.uid.clone());
         let operations = asked_for.operations.iter().flatten().map(|operation| operation.uid.clone());
@@ -273,7 +281,8 @@ impl Report {
         }
     }
 
-    /// Switchovers tell what their records do. False: not all of them do yet.
+    /// Copies the progress of records into the status of their MysqlSwitchover objects. Returns false if a write
+    /// failed.
     async fn follow(&mut self, wanted: &Wanted) -> bool {
         let now = &wanted.objects;
         if self.followed.as_ref().is_some_and(|before| before.same(now)) {
@@ -291,8 +300,8 @@ impl Report {
     }
 }
 
-/// While a recovery is under way what is wrong is told as it was when that began: the rest is its own doing, such as a dead
-/// primary that lost its replicas, or comes up again when it has ended.
+/// Returns the view with its analyses frozen at the start of the running recovery. Later analyses are either side
+/// effects of the recovery, such as a dead primary losing its replicas, or are reported once the recovery has ended.
 fn steady<'a>(view: &'a ClusterView, told: Option<&ClusterView>) -> Cow<'a, ClusterView> {
     match told.filter(|told| told.recovering.is_some() && told.recovering == view.recovering) {
         Some(told) if told.analyses != view.analyses => {
@@ -302,7 +311,7 @@ fn steady<'a>(view: &'a ClusterView, told: Option<&ClusterView>) -> Cow<'a, Clus
     }
 }
 
-/// What a person runs about each server in quarantine.
+/// Returns the manual repair commands for each quarantined server.
 fn instructions(view: &ClusterView, exports: &BTreeMap<ServerAddr, Exported>) -> BTreeMap<ServerAddr, Vec<String>> {
     let Some(primary) = &view.primary else { return BTreeMap::new() };
     let told = |one: &Quarantined| {

@@ -1,5 +1,5 @@
-//! Keeps Events that say the same again and again off the API server: a server that flaps is worth one
-//! Event a while, and a line in the log each time.
+//! Rate limiter for repeated Kubernetes Events. A flapping server is logged every time, but causes only one identical
+//! Event per minute.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -7,19 +7,19 @@ use tokio::time::Instant;
 
 use crate::telemetry::event::KubernetesEvent;
 
-/// The same is published once within this time.
+/// Minimum interval between identical Events.
 const WITHIN: Duration = Duration::from_secs(60);
-/// Different Events that are remembered; beyond, none is published until some are old.
+/// Maximum number of distinct Events tracked. At this limit, new Events are dropped until tracked ones expire.
 const EVENTS_MAX: usize = 256;
 
-/// What was published lately.
+/// Recently published Events.
 #[derive(Debug, Default)]
 pub(super) struct Seldom {
     published: BTreeMap<(String, String), Instant>,
 }
 
 impl Seldom {
-    /// Whether an Event may be published now; then it counts as published.
+    /// Checks whether the Event may be published now, and if so records it as published.
     pub(super) fn admits(&mut self, event: &KubernetesEvent) -> bool {
         self.published.retain(|_, at| at.elapsed() < WITHIN);
         let meaning = (format!("{}/{}", event.reason, event.action), event.note.clone());

@@ -1,4 +1,5 @@
-//! What becomes of old objects: acknowledgements are noted, and what is over goes when there is more than the owner keeps.
+//! Housekeeping for records, switchovers and operations. Marks acknowledged recoveries in their status, and deletes
+//! finished objects beyond the configured retention.
 
 use jiff::Timestamp;
 use kube::{Api, Client};
@@ -15,7 +16,7 @@ use crate::{
     },
 };
 
-/// Tends the objects of one cluster when they change.
+/// Runs the housekeeping for one cluster whenever its objects change.
 pub(super) struct Tending {
     client: Client,
     key: ClusterKey,
@@ -27,7 +28,7 @@ impl Tending {
         Self { client, key, done: None }
     }
 
-    /// Another process may do it from now on.
+    /// Clears the cached state after a loss of leadership, because another leader may change the objects.
     pub(super) fn forget(&mut self) {
         self.done = None;
     }
@@ -41,7 +42,7 @@ impl Tending {
         if let Err(error) = &tended {
             tracing::warn!(cluster = %self.key, "{}: old objects not tended: {error}", self.key);
         }
-        // What is refused is refused again.
+        // Do not retry after a 4xx rejection, which the API server would only repeat.
         if tended.as_ref().err().is_none_or(CallError::is_refusal) {
             self.done = Some(wanted.objects.clone());
         }

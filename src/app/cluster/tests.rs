@@ -1,4 +1,4 @@
-//! What becomes of a cluster when one of its tasks fails, when it cannot be served, and when the operator stops.
+//! Tests of the cluster supervisor: failed tasks, clusters that cannot be managed, and operator shutdown.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -32,7 +32,7 @@ use crate::{
     testing::{api_server::ApiServer, record::recovery, snapshot::addr},
 };
 
-/// One server, at an address where nobody listens.
+/// Returns a spec with one server, at an address where nothing listens.
 async fn wanted() -> Arc<validate::Desired> {
     Arc::new(desired(json!({ "servers": [{ "host": "127.0.0.1", "port": 1 }] })).await.unwrap())
 }
@@ -65,7 +65,7 @@ fn shared() -> Shared {
 async fn an_engine_that_has_failed_makes_room_for_another() {
     let wanted = wanted().await;
     let started = Engine::start(&shared(), &wanted.key, &wanted, &Wanted::default());
-    // As when the task is gone that tells it.
+    // A closed view channel simulates an engine task that has died.
     let mut engine = Some(Engine { view: watch::channel(None).1, ..started });
     viewed(&mut engine, &wanted.key).await;
     assert!(engine.is_none());
@@ -143,7 +143,7 @@ async fn lists_do_without_a_cluster_only_if_its_resource_was_refused_and_it_is_n
     }
 }
 
-/// What the process shares that leads, and the view of a cluster in which a recovery is under way.
+/// Returns the shared state of a leader, and the view of a cluster with a running recovery.
 async fn leading(server: &ApiServer) -> (Shared, watch::Sender<Option<ClusterView>>) {
     let (shared, key) = (shared(), wanted().await.key.clone());
     let metadata = json!({ "name": "baton", "namespace": "default" });
@@ -164,7 +164,7 @@ async fn leading(server: &ApiServer) -> (Shared, watch::Sender<Option<ClusterVie
     (shared, shown)
 }
 
-/// Writers would wait until another process leads and carries it on.
+/// If the switchover were interrupted, writes would stay blocked until the next leader resumed it.
 #[tokio::test]
 async fn an_orderly_stop_lets_a_switchover_end_first() {
     let server = ApiServer::new();
@@ -184,7 +184,7 @@ async fn an_orderly_stop_lets_a_switchover_end_first() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    // What owners write meanwhile counts.
+    // Changes to MysqlCluster objects are still processed during the shutdown.
     tokio::select! {
         () = ends.as_mut() => panic!("it is under way"),
         () = told => {}
@@ -193,7 +193,7 @@ async fn an_orderly_stop_lets_a_switchover_end_first() {
     timeout(Duration::from_secs(2), ends).await.unwrap();
 }
 
-/// What the task of a cluster acts with.
+/// Builds the ports of a cluster task.
 async fn acts(shared: &Shared) -> Arc<ClusterWorld> {
     let desired = wanted().await;
     let (key, client) = (desired.key.clone(), &shared.client);
@@ -210,7 +210,7 @@ async fn acts(shared: &Shared) -> Arc<ClusterWorld> {
     world(shared, &key, &desired.uid, servers, watch::channel(None).1, hooks)
 }
 
-/// One that is copied from the primary has no channel to go on with.
+/// A server that is cloned from the primary has no replication channel, and so no replication account of its own.
 #[tokio::test]
 async fn a_server_can_be_rebuilt_with_the_account_that_a_replica_shows() {
     let unnamed = Options { replication: None, ..feed::options(&wanted().await.connect) };
@@ -222,7 +222,7 @@ async fn a_server_can_be_rebuilt_with_the_account_that_a_replica_shows() {
     assert!(servers.has_account());
 }
 
-/// It would be cut off, and the next leader goes by what owners wish then.
+/// The shutdown would interrupt the recovery. The next leader decides instead, from the spec at that time.
 #[tokio::test]
 async fn who_is_about_to_stop_begins_no_recovery() {
     let server = ApiServer::new();
@@ -235,7 +235,7 @@ async fn who_is_about_to_stop_begins_no_recovery() {
     assert_eq!(server.calls().len(), 0, "nothing was asked or written");
 }
 
-/// The one that is under way may wait for servers that are gone.
+/// The running failover may be waiting for servers that never return, and must not delay another cluster's failover.
 #[tokio::test]
 async fn a_failover_that_has_to_wait_for_the_next_leader_ends_the_wait_for_another_one() {
     let server = ApiServer::new();
@@ -253,7 +253,8 @@ async fn a_failover_that_has_to_wait_for_the_next_leader_ends_the_wait_for_anoth
     }
 }
 
-/// Else the next leader may find the primary open, and leave it alone.
+/// If the Lease were released, the next leader could find the primary writable and take no action, just before the late
+/// statement blocks writes.
 #[tokio::test]
 async fn a_server_that_may_be_closed_yet_keeps_the_lease() {
     let (shared, server) = (shared(), "127.0.0.1:1".parse().unwrap());

@@ -1,7 +1,8 @@
-//! A bucket with the S3 protocol as the place for what `baton job export` saves.
+//! S3-compatible bucket as the destination of `baton job export`.
 //!
-//! The binary log goes first and its manifest last; neither counts without the other. What arrived is read back:
-//! some storages refuse the protocol's checksums, others ignore them, and what is saved here may be discarded elsewhere.
+//! The binary log is uploaded first and the manifest last. An export is complete only if both exist. Uploads are read
+//! back and verified, because some object stores reject S3 checksums and others ignore them, and a rebuild may discard
+//! the only other copy of the transactions.
 
 use std::{error::Error as _, fs, path::Path, time::Duration};
 
@@ -18,37 +19,37 @@ use tokio::{fs::File, io::AsyncReadExt};
 use super::{Manifest, Order, SaveError, at, digits};
 use crate::mysql::options::Pem;
 
-/// Size of the pieces in which a file is sent and read, in bytes. The protocol allows 10 000 of them, more than can be
-/// sent within a Job's deadline.
+/// Size of the parts in which a file is uploaded and read back, in bytes. S3 allows 10,000 parts, which is more than
+/// can be sent within a Job's deadline.
 const PIECE: u64 = 16 << 20;
-/// Longest time for one piece.
+/// Timeout of one request, which transfers at most one part.
 const REQUEST: Duration = Duration::from_secs(120);
-/// Longest manifest, in bytes: the set of a Job is much shorter.
+/// Maximum size of a manifest in bytes. The GTID set that is passed to a Job is much smaller.
 const MANIFEST_MAX: u64 = 1 << 20;
 
-/// A bucket and how it is reached.
+/// Location and credentials of a bucket.
 #[derive(Debug)]
 pub struct Bucket {
-    /// Its name.
+    /// Bucket name.
     pub name: String,
-    /// URL of the storage; `None`: AWS.
+    /// URL of the object store. `None` means AWS S3.
     pub endpoint: Option<String>,
-    /// Its region.
+    /// Bucket region.
     pub region: String,
-    /// What the names of the objects begin with, like a folder.
+    /// Key prefix of the objects, used like a directory.
     pub prefix: Option<String>,
     /// Access key ID.
     pub key_id: SecretString,
     /// Secret access key.
     pub key: SecretString,
-    /// Token, of keys that are valid for some time only.
+    /// Session token, for temporary credentials.
     pub token: Option<SecretString>,
-    /// Certificates of the authority that is trusted; `None`: those that the machine trusts.
+    /// Trusted CA certificates. `None` means the system trust store.
     pub ca: Option<Pem>,
 }
 
 impl Bucket {
-    /// An object in it, as people name it.
+    /// Returns the `s3://` URL of an object in this bucket.
     pub(super) fn place(&self, object: &str) -> String {
         format!("s3://{}/{}", self.name, self.object(object))
     }
@@ -57,11 +58,13 @@ impl Bucket {
         Key::from(self.prefix.as_deref().unwrap_or_default()).join(name)
     }
 
+    /// Creates a client for the bucket. Sends no request yet.
+    ///
     /// # Errors
-    /// [`SaveError::Bucket`]. Nothing is asked yet.
+    /// [`SaveError::Bucket`] if the settings or credentials are malformed.
     pub(super) fn open(&self) -> Result<Store<'_>, SaveError> {
         let fault = |reason: String| SaveError::Bucket { place: format!("s3://{}", self.name), reason };
-        // The same as for Kubernetes and MySQL; an error means that it is in place already.
+        // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
         drop(ring::default_provider().install_default());
         let http = self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
         let mut client = ClientOptions::new().with_timeout(REQUEST).with_allow_http(http);
@@ -91,15 +94,16 @@ impl Bucket {
     }
 }
 
-/// A secret without the line break at its end that many have. It goes into the head of a request: the library panics at
-/// what cannot.
+/// Trims a credential, which often ends in a newline, and checks that it is printable ASCII. The value goes into a
+/// request header, and `object_store` panics on an invalid header value.
 fn plain(name: &str, secret: &SecretString) -> Result<String, String> {
     let text = secret.expose_secret().trim();
     let usable = !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic());
     usable.then(|| text.to_owned()).ok_or_else(|| format!("{name} of the Secret is empty or no key"))
 }
 
-/// What went wrong, short: the library repeats the whole answer, with parts of the signature.
+/// Returns a short error message. The library's own message repeats the whole response, including parts of the request
+/// signature.
 fn words(error: &Error) -> String {
     let text = error.to_string();
     let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
@@ -115,14 +119,15 @@ fn words(error: &Error) -> String {
     cause.map_or(text, ToString::to_string)
 }
 
-/// An open bucket.
+/// Client for one bucket.
 pub(super) struct Store<'a> {
     store: AmazonS3,
     bucket: &'a Bucket,
 }
 
 impl Store<'_> {
-    /// What was saved before, if it is whole and the same was asked for.
+    /// Returns the manifest of an earlier export in the bucket, if it matches this request and the binary log is
+    /// intact.
     ///
     /// # Errors
     /// [`SaveError::Bucket`].
@@ -133,7 +138,7 @@ impl Store<'_> {
         Ok(self.holds(&manifest).await?.then_some(manifest))
     }
 
-    /// Uploads what is in the folder of `order`.
+    /// Uploads the binary log and the manifest from the directory of `order`, and verifies both.
     ///
     /// # Errors
     /// [`SaveError::Bucket`], [`SaveError::File`].
@@ -156,7 +161,7 @@ impl Store<'_> {
         Ok(())
     }
 
-    /// The manifest, if there is one.
+    /// Downloads the manifest. Returns `None` if it is missing, too large or malformed.
     async fn manifest(&self, order: &Order) -> Result<Option<Manifest>, SaveError> {
         let name = order.file("json");
         let text = async {
@@ -165,13 +170,14 @@ impl Store<'_> {
         };
         match text.await {
             Ok(text) => Ok(text.and_then(|text| serde_json::from_slice(&text).ok())),
-            // Anything else that is not there, the bucket or the account, is not there for the upload either.
+            // Only a missing key means that there is no manifest. A missing bucket or account would make the upload
+            // fail too, so it is an error.
             Err(Error::NotFound { source, .. }) if source.to_string().contains("<Code>NoSuchKey<") => Ok(None),
             Err(error) => Err(self.fault(&name, words(&error))),
         }
     }
 
-    /// Whether the binary log of `manifest` is there, to the last byte.
+    /// Checks whether the bucket has the binary log of `manifest`, with the expected size and SHA-256.
     async fn holds(&self, manifest: &Manifest) -> Result<bool, SaveError> {
         let key = self.bucket.object(&manifest.file);
         let read = async {
@@ -193,14 +199,15 @@ impl Store<'_> {
         }
     }
 
-    /// Uploads a file in pieces: the object appears with the last one, whole.
+    /// Uploads a file with a multipart upload, so that the object appears only when it is complete.
     async fn upload(&self, path: &Path, name: &str) -> Result<(), SaveError> {
         let fault = |error: Error| self.fault(name, words(&error));
         let mut file = File::open(path).await.map_err(at(path))?;
         let mut upload = self.store.put_multipart(&self.bucket.object(name)).await.map_err(fault)?;
         let sent = send(&mut file, path, upload.as_mut(), fault).await;
         if sent.is_err() {
-            // The pieces cost money; the bucket's own rules remove what cannot be removed now.
+            // Abort the upload, because incomplete parts are billed. If that fails, they are left to the bucket's
+            // lifecycle rules.
             drop(upload.abort().await);
         }
         sent

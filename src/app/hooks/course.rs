@@ -1,4 +1,4 @@
-//! The runs of hooks that one recovery calls for, from the first to the last.
+//! Task that drives all hook runs of one recovery to completion.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -26,22 +26,22 @@ use crate::{
     telemetry::event::{Event, hook::HookEnded},
 };
 
-/// Jobs are looked at this often at first, and while something waits for one.
+/// Polling interval for Jobs just after one was created, and while a blocking hook is unfinished.
 const AGAIN_SOON: Duration = Duration::from_millis(200);
 
-/// Does the work for one recovery.
+/// State of the hook task of one recovery.
 pub(super) struct Course {
     means: Arc<Means>,
     news: watch::Receiver<Recovery>,
     outcomes: watch::Sender<Vec<Outcome>>,
     runs: Vec<Known>,
-    /// Those that have their look now, or had it a moment ago.
+    /// Runs that are being polled now or are in the pause after a poll.
     looked_at: BTreeSet<usize>,
-    /// When the newest news came.
+    /// Time of the latest update to the recovery.
     news_at: Instant,
-    /// When the newest Job was made.
+    /// Time at which the latest Job was created.
     made_at: Instant,
-    /// Since when this process leads.
+    /// Time at which this task first ran as the leader. The timeout of blocking hooks counts from here.
     begun: Option<Instant>,
 }
 
@@ -57,10 +57,10 @@ impl Course {
         Self { means, news, outcomes, runs, looked_at: BTreeSet::new(), news_at: now, made_at: now, begun: None }
     }
 
-    /// Ends when everything that happened has had its hooks, and that is written down.
+    /// Runs until the hooks of all events that occurred have finished and their outcomes are persisted.
     pub(super) async fn run(mut self) {
-        // However long a look takes, it holds up no other run: what has just happened gets its Jobs at once, and what has ended is
-        // seen. So each run has its own pause between two looks.
+        // Each run has its own poll and its own pause. A slow poll of one Job therefore delays neither the creation of
+        // other Jobs nor the detection that they have finished.
         let mut looks = FuturesUnordered::new();
         let mut pauses = FuturesUnordered::<BoxFuture<'static, usize>>::new();
         loop {
@@ -85,16 +85,16 @@ impl Course {
                 Some(index) = pauses.next() => {
                     self.looked_at.remove(&index);
                 }
-                // It may lead by then, or write down what it could not.
+                // Retry later: this process may have become the leader, or a failed write of the outcomes may succeed.
                 () = sleep(pause), if looks.is_empty() && pauses.is_empty() => {}
             }
         }
     }
 
-    /// How long a run is not looked at again.
+    /// Returns the pause before a run is polled again.
     fn pause(&self) -> Duration {
         let gated = self.runs.iter().any(|known| self.gates(&known.ran.run) && known.ended().is_none());
-        // The next hook waits for the end of this one, and most are short.
+        // Poll young Jobs more often, because most hooks are short and the next hook may be waiting for this one.
         if gated { AGAIN_SOON } else { (self.made_at.elapsed() / 4).clamp(AGAIN_SOON, AGAIN) }
     }
 
@@ -102,12 +102,13 @@ impl Course {
         hook::gates(&self.means.desired.borrow().policy.hooks, run)
     }
 
-    /// All runs, and how each ended.
+    /// Returns all runs, and for each whether it succeeded. `None` means that it has not finished.
     fn ends(&self) -> (Vec<Run>, Vec<Option<bool>>) {
         self.runs.iter().map(|known| (known.ran.run.clone(), known.ended())).unzip()
     }
 
-    /// Whether nothing is left to do for what has happened, and no more can happen.
+    /// Checks whether the recovery has finished and all its hooks have run. Once the recovery has finished, also
+    /// persists the hook outcomes.
     async fn over(&mut self, recovery: &Recovery) -> bool {
         let recorded = !recovery.record.is_empty();
         if !recovery.phase.finished() && recorded {
@@ -120,13 +121,14 @@ impl Course {
         let called_for: Vec<_> = (0..runs.len()).filter(called_for).collect();
         let all = called_for.iter().all(|index| done[*index].is_some());
         if all {
-            // Until then others may wait.
+            // Read the logs only after all runs have finished, so that reading them delays no other hook.
             join_all(self.runs.iter_mut().map(|known| known.read_log(&self.means))).await;
         }
         let ran: Vec<_> = called_for.iter().map(|index| self.runs[*index].ran.clone()).collect();
         let written = match &recovery.switchover {
             _ if recorded => self.means.records.ran(recovery, &ran).await,
-            // Something may wait for the next one to end.
+            // Write to the MysqlSwitchover only after all runs have finished. The switchover may be waiting for the
+            // next hook, which the write must not delay.
             Some(asked) if all => self.means.switchovers.ran(asked, &ran).await,
             _ => Ok(()),
         };
@@ -140,7 +142,8 @@ impl Course {
         }
     }
 
-    /// A look at each run that is due and not `looked_at`, in the owner's order. The first one makes its Job.
+    /// Starts a poll for each run that is due and not in `looked_at`, in the order of the spec. The first poll of a run
+    /// creates its Job.
     fn looks(&mut self, recovery: &Arc<Recovery>) -> Vec<BoxFuture<'static, (usize, Known)>> {
         let wanted = self.means.desired.borrow().policy.hooks.clone();
         let (all, done) = self.ends();
@@ -156,7 +159,7 @@ impl Course {
         self.runs.iter().enumerate().filter(due).map(look).collect()
     }
 
-    /// Notes what a look came to.
+    /// Stores the result of a poll and publishes the updated outcomes.
     fn note(&mut self, recovery: &Recovery, index: usize, mut known: Known) {
         if known.ended().is_none() && self.is_late(recovery, &known.ran.run) {
             known.fail(LATE);
@@ -173,7 +176,7 @@ impl Course {
         self.outcomes.send_replace(self.runs.iter().map(|known| known.ran.outcome.clone()).collect());
     }
 
-    /// Whether a run was waited for in vain: it has refused.
+    /// Checks whether a blocking hook has timed out, which counts as a veto.
     fn is_late(&self, recovery: &Recovery, run: &Run) -> bool {
         let patience = || super::patience(&self.means.desired.borrow(), &recovery.hooks, run.on);
         self.gates(run) && self.begun.is_some_and(|begun| begun.elapsed() + ANSWER >= patience())

@@ -1,4 +1,4 @@
-//! One run of a hook: sees to its Job, and to what became of it. Several are looked at side by side.
+//! Creates the Job of one hook run and polls it for its outcome. Several runs are polled concurrently.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,20 +24,21 @@ use crate::{
     },
 };
 
-/// Pods of a run that nothing waits for are asked this often.
+/// Interval at which the pods of a non-blocking hook are queried.
 pub(super) const AGAIN: Duration = Duration::from_secs(2);
 
-/// A run, and what is known of it.
+/// State of one hook run.
 #[derive(Debug, Clone)]
 pub(super) struct Known {
     pub(super) ran: Ran,
-    /// When its pods were last asked, and why they do not start or failed: they may be gone when the Job has failed.
+    /// Time at which the pods were last queried. `why` keeps the reason why they failed or do not start, because the
+    /// pods may be gone by the time the Job fails.
     asked: Instant,
     why: Option<String>,
-    /// Whether it ever had a pod, and why none could be made before.
+    /// Whether the Job ever had a pod. `refused` holds the reason why pod creation was rejected.
     had_pod: bool,
     refused: Option<String>,
-    /// What it printed when it succeeded and said nothing else, until that is read.
+    /// Log of a successful run without a termination message, until that log has been read.
     unread: Option<Log>,
 }
 
@@ -46,23 +47,23 @@ impl Known {
         Self { ran, asked: Instant::now(), why: None, had_pod: false, refused: None, unread: None }
     }
 
-    /// Whether it succeeded; `None`: it has not ended.
+    /// Returns whether the run succeeded, or `None` if it has not finished.
     pub(super) fn ended(&self) -> Option<bool> {
         ended(&self.ran.outcome)
     }
 
-    /// It has failed, for this reason.
+    /// Marks the run as failed.
     pub(super) fn fail(&mut self, reason: &str) {
         self.ran.outcome = Outcome::Failed(self.because(reason));
     }
 
-    /// A reason with what the pods said, or why there never was one.
+    /// Extends a failure reason with the pods' own message, or with the reason why no pod could be created.
     fn because(&self, reason: &str) -> String {
         let why = if self.had_pod { &self.why } else { &self.refused };
         why.as_ref().map_or_else(|| reason.to_owned(), |said| in_short(said, reason))
     }
 
-    /// Reads what it printed, which nobody waits for.
+    /// Reads the output of a successful run from its log, with passwords redacted. No recovery waits for this.
     pub(super) async fn read_log(&mut self, means: &Means) {
         if let (Some(log), Some(settings)) = (&self.unread, &means.shared.jobs) {
             let jobs = Jobs::new(&means.shared.client, settings.setup.clone());
@@ -72,7 +73,8 @@ impl Known {
         }
     }
 
-    /// Sees to it that it has its Job, and how far that is. `news_at`: when Baton was told of what it is for.
+    /// Creates the run's Job if necessary, and updates the outcome. `news_at` is the time at which the operator learned
+    /// of the hook's event, and is only logged.
     pub(super) async fn look(mut self, means: &Means, recovery: &Recovery, news_at: Instant) -> Self {
         (self.ran.job, self.ran.outcome) = self.find(means, recovery, news_at).await;
         self
@@ -98,21 +100,22 @@ impl Known {
         };
         let occasion = Occasion { key: &means.key, uid: &desired.uid, record, mark: &mark, run: &run };
         let jobs = Jobs::new(&means.shared.client, settings.setup.clone());
-        // It runs once, though its Job may be gone.
+        // A hook runs at most once (I10). Do not create the Job if it is known to have existed, or if the event is so
+        // old that the Job may have been deleted.
         let had = self.ran.job.is_some() || outlived(recovery, run.on, means.shared.clock.wall_ms());
         let made = async || {
             let pod = template(&means.shared.client, &means.key, hook).await?;
             let told = variables(means, &desired, recovery, &run);
             jobs.create(&occasion.task(hook, &told, pod)).await
         };
-        // Nobody waits for a look at what most surely is not there yet.
+        // Create the Job without reading it first. It almost never exists yet, and the read would add latency.
         let made = if had { Ok(false) } else { made().await };
         let found = match made {
             Ok(true) => {
                 begins(means, recovery, &run, &occasion.job(), news_at);
                 return (Some(occasion.job()), Outcome::Pending);
             }
-            // Another leader may have made it, though it could not be made now.
+            // Even if the creation failed now, an earlier leader may have created the Job.
             made => match jobs.find(&occasion.task(hook, &[], None)).await {
                 Ok(Some((outcome, uid))) => Ok((outcome, Some(uid))),
                 Ok(None) if had => {
@@ -137,14 +140,15 @@ impl Known {
         }
     }
 
-    /// How far it is, with what its pods tell: they end a second before their Job does. `gates`: something waits for it.
+    /// Refines the Job's outcome with the state of its pods, which finish about a second before the Job reports it.
+    /// `gates` is true for a blocking hook, whose pods are queried on every poll while it runs.
     async fn explained(
         &mut self,
         outcome: Outcome,
         gates: bool,
         pods: impl Future<Output = Option<Result<Told, String>>>,
     ) -> Outcome {
-        // Its pod may be gone before it is asked.
+        // A running Job has a pod, even if that pod is deleted before it is queried.
         self.had_pod |= outcome == Outcome::Running;
         let soon = gates && outcome == Outcome::Running;
         if ended(&outcome).is_none() && !soon && self.asked.elapsed() < AGAIN {
@@ -177,7 +181,8 @@ fn begins(means: &Means, recovery: &Recovery, run: &Run, job: &str, news_at: Ins
     tracing::info!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} begins, {after_ms} ms after the news");
 }
 
-/// What the pods said, and how the Job ended where that is more than that they failed.
+/// Combines the pods' message with the Job's failure reason. "Backoff limit" is omitted, because it only means that the
+/// pods failed.
 fn in_short(said: &str, reason: &str) -> String {
     let said = said.trim_start_matches("error: ");
     if reason.contains("backoff limit") { said.to_owned() } else { format!("{said} ({reason})") }
@@ -191,7 +196,7 @@ fn ended(outcome: &Outcome) -> Option<bool> {
     }
 }
 
-/// What a run is told now.
+/// Returns the hook variables for a run, from the current state of the cluster.
 fn variables(means: &Means, desired: &Desired, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
     let view = means.view.borrow();
     let view = view.as_ref();
@@ -221,7 +226,8 @@ mod tests {
 
     use super::*;
 
-    /// Kubernetes keeps the Event for an hour, and removes the pods of a Job that takes too long.
+    /// Kubernetes keeps the Event about a rejected pod for an hour, and deletes the pods of a Job that times out. That
+    /// Event without any pod therefore does not prove that the Job never had one.
     #[tokio::test]
     async fn why_no_pod_could_be_made_is_told_only_where_there_never_was_one() {
         let late = || Outcome::Failed("too late".to_owned());

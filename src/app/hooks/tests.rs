@@ -1,4 +1,4 @@
-//! What a leader makes of hooks whose Jobs another one may have made.
+//! Tests of the hook runner, including hooks whose Jobs an earlier leader may have created.
 
 use serde_json::{Value, json};
 use tokio::time::{advance, pause, resume, sleep, timeout};
@@ -27,10 +27,10 @@ use crate::{
     },
 };
 
-/// A day and an hour, in milliseconds.
+/// 25 hours in milliseconds, which is longer than a finished Job is kept.
 const LONG_MS: u64 = 90_000_000;
 
-/// The hooks of a cluster, in a process that does not lead yet.
+/// Hook runner of one cluster, in a process that is not the leader yet.
 struct Stage {
     server: ApiServer,
     hooks: Hooks,
@@ -39,12 +39,12 @@ struct Stage {
 }
 
 impl Stage {
-    /// With the hook `ask`, which may refuse what it runs before.
+    /// Creates the fixture with one hook, `ask`, which can veto a failover.
     async fn new() -> Self {
         Self::patient("60s").await
     }
 
-    /// The same where the hook may take so long.
+    /// Creates the fixture with the given timeout for the hook.
     async fn patient(timeout: &str) -> Self {
         let (server, clock) = (ApiServer::new(), SystemClock::start());
         let client = server.client();
@@ -96,7 +96,7 @@ impl Stage {
         Self { server, hooks: Hooks::new(means), elector, view }
     }
 
-    /// It leads from now on; what its API server is asked and told.
+    /// Makes this process the leader. Returns the fake API server and the hook runner.
     fn lead(self) -> (ApiServer, Hooks) {
         let spec = json!({ "holderIdentity": "", "leaseDurationSeconds": 1 });
         let metadata = json!({ "name": "baton", "namespace": "default" });
@@ -108,13 +108,13 @@ impl Stage {
     }
 }
 
-/// A failover that calls for the hook on these events.
+/// Returns a failover that runs the hook on the given events.
 fn failover(on: &[Event]) -> Recovery {
     let hooks = on.iter().map(|on| Run { hook: "ask".to_owned(), on: *on }).collect();
     Recovery { hooks, ..recovery(7, "baton-0", &addr("p")) }
 }
 
-/// Waits until Jobs were asked for so `count` times; the name of the last.
+/// Waits for `count` requests for Jobs with this verb, and returns the Job name in the last one.
 async fn asked(server: &ApiServer, verb: Verb, count: usize) -> String {
     let found = async {
         loop {
@@ -129,7 +129,7 @@ async fn asked(server: &ApiServer, verb: Verb, count: usize) -> String {
     timeout(Duration::from_secs(10), found).await.unwrap()
 }
 
-/// Ends a Job well.
+/// Marks a Job as complete.
 fn succeed(server: &ApiServer, name: &str) {
     let mut job: Value = server.object("jobs", "default", name).unwrap();
     job["status"] = json!({ "conditions": [{ "type": "Complete", "status": "True" }] });
@@ -140,7 +140,7 @@ fn uid(server: &ApiServer, job: &str) -> String {
     server.object("jobs", "default", job).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned()
 }
 
-/// Ends a pod of the Job with this UID well, of which the Job `job` itself does not tell yet.
+/// Adds a succeeded pod whose controller UID is `uid`, while the Job `job` still reports that it is active.
 fn end_pod(server: &ApiServer, job: &str, uid: &str, message: &str) {
     let mut running: Value = server.object("jobs", "default", job).unwrap();
     running["status"] = json!({ "active": 1 });
@@ -157,14 +157,14 @@ fn end_pod(server: &ApiServer, job: &str, uid: &str, message: &str) {
     );
 }
 
-/// Its Job is removed a day after its end.
+/// A hook's Job is deleted a day after it finishes, and must not be created again after that.
 #[tokio::test]
 async fn a_hook_runs_once_however_long_a_failover_goes_on() {
     let (server, hooks) = Stage::new().await.lead();
     let mut long = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
     long.phase = Phase::Completing;
     long.began_ms = Some(SystemClock::start().wall_ms() - LONG_MS);
-    // Clients can write since this moment.
+    // The new primary became writable just now.
     long.timings.writable = Some(LONG_MS);
     let mut outcomes = hooks.follow(&long.record, &long, None);
     asked(&server, Verb::Create, 1).await;
@@ -223,7 +223,7 @@ async fn a_hook_that_hangs_is_waited_for_no_longer_than_its_timeout() {
     assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
 }
 
-/// The Job says so a second later, and a failover would wait for that.
+/// The Job reports completion about a second after its pod, and a failover should not wait for that.
 #[tokio::test]
 async fn a_hook_has_ended_when_its_pod_has() {
     let (server, hooks) = Stage::new().await.lead();
@@ -235,7 +235,7 @@ async fn a_hook_has_ended_when_its_pod_has() {
     assert_eq!(answer.unwrap(), Ok(()));
 }
 
-/// Else whoever may create pods could agree in the place of a hook.
+/// Otherwise any user who can create pods could approve a failover in place of the hook.
 #[tokio::test]
 async fn a_pod_that_its_job_did_not_make_answers_for_no_hook() {
     let (server, hooks) = Stage::patient("2s").await.lead();
@@ -251,7 +251,7 @@ async fn a_new_leader_gives_a_hook_all_its_time() {
     let stage = Stage::new().await;
     let asking = failover(&[Event::PreFailover]);
     stage.hooks.told(&asking);
-    // Another process led for an hour.
+    // Another process is the leader for an hour.
     pause();
     advance(Duration::from_secs(3600)).await;
     resume();
@@ -270,11 +270,11 @@ async fn a_hook_whose_job_may_be_there_has_not_failed() {
         _ => None,
     });
     hooks.told(&failover(&[Event::PreFailover]));
-    // It is asked for again.
+    // The run is still pending, so the Job is read again.
     asked(&server, Verb::Get, 2).await;
 }
 
-/// One object for each name, however often it is made.
+/// The Job has the same name each time, so the API server keeps one Job however often it is created.
 #[tokio::test]
 async fn a_failure_that_is_held_back_runs_its_hook_once() {
     let stage = Stage::new().await;

@@ -1,5 +1,5 @@
-//! Hooks for what no record tells of: a switchover before it begins or when it is refused, and a failure that no failover
-//! follows. Their recovery has no name.
+//! Hooks for events that have no record: a switchover that is about to start or was refused, and a detected failure for
+//! which no failover starts. Each uses a placeholder recovery with an empty record name.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,8 @@ use crate::{
 };
 
 impl Hooks {
-    /// Asks the hooks that may refuse a switchover which has passed its checks.
+    /// Runs the `PreSwitchover` hooks for a switchover that has passed its checks, and adds their verdict as another
+    /// check.
     pub(in crate::app) async fn check(&self, asked: &Request, mut checked: Checked) -> Checked {
         let dry_run = asked.switchover.is_none_or(|wish| wish.dry_run);
         let Some((from, to)) = checked.servers().filter(|_| !dry_run) else { return checked };
@@ -36,7 +37,8 @@ impl Hooks {
         checked
     }
 
-    /// Tells hooks that a switchover was refused, as others may have said that it begins; the names of what is followed for that.
+    /// Runs the `PostUnsuccessfulFailover` hooks for refused switchovers, because `PreSwitchover` hooks may already
+    /// have announced them. Returns the names of the hook tasks.
     pub(super) fn refused(&self, read: &Objects) -> BTreeSet<String> {
         let primary = self.means.view.borrow().as_ref().and_then(|view| view.primary.clone());
         let mut followed = BTreeSet::new();
@@ -71,14 +73,14 @@ impl Hooks {
         Recovery { hooks, ..Recovery::intent(Part::Primary, desired.epoch, &self.means.shared.identity, cause) }
     }
 
-    /// Runs the hooks for each failure that the owner, or the block period, keeps from being acted upon; until the cluster is
-    /// served no more.
+    /// Runs the `OnFailureDetection` hooks for each failure whose failover is blocked by the spec or by the cooldown.
+    /// Returns when the cluster's engine stops.
     pub(in crate::app) async fn detections(self) {
         let mut view = self.means.view.clone();
         let mut told: Option<(ServerAddr, String)> = None;
         loop {
             let held = view.borrow_and_update().as_ref().and_then(|view| view.held_back.clone());
-            // Another sign of the same failure is no other failure.
+            // Compare only the server. A different analysis code for the same server is still the same failure.
             if told.as_ref().map(|(server, _)| server) != held.as_ref().map(|held| &held.server) {
                 if let Some((_, name)) = told.take() {
                     self.forget(&name);
@@ -101,7 +103,8 @@ impl Hooks {
         name
     }
 
-    /// The failure is over. Whoever leads sees to the end of what runs; nobody else is to begin it later.
+    /// Drops the hook task of a failure that has ended, so that a standby does not start its hooks after becoming the
+    /// leader. The current leader keeps the task, to track running hooks to their end.
     fn forget(&self, name: &str) {
         if !self.means.shared.leads() {
             self.lock().remove(name);
@@ -109,11 +112,12 @@ impl Hooks {
     }
 }
 
-/// What tells the runs of an unrecorded recovery from those of others: the same whoever leads.
+/// Returns an identifier for the hook runs of an event without a record. Every leader computes the same value.
 pub(super) fn mark(recovery: &Recovery) -> String {
     match &recovery.switchover {
         Some(asked) => asked.uid.clone(),
-        // What else shows that it is dead is no other failure.
+        // Omit the analysis code, so that all the codes for a dead server count as one failure. Only `StalledPrimary`
+        // is a separate failure.
         None => {
             let stalled = recovery.cause.analysis == Code::StalledPrimary.name();
             format!("{}/{}/{stalled}", recovery.epoch, recovery.cause.server)

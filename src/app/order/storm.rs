@@ -1,5 +1,5 @@
-//! A zone is lost: forty clusters lose their primaries in the same moment, and the API server takes 50 writes in a
-//! second, one after the other (F54). The engine, the records, the routing and the status are the real ones.
+//! Simulates the loss of a zone: 40 clusters lose their primaries at once, and the API server handles 50 writes per
+//! second, one at a time (F54). The engine and the code for records, routing and status are the production code.
 
 use std::{
     convert::Infallible,
@@ -47,23 +47,23 @@ use crate::{
 };
 
 const CLUSTERS: usize = 40;
-/// How long the API server takes for one write.
+/// Time that the API server takes for one write.
 const WRITE: Duration = Duration::from_millis(20);
 const SERVERS: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
 
-/// What happened, in all clusters.
+/// Measurements across all clusters.
 #[derive(Default)]
 struct Seen {
-    /// Clusters in the order in which they wanted to recover, and in which their clients could write, with the
-    /// milliseconds since the loss.
+    /// Clusters in the order in which they requested a recovery permit. `recovered` lists them in the order in which
+    /// they were routed to a new primary, with the milliseconds since the failure.
     wanted: Mutex<Vec<usize>>,
     recovered: Mutex<Vec<(usize, u128)>>,
-    /// Recoveries that have begun and whose clients cannot write yet: now, and most.
+    /// Number of recoveries that have started but not yet routed clients. `most` is its peak.
     open: AtomicUsize,
     most: AtomicUsize,
 }
 
-/// The outside of one cluster.
+/// Ports of one cluster, with fake MySQL servers.
 struct World {
     number: usize,
     start: Instant,
@@ -158,7 +158,7 @@ impl Journal for World {
     }
 }
 
-/// A client whose writes go in order to a server that takes them one after the other.
+/// Returns a client with request prioritization, connected to an API server that handles one write at a time.
 fn client(server: &ApiServer) -> Client {
     let (one, api) = (Arc::new(Semaphore::new(1)), server.client());
     let answer = move |request: axum::http::Request<Body>| {
@@ -187,7 +187,7 @@ fn servers() -> snapshot::Cluster {
     servers
 }
 
-/// Everything of one cluster, whose primary dies now.
+/// Creates a cluster whose primary has just died, and starts its engine, status writer and probes.
 fn cluster(server: &ApiServer, client: &Client, world: World) {
     let key = ClusterKey { namespace: "default".to_owned(), name: format!("c{:02}", world.number) };
     let (name, uid) = (&key.name, format!("u{}", world.number));
@@ -295,7 +295,8 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
     assert!(took < Duration::from_secs(15), "{told}");
     let most = seen.most.load(Ordering::SeqCst);
     assert!(most <= AT_ONCE, "{most} at once: {told}");
-    // The first are not held up by all the others, and nobody waits for many that asked later.
+    // The first clusters must not be delayed by all the others, and no cluster may be overtaken by many that asked
+    // later.
     assert!(recovered[0].1 < 4000, "{told}");
     for (place, (number, _)) in recovered.iter().enumerate() {
         let asked = wanted.iter().position(|other| other == number).unwrap();

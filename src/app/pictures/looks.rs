@@ -1,4 +1,5 @@
-//! What another replica of the operator has done to a server is seen here with the next look at it.
+//! Lets a standby wait for fresh probes. It sees a change that the leader made to a server only with its own next probe
+//! of that server.
 
 use std::time::Duration;
 
@@ -7,13 +8,13 @@ use tokio::time::{sleep, timeout};
 use super::Door;
 use crate::core::{id::ServerAddr, time::Mono};
 
-/// Longest wait for that look.
+/// Maximum wait for the next probe.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Pause before the cluster's task is asked again.
+/// Pause before the cluster's task is queried again.
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Door {
-    /// Waits until those of the servers that answer were looked at since then.
+    /// Waits until each of the `servers` that is reachable has a probe result that started at or after `since`.
     pub(super) async fn catch_up(&self, servers: &[ServerAddr], since: Mono) {
         let seen = async {
             while !self.has_seen(servers, since).await {

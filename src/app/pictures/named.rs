@@ -1,5 +1,6 @@
-//! Which clusters a whole name means, by what is known of them before anybody is asked: so those are found, too, that do not
-//! answer now or cannot be served, and no other one is taken for them.
+//! Resolves an exact cluster name, server address or alias to clusters. Resolution uses cached data and happens before
+//! any cluster task is queried. It therefore also finds clusters that are busy or unmanaged, and never returns another
+//! cluster in their place.
 
 use std::sync::Arc;
 
@@ -14,8 +15,8 @@ use crate::{
 };
 
 impl Served {
-    /// The clusters that a whole name means, as they are now, or which one of them does not answer. Where it means none, all that
-    /// do.
+    /// Returns the current state of the clusters that exactly match `name`. Fails if one of them does not respond or is
+    /// unmanaged. If none matches exactly, returns all clusters that respond.
     pub(super) async fn named(&self, name: &str) -> Result<Vec<Cluster>, String> {
         let Some((by, meant)) = self.meant(name) else { return Ok(Clusters::all(self).await) };
         let (unserved, served): (Vec<_>, Vec<_>) =
@@ -34,8 +35,9 @@ impl Served {
         }
     }
 
-    /// Whether a name means those that are `served` rather than this cluster, which is not: they have the server, or an older one
-    /// is called so.
+    /// Checks whether `name` should resolve to the `served` clusters instead of the unmanaged one. That is the case if
+    /// the name is a server address, if the unmanaged cluster was rejected for a duplicate name, or if an older managed
+    /// cluster has that name.
     fn yields(&self, unserved: &ClusterKey, by: By, name: &str, served: &[ClusterKey]) -> bool {
         let refusal = self.pictures.refused(unserved).and_then(|wanted| wanted.refusal);
         let duplicate = refusal.is_some_and(|refusal| refusal.problem.category == "DuplicateClusterName");
@@ -46,12 +48,13 @@ impl Served {
         by == By::Server || duplicate || served.iter().any(|key| is_called(key) && older(key))
     }
 
-    /// The clusters that a name means, the surest alone, and how; `None`: it means none.
+    /// Returns the most specific kind of match for `name`, with the clusters that match in that way. `None` if no
+    /// cluster matches.
     fn meant(&self, name: &str) -> Option<(By, Vec<ClusterKey>)> {
         let known = self.known.borrow();
         let by = |key: &ClusterKey, object| self.named_by(key, cluster_name(object) == name, || told(object), name);
         let named = known.iter().filter_map(|(key, object)| Some((by(key, object)?, key.clone())));
-        // Of a resource that cannot be read nothing else is known.
+        // A MysqlCluster that cannot be parsed can only match by its object name.
         let unreadable = self.unserved().into_iter().map(|(key, ..)| key);
         let unreadable = unreadable.filter(|key| key.name == name && !known.contains_key(key));
         let mut found: Vec<_> = named.chain(unreadable.map(|key| (By::Name, key))).collect();
@@ -79,7 +82,8 @@ impl Served {
         }
     }
 
-    /// `called` and `told`: whether its resource calls it so, and the servers that the resource tells of.
+    /// Returns how `name` matches one cluster. `called` is whether the MysqlCluster has that cluster name. `told`
+    /// returns the servers in its spec and status, which are used if the cluster has no view yet.
     fn named_by(
         &self,
         key: &ClusterKey,

@@ -1,4 +1,4 @@
-//! Which clusters are asked, and what is told when some do not answer.
+//! Tests of which cluster tasks the API queries, and of its responses when some of them do not respond.
 
 use axum::{
     body::{Body, to_bytes},
@@ -30,7 +30,7 @@ fn key(name: &str) -> ClusterKey {
     ClusterKey { namespace: "prod".to_owned(), name: name.to_owned() }
 }
 
-/// An operator that has read these clusters, and looks at none.
+/// Returns the state of an operator that has listed these clusters but probes none of them.
 async fn with(clusters: &[(&str, Value)]) -> Served {
     let server = ApiServer::new();
     for (age, (name, spec)) in clusters.iter().enumerate() {
@@ -42,20 +42,21 @@ async fn with(clusters: &[(&str, Value)]) -> Served {
     served(&server).await
 }
 
-/// Leads to a cluster while the sender is there; there is room for one question.
+/// Registers a cluster whose request channel holds one request. The cluster is managed until the returned sender is
+/// dropped.
 fn open(served: &Served, name: &str, wanted: Wanted) -> (watch::Sender<Option<ClusterView>>, mpsc::Receiver<Ask>) {
     let ((shown, view), (asks, asked)) = (watch::channel(None), mpsc::channel(1));
     served.pictures.open(&key(name), Door::new(view, asks, watch::channel(wanted).1));
     (shown, asked)
 }
 
-/// A cluster as it was then.
+/// Returns a cluster state with the snapshot time `at`.
 fn picture(at: Mono) -> Arc<Picture> {
     let snapshot = snapshot::Cluster::primary_and_replicas(1).look();
     Arc::new(Picture::new(Snapshot { at, ..snapshot }, policy(), History::default(), None))
 }
 
-/// Its task answers from now on.
+/// Spawns a fake cluster task that responds to every request with `picture`.
 fn answer(mut asked: mpsc::Receiver<Ask>, picture: Arc<Picture>) {
     tokio::spawn(async move {
         while let Some(ask) = asked.recv().await {

@@ -1,4 +1,4 @@
-//! Where each route is to lead, by what a cluster shows.
+//! Tests of the route targets that are derived from a cluster view.
 
 use serde_json::json;
 

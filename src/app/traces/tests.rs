@@ -1,4 +1,4 @@
-//! Traces over a real receiver: one that hangs, is busy, refuses, or is away.
+//! Tests of trace delivery to a local HTTP collector that hangs, is overloaded, rejects requests or is down.
 
 use std::{collections::VecDeque, sync::Mutex};
 
@@ -13,10 +13,11 @@ use crate::{
     testing::record,
 };
 
-/// Who collects traces, and what it got.
+/// Fake collector that records the requests it receives.
 #[derive(Clone, Default)]
 struct Collector {
-    /// Its next answers; `None`: it hangs. After those it takes everything.
+    /// Status codes of the next responses. `None` makes the request hang. When the list is empty, the collector returns
+    /// 200.
     answers: Arc<Mutex<VecDeque<Option<StatusCode>>>>,
     heard: Arc<Mutex<Vec<(HeaderMap, Value)>>>,
 }
@@ -67,7 +68,7 @@ fn record() -> MysqlFailover {
     record
 }
 
-/// Tells of so many recoveries; how many traces were lost before anything was sent, and in the end.
+/// Queues `count` traces. Returns the lost trace counter before any delivery, and after all deliveries.
 async fn told(settings: Settings, count: usize) -> (String, String) {
     let metrics = Arc::new(Metrics::new("0").unwrap());
     let lost = || {
@@ -81,7 +82,7 @@ async fn told(settings: Settings, count: usize) -> (String, String) {
     }
     drop(traces);
     let before = lost();
-    // So many would take long.
+    // Skip the delivery for an overflowing queue, because it would take too long.
     if count <= QUEUE {
         work.await;
     }
@@ -108,7 +109,7 @@ async fn what_nobody_takes_is_counted() {
     let (collector, settings_of_refuser) = Collector::start(&[Some(StatusCode::BAD_REQUEST)]).await;
     assert_eq!(told(settings_of_refuser, 1).await.1, "1");
     assert_eq!(collector.heard.lock().unwrap().len(), 1, "what is refused is not sent again");
-    // Nobody listens on the port that this one had.
+    // The listener is dropped immediately, so nothing listens on this port.
     let address = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
     let away = Settings { timeout: Duration::from_millis(10), ..settings(&address) };
     assert_eq!(told(away, 1).await.1, "1");

@@ -1,4 +1,5 @@
-//! How a rebuild goes on that is written down as running, whoever began it, until it is known how it ended.
+//! Tracks a rebuild that the status records as running until its outcome is known, even if an earlier leader started
+//! it.
 
 use tokio::time::{Duration, Instant};
 
@@ -20,38 +21,40 @@ use crate::{
     },
 };
 
-/// How long a server must show that nothing is copied, before it is taken not to have begun, for whoever began it must
-/// have done so within 5 s; or to have been broken off, for it shows the same while it shuts down after it.
+/// Time for which a server must report no running clone before the rebuild counts as not started or as interrupted. The
+/// wait is needed for two reasons. A leader has up to 5 s to start the clone, and a server that shuts down after a
+/// complete clone reports the same state as after an interrupted one.
 const IDLE: Duration = Duration::from_secs(30);
-/// How long a server may be away before that is told.
+/// Time for which a server may be unreachable, or fail to replicate, before the status reports it.
 const AWAY: Duration = Duration::from_secs(30);
-/// A server that ended must be closed again before that is told, for so long.
+/// Time for which restoring `super_read_only` is retried after an unsuccessful clone, before the outcome is recorded
+/// anyway.
 const CLOSING: Duration = Duration::from_secs(300);
-/// How long a server that is copied may need to replicate, and pause between attempts.
+/// Time within which a cloned server must start replicating. `JOIN_AGAIN` is the pause between attempts.
 const JOINING: Duration = Duration::from_secs(600);
 const JOIN_AGAIN: Duration = Duration::from_secs(5);
-/// How long another server must have the address of one that needs a person.
+/// Time for which a different server must respond at the address of a failed rebuild before the entry is cleared.
 const STRANGE: Duration = Duration::from_secs(600);
-/// Budget of one action, in milliseconds.
+/// Timeout of one action on a server, in milliseconds.
 const ACTION_MS: u64 = 5000;
 
 const DOWN: &str = "its server does not answer. A copy ends with a restart: if the process is not under a supervisor that \
                     starts it again (error 3707), start mysqld there";
 
-/// What this process has seen of it.
+/// In-memory state of the rebuild that this process is tracking.
 pub(super) struct Following {
     server: ServerAddr,
     idle: Option<Instant>,
     away: Option<Instant>,
     broken: Option<String>,
-    /// Why it was not overwritten, when it may still let administrators write.
+    /// Reason why the server refused the clone, in the case that `super_read_only` may have been left off.
     open: Option<String>,
-    /// When it was to be made a replica, first and last.
+    /// Times of the first and the latest attempt to make the server a replica.
     joining: Option<(Instant, Instant)>,
 }
 
 impl Keeper {
-    /// Goes on with the rebuild of `addr`, or sees whether a person has mended one that failed.
+    /// Advances the rebuild of `addr`. For a failed rebuild, checks whether a user has repaired the server.
     pub(super) async fn follow(&mut self, desired: &Desired, view: &ClusterView, addr: &ServerAddr, rebuild: &Rebuild) {
         let fresh =
             || Following { server: addr.clone(), idle: None, away: None, broken: None, open: None, joining: None };
@@ -65,7 +68,8 @@ impl Keeper {
             Some(Err(CloneError::Broken(reason))) => following.broken = Some(reason),
             Some(Ok(()) | Err(CloneError::NotRestarted)) | None => {}
         }
-        // Somebody wrote into the status: nothing is done to a primary.
+        // Do not act if the primary is unknown, the server is in maintenance, or the server is the primary. The last
+        // case occurs if the status was edited by hand.
         if view.primary.as_ref().is_none_or(|primary| primary == addr) || desired.policy.maintenance.contains(addr) {
             self.following = Some(following);
             return;
@@ -88,7 +92,7 @@ impl Keeper {
         self.following = Some(following);
     }
 
-    /// How the copy ended that this process began; `None`: it goes on, or there is none.
+    /// Returns the result of the clone that this process started. `None` if it is still running or there is none.
     async fn ended(&mut self, addr: &ServerAddr) -> Option<Result<(), CloneError>> {
         let mut copy = self.copy.take_if(|copy| copy.task.is_finished())?;
         let result = (&mut copy.task).await.unwrap_or_else(|error| Err(CloneError::Broken(error.to_string())));
@@ -98,7 +102,7 @@ impl Keeper {
         (copy.server == *addr).then_some(result)
     }
 
-    /// Looks at the server, and at the primary after it.
+    /// Probes the server that is being rebuilt, and then the primary.
     async fn ask(
         &self,
         addr: &ServerAddr,
@@ -130,7 +134,8 @@ impl Keeper {
         let Some((primary_addr, primary)) = &found.primary else { return };
         let running = rebuild.state == State::Running;
         if !running && !desired.policy.failover.rebuild && !found.seen.executed.is_empty() {
-            // A person has mended it, put another one into its place, or left it as it was.
+            // Rebuilding is disabled and the server has data. The user has repaired it, replaced it or chosen to keep
+            // it, so clear the failed rebuild.
             self.write(addr, Some(rebuild), None).await;
             return;
         }
@@ -157,9 +162,10 @@ impl Keeper {
                 let took_ms = found.copying.as_ref().map_or(0, |copying| copying.took_ms);
                 self.watch_over(desired, addr, cloner, (session, took_ms)).await;
             }
-            // Also while this process' own session has not noticed that the server restarted.
+            // Rejoin even if this process's clone session has not yet noticed that the server restarted.
             Course::Join => self.join(desired, view, (addr, rebuild), primary_addr, following).await,
-            // Its configuration lets it acknowledge: nobody counted on that.
+            // The server's own configuration enabled semi-sync ACKs, but it is not in the persisted set of semi-sync
+            // replicas. Repoint it again with semi-sync off.
             Course::Joined if desired.policy.semi_sync.is_some() && found.seen.semi_sync.acknowledges() => {
                 self.join(desired, view, (addr, rebuild), primary_addr, following).await;
             }
@@ -167,7 +173,8 @@ impl Keeper {
                 self.copy = None;
                 self.joined(desired, addr, rebuild, &found.seen).await;
             }
-            // What the server says is about an earlier copy while this process' own has not begun.
+            // This process's clone has not started on the server yet, so the reported state is that of an earlier
+            // clone.
             _ if self.copy.is_some() => {}
             Course::Idle | Course::Broken(_) if running => {
                 let since = *following.idle.get_or_insert_with(Instant::now);
@@ -183,7 +190,8 @@ impl Keeper {
         }
     }
 
-    /// Nothing goes on any more.
+    /// Records the outcome of a rebuild for which no clone is running: failed if the clone was interrupted, or waiting
+    /// if it never started.
     async fn given_up(
         &self,
         addr: &ServerAddr,
@@ -208,7 +216,8 @@ impl Keeper {
         }
     }
 
-    /// Another server has its address, and nothing is done to that one.
+    /// Handles a different server, or the primary, responding at the rebuild's address. Only the status is updated, and
+    /// that server is not touched.
     async fn strange(&mut self, addr: &ServerAddr, rebuild: &Rebuild, primary: bool) {
         let since = *self.strangers.entry(addr.clone()).or_insert_with(Instant::now);
         if rebuild.state == State::Failed && !primary && since.elapsed() >= STRANGE {
@@ -220,7 +229,7 @@ impl Keeper {
         self.write(addr, Some(rebuild), Some(&failed)).await;
     }
 
-    /// A copy goes on: not longer than the owner wishes.
+    /// Kills a running clone that has exceeded `failover.rebuildTimeout`.
     async fn watch_over(
         &self,
         desired: &Desired,
@@ -236,7 +245,7 @@ impl Keeper {
         }
     }
 
-    /// It has the data of another server and nothing of its own: it becomes a replica as any old primary does.
+    /// Makes a cloned server without errant transactions a replica of the primary, in the same way as any old primary.
     async fn join(
         &self,
         desired: &Desired,
@@ -251,12 +260,13 @@ impl Keeper {
         }
         let first = following.joining.map_or_else(Instant::now, |(first, _)| first);
         following.joining = Some((first, Instant::now()));
-        // Nobody acknowledges before it is written down.
+        // Keep semi-sync off. A replica must not send ACKs before it is in the persisted set of semi-sync replicas.
         let semi_sync = desired.policy.semi_sync.map(|_| false);
         let error = self.act(desired, addr, Action::Repoint { source: primary.clone(), semi_sync }).await.err();
         let failing = error.or_else(|| (first.elapsed() >= AWAY).then(|| "see its replication errors".to_owned()));
         let Some(error) = failing else { return };
-        // Others wait for it no longer; it is tried on.
+        // After the timeout, mark the rebuild as failed so that it no longer blocks other rebuilds. The attempts to
+        // rejoin continue.
         let state = if first.elapsed() >= JOINING { State::Failed } else { rebuild.state };
         let told =
             Rebuild { state, message: format!("it is copied, and does not replicate: {error}"), ..rebuild.clone() };
@@ -291,7 +301,7 @@ impl Keeper {
         self.write(addr, Some(rebuild), Some(&failed)).await;
     }
 
-    /// Whoever overwrites it lets administrators write: closes it again. Whether that is done.
+    /// Restores `super_read_only`, which is turned off for the clone. Returns whether that succeeded.
     async fn closed(&self, addr: &ServerAddr, uuid: &str, cloner: &mut Cloner) -> bool {
         if !self.with.shared.leads() {
             return false;
@@ -303,7 +313,8 @@ impl Keeper {
         closed.is_ok()
     }
 
-    /// What was not done about it, in words; nothing, where nothing may be done.
+    /// Executes an action on the server, and returns the error text if it fails. Does nothing and returns `Ok` if this
+    /// process is not the leader or the cluster is paused.
     async fn act(&self, desired: &Desired, addr: &ServerAddr, action: Action) -> Result<(), String> {
         if !self.with.shared.leads() || desired.policy.paused {
             return Ok(());
@@ -318,7 +329,7 @@ impl Keeper {
     }
 }
 
-/// What the server and the primary say.
+/// Probe results for the server that is being rebuilt and for the primary.
 struct Found {
     seen: Box<Observation>,
     copying: Option<Copying>,

@@ -84,7 +84,7 @@ async fn what_a_job_routed_is_read_when_its_failover_is_over() {
     job.withdraw().await.unwrap();
     assert_eq!(endpoints(&server), 0);
     report.route(Some(&ours), Some(&recovering), None).await;
-    // It is given up; the old primary accepts writes.
+    // The failover is aborted, and the old primary accepts writes again.
     report.routed(&ours, Some(&primary), &|| true).await.unwrap();
     assert_eq!(endpoints(&server), 1);
 }
