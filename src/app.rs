@@ -145,7 +145,7 @@ pub enum AppError {
     /// A listen address cannot be bound.
     #[error("cannot listen on {0}: {1}")]
     Listen(SocketAddr, String),
-    /// The access control settings of the HTTP API are unusable: no client could be authorized.
+    /// The users file for basic authentication of the HTTP API cannot be used.
     #[error("cannot serve the API: {0}")]
     Access(String),
     /// This process lost the Lease, so another operator replica may be acting now.

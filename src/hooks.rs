@@ -1,4 +1,4 @@
-//! What the built-in hooks do, in a Job of their own (`baton hook`).
+//! Built-in hooks, which `baton hook` runs in a separate Job.
 
 pub mod fill;
 pub mod http;

@@ -1,4 +1,4 @@
-//! What leads clients to the primary besides the objects of Kubernetes.
+//! Routes clients to the primary through systems outside Kubernetes: Consul, DNS, HAProxy and ProxySQL.
 
 pub mod consul;
 pub mod dns;

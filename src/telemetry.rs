@@ -1,7 +1,7 @@
-//! What Baton tells the people who run it: log lines, metrics and the facts that become both.
+//! Observability: logs, metrics, traces, alerts and dashboards.
 //!
-//! A thing that happened is a struct in [`event`]; its `emit` writes the line and counts, so that the two
-//! never disagree and every line of one kind carries the same fields.
+//! Each reportable event is a struct in [`event`]. Its `emit` method both logs it and updates the metrics, so the two
+//! always agree and all log lines of one kind have the same fields.
 
 pub mod event;
 pub mod logging;

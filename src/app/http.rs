@@ -40,7 +40,7 @@ pub(super) fn open(endpoints: &Endpoints) -> Router {
         .merge(live::routes(endpoints.served.clone()))
 }
 
-/// The same routes with `/metrics`. Only the metrics port serves them, so that a NetworkPolicy can restrict scraping.
+/// Returns the open routes plus `/metrics`. Only the metrics port uses them, so a NetworkPolicy can restrict scraping.
 pub(super) fn open_with_metrics(endpoints: &Endpoints) -> Router {
     open(endpoints).merge(Router::new().route("/metrics", get(scrape)).with_state(endpoints.clone()))
 }

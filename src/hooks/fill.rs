@@ -1,20 +1,20 @@
-//! Hook variables in the owner's texts: `$(NAME)` stands for what happened.
+//! Substitutes `$(NAME)` hook variables in strings from the hook's configuration.
 
-/// How a value is written so that it stays one value.
+/// Context into which a value is inserted. It determines how the value is escaped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inside {
-    /// Of a text that nothing reads further.
+    /// Plain text. The value is not escaped.
     Text,
-    /// Of a string in JSON.
+    /// A JSON string.
     Json,
-    /// Of a part of a URL.
+    /// A URL component. The value is percent-encoded.
     Url,
 }
 
-/// Puts what `value` knows into `text`.
+/// Replaces each `$(NAME)` in `text` with the escaped result of `value`.
 ///
 /// # Errors
-/// The name that nobody knows.
+/// A message with the name of an unknown variable.
 pub fn fill(text: &str, inside: Inside, value: impl Fn(&str) -> Option<String>) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;

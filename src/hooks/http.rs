@@ -1,4 +1,4 @@
-//! One request: the `http` hook, inventories, the keys in Consul.
+//! HTTP client for the `http` hook, fleet inventories, Consul and trace delivery.
 
 use std::{collections::BTreeMap, fmt::Write, time::Duration};
 
@@ -12,34 +12,34 @@ use rustls::crypto::ring;
 use super::fill::{Inside, fill};
 use crate::core::hook;
 
-/// Of an answer that is no success so many characters are told.
+/// Maximum number of characters of an error response that are quoted in the error message.
 const ANSWER_LEN_MAX: usize = 256;
 /// Bytes read of an error page. The rest is not downloaded.
 const ERROR_PAGE_MAX: usize = 16 * 1024;
 
-/// One request, with `$(NAME)` for hook variables in its URL, headers and body.
+/// HTTP request. Its URL, headers and body can contain `$(NAME)` hook variables.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// Where to.
+    /// Request URL.
     pub url: String,
-    /// The method.
+    /// HTTP method.
     pub method: String,
-    /// Headers.
+    /// Request headers.
     pub headers: BTreeMap<String, String>,
-    /// Headers that are nobody's business; sent as they are.
+    /// Confidential headers. Variables are not substituted in them.
     pub secret_headers: BTreeMap<String, String>,
-    /// The body; `None`: all variables as JSON, and nothing where the method has no body.
+    /// Request body. `None` sends all variables as JSON, or an empty body for `GET` and `HEAD`.
     pub body: Option<String>,
-    /// Certificates of the only authority that is trusted, as PEM; `None`: those of the system.
+    /// CA certificates in PEM format, which replace the system trust store. `None` uses the system trust store.
     pub ca: Option<Vec<u8>>,
-    /// Longest time for all of it.
+    /// Timeout for the whole request, including the response body.
     pub timeout: Duration,
 }
 
-/// Sends a request; the status that it was answered with.
+/// Sends a request and returns the status code of a successful response.
 ///
 /// # Errors
-/// Why it was not sent, or not answered with success.
+/// The reason why the request failed, or the status and the start of the body of a non-2xx response.
 pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Result<u16, String> {
     let mut answer = ask(request, variables).await?;
     let status = answer.status();
@@ -56,10 +56,11 @@ pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Re
     Err(format!("answered with {status}: {text}"))
 }
 
-/// Sends a request; what it was answered with.
+/// Sends a request and returns the body of a successful response.
 ///
 /// # Errors
-/// The same, without what was answered, or that the answer is longer than `most` bytes.
+/// The request failed, the status is not 2xx, or the body is longer than `most` bytes. The message does not quote the
+/// body.
 pub async fn fetch(request: &Request, most: usize) -> Result<Vec<u8>, String> {
     read(open(request).await?, most).await
 }
@@ -70,10 +71,10 @@ pub(crate) async fn open(request: &Request) -> Result<Response, String> {
     if answer.status().is_success() { Ok(answer) } else { Err(format!("answered with {}", answer.status())) }
 }
 
-/// Sends a request; status and body of the answer, whatever it says.
+/// Sends a request and returns the status and body of the response, for any status code.
 ///
 /// # Errors
-/// Why there is no answer, or that it is longer than `most` bytes.
+/// The request failed, or the body is longer than `most` bytes.
 pub async fn exchange(request: &Request, most: usize) -> Result<(StatusCode, Vec<u8>), String> {
     let answer = ask(request, &BTreeMap::new()).await?;
     Ok((answer.status(), read(answer, most).await?))
@@ -95,7 +96,7 @@ async fn read(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
 }
 
 async fn ask(request: &Request, variables: &BTreeMap<String, String>) -> Result<Response, String> {
-    // The same as for Kubernetes and MySQL; an error means that it is in place already.
+    // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
     drop(ring::default_provider().install_default());
     let value = |name: &str| variables.get(name).cloned();
     let headers = headers(request, value)?;
@@ -107,13 +108,13 @@ async fn ask(request: &Request, variables: &BTreeMap<String, String>) -> Result<
     };
     let body = match &request.body {
         Some(body) => fill(body, inside, value)?,
-        // Some gateways refuse these with a body.
+        // Some gateways reject `GET` and `HEAD` requests that have a body.
         None if ["GET", "HEAD"].contains(&request.method.as_str()) => String::new(),
         None => serde_json::json!(variables).to_string(),
     };
     let method = Method::from_bytes(request.method.as_bytes()).map_err(|error| error.to_string())?;
     let url = fill(&request.url, Inside::Url, value)?;
-    // Whoever answers must not be able to send the headers elsewhere.
+    // Do not follow redirects, so that the server cannot have the secret headers sent to another host.
     let mut client = Client::builder().timeout(request.timeout).redirect(Policy::none());
     if let Some(pem) = &request.ca {
         let found = Certificate::from_pem_bundle(pem).unwrap_or_default();
@@ -130,7 +131,7 @@ fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> 
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     let mut add = |name: &str, text: &str| {
-        // A value with a line break would be another header.
+        // This rejects line breaks, which could inject another header.
         let text = HeaderValue::from_str(text).map_err(|_| format!("the value of header {name} cannot be sent"))?;
         let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| format!("{name} is no header"))?;
         headers.insert(name, text);
@@ -146,7 +147,7 @@ fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> 
     Ok(headers)
 }
 
-/// What went wrong with its causes, without the URL, which may have secrets.
+/// Formats an error with its causes. Omits the URL, which may contain secrets.
 pub(crate) fn words(error: &reqwest::Error) -> String {
     let mut text = match () {
         () if error.is_timeout() => "no answer in time".to_owned(),

@@ -1,5 +1,5 @@
-//! The keys in Consul that tell clients the primary, in the shape that orchestrator gave them, changed by Consul's HTTP API
-//! (KV store and transactions).
+//! Publishes the primary's address in Consul's KV store, with the same key layout as orchestrator. Uses Consul's HTTP
+//! API for keys and transactions.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,58 +15,58 @@ use crate::{
     hooks::http::{Request, exchange},
 };
 
-/// Longest answer that is read, in bytes.
+/// Maximum size of a response, in bytes.
 const ANSWER_MAX: usize = 1 << 20;
-/// Attempts to write within one call.
+/// Maximum number of write attempts per call.
 const TRIES: u32 = 3;
 
-/// Why the keys do not tell the primary.
+/// Error from reading or updating the Consul keys.
 #[derive(Debug, Error)]
 pub enum ConsulError {
-    /// It cannot be asked, or refuses.
+    /// Consul is unreachable or rejected the request, or the primary's host name cannot be resolved.
     #[error("consul {0}: {1}")]
     Failed(String, String),
-    /// It did not answer in time.
+    /// Consul did not respond in time.
     #[error("consul {0} did not answer in time")]
     Late(String),
-    /// They tell a later primary.
+    /// The keys were already written for a higher epoch.
     #[error("{0} tells the primary of a later reign: {1}; if the cluster was made anew, remove that key from consul")]
     Superseded(String, u64),
 }
 
-/// Keys for one cluster.
+/// Location of the Consul keys of one cluster.
 #[derive(Debug, Clone)]
 pub struct Place {
-    /// Where Consul's HTTP API is: `http://HOST:PORT`.
+    /// Base URL of Consul's HTTP API, such as `http://HOST:PORT`.
     pub url: String,
-    /// The datacenter whose keys are changed; `None`: that of who answers.
+    /// Datacenter whose keys are changed. `None` means the datacenter of the agent at `url`.
     pub datacenter: Option<String>,
-    /// The key with the primary's `host:port`. Those with its parts are below it.
+    /// Key that holds the primary's `host:port`. The subkeys `hostname`, `port`, `ipv4` and `ipv6` hold the parts.
     pub key: String,
-    /// An ACL token.
+    /// Consul ACL token.
     pub token: Option<SecretString>,
-    /// Certificates of the only authority that is trusted, as PEM; `None`: those of the system.
+    /// CA certificates in PEM format, which replace the system trust store. `None` uses the system trust store.
     pub ca: Option<Vec<u8>>,
 }
 
-/// A key as Consul tells it.
+/// Entry in a response of Consul's KV API.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Entry {
     key: String,
-    /// Base64; none when it is empty.
+    /// Value in Base64. `None` for an empty value.
     value: Option<String>,
-    /// A number that belongs to whoever writes the key: here that of the reign.
+    /// Number that Consul stores for the application. Baton stores the epoch in it.
     flags: u64,
     modify_index: u64,
 }
 
 impl Place {
-    /// Makes the keys tell `to`, all at once, unless they tell the primary of a reign after `epoch`. Nothing is written
-    /// when they do already. Returns whether something was.
+    /// Points all keys to `to` in one transaction, unless they were written for an epoch higher than `epoch`. Writes
+    /// nothing if they are already correct. Returns whether it wrote them.
     ///
     /// # Errors
-    /// [`ConsulError`]; the keys may tell it nevertheless when the answer was lost.
+    /// [`ConsulError`]. If the response was lost, the keys may have been updated anyway.
     pub async fn lead_to(&self, to: &ServerAddr, epoch: u64, limit: Duration) -> Result<bool, ConsulError> {
         let work = async {
             let wanted = self.wanted(to).await?;
@@ -88,7 +88,7 @@ impl Place {
                 let index = first.map_or(0, |entry| entry.modify_index);
                 match self.write(&wanted, epoch, index, limit).await? {
                     (200, _) => return Ok(true),
-                    // Somebody else was faster, or the token may not write: both are told like this.
+                    // Consul returns 409 both for a lost compare-and-swap and for a token without write permission.
                     (409, _) if tries < TRIES => {}
                     other => return Err(self.refused(&other)),
                 }
@@ -109,7 +109,7 @@ impl Place {
         Ok(server(&parent.key).or_else(|| server(&self.key)))
     }
 
-    /// Each key with its value in Base64.
+    /// Returns the keys for the primary `to`, with their values in Base64.
     async fn wanted(&self, to: &ServerAddr) -> Result<BTreeMap<String, String>, ConsulError> {
         let found = lookup_host((to.host(), to.port())).await;
         let found = found.map_err(|error| self.failed(&format!("{}: {error}", to.host())))?;
@@ -130,7 +130,8 @@ impl Place {
         }
     }
 
-    /// Writes all keys, if the first is still as it was; status and body of the answer.
+    /// Writes all keys in one transaction, provided that the main key still has the modify index `index`. Returns the
+    /// status and body of the response.
     async fn write(
         &self,
         wanted: &BTreeMap<String, String>,
@@ -146,7 +147,7 @@ impl Place {
         self.ask("PUT", "txn?", json!(all).to_string(), limit).await
     }
 
-    /// `path` ends where another parameter can follow.
+    /// Sends a request to Consul. `path` must contain a `?`, so that the datacenter parameter can be appended.
     async fn ask(
         &self,
         method: &str,

@@ -1,5 +1,5 @@
-//! A name in a DNS zone that leads to one server, kept by dynamic update (RFC 2136), signed where there is a key
-//! (RFC 8945).
+//! Points a DNS name to one server by dynamic update (RFC 2136). Updates are signed with TSIG (RFC 8945) if a key is
+//! configured.
 
 use std::{collections::BTreeSet, net::IpAddr, str::FromStr, time::Duration};
 
@@ -26,47 +26,47 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// Greatest difference between the clocks of both sides, in seconds, as RFC 8945 (section 10) recommends.
+/// Allowed clock skew for TSIG signatures in seconds, as recommended in section 10 of RFC 8945.
 const FUDGE_S: u16 = 300;
-/// Pause after a change that somebody else was faster with.
+/// Pause before retrying an update that conflicted with a concurrent one.
 const AGAIN: Duration = Duration::from_millis(100);
-/// What comes before the number of the newest reign, in a zone.
+/// Prefix of the TXT record that stores the latest epoch in the zone.
 const EPOCH: &str = "epoch=";
-/// The types that lead to a server.
+/// Record types that point a name to a server.
 const LEADING: [RecordType; 3] = [RecordType::A, RecordType::AAAA, RecordType::CNAME];
 
-/// Why a name does not lead where it should.
+/// Error from reading or updating a DNS name.
 #[derive(Debug, Error)]
 pub enum DnsError {
-    /// What was given is no name.
+    /// The string is not a valid DNS name.
     #[error("{0} is no name in DNS: {1}")]
     Name(String, ProtoError),
-    /// The zone has no such name.
+    /// The name is outside the configured zone.
     #[error("{name} is not in zone {zone}")]
     Outside {
-        /// The name.
+        /// Configured DNS name.
         name: String,
-        /// The zone.
+        /// Configured zone.
         zone: String,
     },
-    /// The key cannot be used.
+    /// The TSIG key is invalid.
     #[error("TSIG key: {0}")]
     Key(String),
-    /// The name server has no address, or nobody answers there.
+    /// The name server cannot be resolved or reached.
     #[error("name server {0}: {1}")]
     Unreachable(String, String),
-    /// It did not answer in time.
+    /// The name server did not respond in time.
     #[error("name server {0} did not answer in time")]
     Late(String),
-    /// It refused.
+    /// The name server returned an error code.
     #[error("name server {0} answered {1}")]
     Refused(String, ResponseCode),
-    /// It leads to a later primary.
+    /// The name was already updated for a higher epoch.
     #[error(
         "{0} leads to the primary of a later reign: {1}; if the cluster was made anew, remove the TXT record _baton.{0}"
     )]
     Superseded(String, u64),
-    /// It said yes, and the name leads elsewhere.
+    /// The name server accepted the update, but the name still does not point to the requested server alone.
     #[error("name server {0} accepted the change and did not make it: the name may have other records")]
     Ignored(String),
 }
@@ -74,7 +74,7 @@ pub enum DnsError {
 /// A TSIG key.
 #[derive(Debug, Clone)]
 pub struct Key {
-    /// Its name, as the name server has it.
+    /// Key name, as configured on the name server.
     pub name: String,
     /// `hmac-sha256`, `hmac-sha384` or `hmac-sha512`.
     pub algorithm: String,
@@ -82,27 +82,28 @@ pub struct Key {
     pub secret: SecretString,
 }
 
-/// A name, and who takes changes of it.
+/// DNS name, and the name server that accepts updates for it.
 #[derive(Debug, Clone)]
 pub struct Place {
-    /// The name server as host:port; asked over TCP.
+    /// Name server as `host:port`. Requests use TCP.
     pub server: String,
-    /// The zone.
+    /// Zone that contains the name.
     pub zone: String,
-    /// The name.
+    /// Name to update.
     pub name: String,
-    /// How long others may remember it, in seconds.
+    /// TTL of the records, in seconds.
     pub ttl_s: u32,
-    /// What changes are signed with.
+    /// TSIG key for signing updates. With `None`, updates are unsigned.
     pub key: Option<Key>,
 }
 
 impl Place {
-    /// Makes the name lead to `host` alone, an address or another name, unless somebody did that for a reign after `epoch`,
-    /// which the zone remembers. Nothing is written when it does already. Returns whether something was.
+    /// Points the name to `host` only, which is an IP address or another name. The zone stores the epoch in a TXT
+    /// record, and the name is left unchanged if that is higher than `epoch`. Changes nothing if the records are
+    /// already correct. Returns whether the name's target changed.
     ///
     /// # Errors
-    /// [`DnsError`]; the name may lead there nevertheless when the answer was lost.
+    /// [`DnsError`]. If the response was lost, the name may have been updated anyway.
     pub async fn lead_to(&self, host: &str, epoch: u64, limit: Duration) -> Result<bool, DnsError> {
         let work = async {
             let (name, zone) = (parsed(&self.name)?, parsed(&self.zone)?);
@@ -117,7 +118,8 @@ impl Place {
             let session = Session::open(self, limit).await?;
             loop {
                 let mut known = session.answers(&memory, RecordType::TXT).await?;
-                // What a wildcard answers is not there: no change could depend on it.
+                // Ignore records without an epoch, such as those synthesized from a wildcard. A synthesized record does
+                // not exist under this name, so an update that required it would always fail.
                 known.retain(|record| epoch_of(&record.data).is_some());
                 let newest = known.iter().filter_map(|record| epoch_of(&record.data)).max();
                 if let Some(newer) = newest.filter(|newest| *newest > epoch) {
@@ -131,7 +133,7 @@ impl Place {
                 }
                 let response = session.ask(update(zone.clone(), &wanted, &known, &mine)).await?.metadata.response_code;
                 if matches!(response, ResponseCode::NXRRSet | ResponseCode::YXRRSet) {
-                    sleep(AGAIN).await; // Somebody else was faster.
+                    sleep(AGAIN).await; // A concurrent update changed the epoch record.
                     continue;
                 }
                 return match session.leads(&name, &wanted).await? {
@@ -157,7 +159,7 @@ impl Place {
     }
 }
 
-/// A name as it is meant in a zone: from the root on.
+/// Parses a name as a fully qualified domain name.
 fn parsed(text: &str) -> Result<Name, DnsError> {
     let mut name = Name::from_ascii(text).map_err(|error| DnsError::Name(text.to_owned(), error))?;
     name.set_fqdn(true);
@@ -172,14 +174,14 @@ fn target(host: &str) -> Result<RData, DnsError> {
     })
 }
 
-/// The reign that a zone remembers.
+/// Parses the epoch from a TXT record.
 fn epoch_of(data: &RData) -> Option<u64> {
     let RData::TXT(text) = data else { return None };
     let text = text.txt_data.iter().find_map(|part| std::str::from_utf8(part).ok()?.strip_prefix(EPOCH))?;
     text.parse().ok()
 }
 
-/// An update of a zone that changes nothing yet.
+/// Creates an empty update message for a zone.
 fn changes(zone: Name) -> Message {
     let mut message = Message::query();
     message.metadata.op_code = OpCode::Update;
@@ -211,22 +213,23 @@ fn permission_check(zone: Name, name: &Name, epoch_name: &Name) -> Result<Messag
     Ok(message)
 }
 
-/// One message, so that nobody sees the name without a target; it does nothing unless the zone still remembers `known`.
+/// Builds one atomic update, so that clients never see the name without a target. It applies only if the epoch records
+/// are still exactly `known`.
 fn update(zone: Name, wanted: &Record, known: &[Record], mine: &Record) -> Message {
     let mut message = changes(zone);
     if known.is_empty() {
-        // RFC 2136, 2.4.3: an RRset does not exist.
+        // RFC 2136, 2.4.3: require that the RRset does not exist.
         let mut none = Record::update0(mine.name.clone(), 0, RecordType::TXT);
         none.dns_class = DNSClass::NONE;
         message.add_pre_requisite(none);
     }
     for record in known {
-        // 2.4.2: an RRset is exactly this.
+        // RFC 2136, 2.4.2: require that the RRset has exactly these records.
         message.add_pre_requisite(Record::from_rdata(record.name.clone(), 0, record.data.clone()));
     }
     let led = LEADING.into_iter().map(|kind| (&wanted.name, kind));
     for (name, kind) in led.chain([(&mine.name, RecordType::TXT)]) {
-        // 2.5.2: delete an RRset.
+        // RFC 2136, 2.5.2: delete an RRset.
         let mut deleted = Record::update0(name.clone(), 0, kind);
         deleted.dns_class = DNSClass::ANY;
         message.add_update(deleted);
@@ -252,7 +255,7 @@ fn signer(key: &Key) -> Result<TSigner, DnsError> {
 struct Session<'a> {
     server: &'a str,
     exchange: DnsExchange<TokioRuntimeProvider>,
-    /// What drives it; ends with it.
+    /// Background task that drives the connection. It is aborted when the session is dropped.
     _driver: JoinSet<()>,
 }
 
@@ -288,7 +291,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// What `name` has of a type, or its alias, which is told whatever was asked for.
+    /// Returns the records of the given type for `name`. If the name is an alias, returns its CNAME record for any
+    /// type.
     async fn answers(&self, name: &Name, kind: RecordType) -> Result<Vec<Record>, DnsError> {
         let mut message = Message::query();
         message.metadata.recursion_desired = false;
@@ -297,7 +301,7 @@ impl<'a> Session<'a> {
         Ok(answers.into_iter().filter(|record| record.name == *name).collect())
     }
 
-    /// Whether `name` has `wanted` and nothing else that leads to a server.
+    /// Checks whether `wanted`, with its TTL, is the only A, AAAA or CNAME record of `name`.
     async fn leads(&self, name: &Name, wanted: &Record) -> Result<bool, DnsError> {
         let mut found = BTreeSet::new();
         for kind in [RecordType::A, RecordType::AAAA] {

@@ -1,4 +1,4 @@
-//! The server of an HAProxy that stands for the primary, changed by the Runtime API (HAProxy's management guide, 9.3).
+//! Points an HAProxy backend server to the primary, using the Runtime API (section 9.3 of HAProxy's management guide).
 
 use std::{net::IpAddr, str::FromStr, time::Duration};
 
@@ -11,48 +11,48 @@ use tokio::{
 
 use crate::core::id::ServerAddr;
 
-/// Longest answer that is read, in bytes.
+/// Maximum size of a response, in bytes.
 const ANSWER_MAX: u64 = 1 << 20;
 /// First version that applies `set server addr` in a background task, after it has replied.
 const DEFERS_SINCE: (u32, u32) = (2, 9);
 /// Interval between reads of the server's address while a change is pending.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Why an HAProxy does not lead where it should.
+/// Error from reading or updating an HAProxy server.
 #[derive(Debug, Error)]
 pub enum HaProxyError {
-    /// Nobody answers there.
+    /// The connection to the Runtime API failed, or its response was too long.
     #[error("haproxy {0}: {1}")]
     Unreachable(String, std::io::Error),
-    /// It did not answer in time.
+    /// HAProxy did not respond in time.
     #[error("haproxy {0} did not answer in time")]
     Late(String),
-    /// It has no such server.
+    /// HAProxy has no such backend server.
     #[error("haproxy {0} has no server {1}")]
     NoServer(String, String),
-    /// It is to lead to a name.
+    /// The primary's address is a host name, but the Runtime API requires an IP address.
     #[error("{0} is not an IP address, and the Runtime API takes no other: name the server by its address")]
     NotAnAddress(ServerAddr),
-    /// The address is as it was.
+    /// HAProxy did not apply the new address.
     #[error("haproxy {0} did not change {1}: {2}")]
     Refused(String, String, String),
 }
 
-/// A server of an HAProxy.
+/// Backend server of an HAProxy instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    /// The "stats socket" as host:port.
+    /// Address of the stats socket, as `host:port`.
     pub address: String,
-    /// backend/server.
+    /// Server as `backend/server`.
     pub server: String,
 }
 
 impl Place {
-    /// Makes the server lead to `to` and ends the connections that it had. Nothing is changed when it does already.
-    /// Returns whether something was.
+    /// Points the backend server to `to` and closes its existing sessions. Does nothing if the address is already
+    /// correct. Returns whether the address changed.
     ///
     /// # Errors
-    /// [`HaProxyError`]; it may lead there nevertheless when the answer was lost.
+    /// [`HaProxyError`]. If the response was lost, the address may have been changed anyway.
     pub async fn lead_to(&self, to: &ServerAddr, limit: Duration) -> Result<bool, HaProxyError> {
         let host = IpAddr::from_str(to.host()).map_err(|_| HaProxyError::NotAnAddress(to.clone()))?;
         let wanted = Some((host, to.port()));
@@ -95,7 +95,7 @@ impl Place {
         Ok(numbers.next().zip(numbers.next()).is_none_or(|version| version >= DEFERS_SINCE))
     }
 
-    /// Where the server leads; `None`: to nowhere yet.
+    /// Reads the address of the backend server. `None` if it has no address yet.
     async fn leads(&self) -> Result<Option<(IpAddr, u16)>, HaProxyError> {
         let (backend, server) = self.server.split_once('/').unwrap_or((&self.server, ""));
         let state = self.ask(&format!("show servers state {backend}")).await?;
@@ -114,7 +114,7 @@ impl Place {
         Ok(addr.zip(port))
     }
 
-    /// One command on a connection of its own, as HAProxy closes it after each.
+    /// Sends one command line on a new connection, because HAProxy closes the connection after each.
     async fn ask(&self, command: &str) -> Result<String, HaProxyError> {
         let work = async {
             let mut stream = TcpStream::connect(&self.address).await?;

@@ -1,5 +1,5 @@
-//! The hostgroups of a ProxySQL, changed by its admin interface: rows of `mysql_servers`, which count once they are loaded
-//! to runtime. Experimental: it has not run with a real ProxySQL yet.
+//! Maintains ProxySQL hostgroups through the admin interface, by changing rows of `mysql_servers` and loading them to
+//! runtime. Experimental: it is tested only against a mock, not against a real ProxySQL.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,65 +13,66 @@ use crate::core::{
     id::{AddrError, ServerAddr},
 };
 
-/// What makes changed rows count, after a restart and now: what counts now is not looked at again.
+/// Statements that persist and then activate the changed rows. Saving comes first, because a later attempt checks only
+/// the runtime table and would not repeat a failed save.
 const LOAD: [&str; 2] = ["SAVE MYSQL SERVERS TO DISK", "LOAD MYSQL SERVERS TO RUNTIME"];
 /// Columns of `mysql_servers` that Baton sets. All other columns are settings, which Baton copies.
 const MANAGED_COLUMNS: [&str; 4] = ["hostgroup_id", "hostname", "port", "status"];
 /// Maximum number of `OFFLINE_HARD` rows kept per hostgroup. Without a limit, changing pod addresses would fill the table.
 const OFFLINE_ROWS_MAX: u32 = 64;
 
-/// Why a ProxySQL does not lead where it should.
+/// Error from reading or updating ProxySQL hostgroups.
 #[derive(Debug, Error)]
 pub enum ProxySqlError {
-    /// Its admin interface is given as something else than host:port.
+    /// The address of the admin interface is not a valid `host:port`.
     #[error("the admin interface of proxysql: {0}")]
     Address(#[from] AddrError),
-    /// It cannot be asked, or refuses.
+    /// ProxySQL is unreachable or rejected a statement.
     #[error("proxysql {0}: {1}")]
     Failed(String, mysql_async::Error),
-    /// It did not answer in time.
+    /// ProxySQL did not respond in time.
     #[error("proxysql {0} did not answer in time")]
     Late(String),
-    /// It said yes, and leads elsewhere.
+    /// ProxySQL accepted the statements, but the hostgroup has other members at runtime.
     #[error("proxysql {0} accepted the change of hostgroup {1} and did not make it: its own monitor may move servers")]
     Ignored(String, u32),
 }
 
-/// A ProxySQL's admin interface.
+/// Address and credentials of a ProxySQL admin interface.
 #[derive(Debug, Clone)]
 pub struct Place {
-    /// As host:port.
+    /// Address as `host:port`.
     pub address: String,
-    /// One of `admin-admin_credentials`.
+    /// Admin user, one of those in `admin-admin_credentials`.
     pub user: String,
-    /// Its password.
+    /// Password of the admin user.
     pub password: SecretString,
 }
 
-/// Who is to be in a hostgroup.
+/// Desired members of a hostgroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Members {
-    /// One server alone.
+    /// The primary, as the only member of the writer hostgroup.
     Primary(ServerAddr),
-    /// These.
+    /// The servers that may serve reads.
     Readers(BTreeSet<ServerAddr>),
 }
 
-/// A hostgroup.
+/// Desired state of one hostgroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// Its number.
+    /// Hostgroup ID.
     pub id: u32,
-    /// Who is to be in it.
+    /// Desired members.
     pub members: Members,
 }
 
 impl Place {
-    /// Makes each hostgroup have its members and nobody else. Nothing is written when they do already. Returns whether
-    /// something was.
+    /// Makes each hostgroup contain exactly its desired members. Writes nothing if all hostgroups are already correct.
+    /// Returns whether anything was written.
     ///
     /// # Errors
-    /// [`ProxySqlError`]; the members may be there nevertheless when the answer was lost.
+    /// [`ProxySqlError`]. If the response was lost, the hostgroups may have been updated anyway.
     pub async fn lead_to(&self, groups: &[Group], limit: Duration) -> Result<bool, ProxySqlError> {
         let failed = |error| ProxySqlError::Failed(self.address.clone(), error);
         let work = async {
@@ -121,7 +122,7 @@ impl Place {
 
     async fn connect(&self) -> Result<Conn, ProxySqlError> {
         let at: ServerAddr = self.address.parse()?;
-        // With these the driver does not ask for variables, which only a server has.
+        // Setting these options stops the driver from querying system variables that the admin interface does not have.
         let options = OptsBuilder::default().max_allowed_packet(Some(1 << 20)).wait_timeout(Some(60));
         let options = options.ip_or_hostname(at.host()).tcp_port(at.port()).prefer_socket(false);
         let options = options.user(Some(&self.user)).pass(Some(self.password.expose_secret()));
@@ -131,8 +132,8 @@ impl Place {
 
 /// Returns the query for the host name, port and status of each server in a hostgroup.
 fn runtime_query(hostgroup: u32) -> String {
-    // One that was taken out is OFFLINE_HARD until its connections have ended. ProxySQL itself shuns one that does not
-    // answer, and takes it back.
+    // A removed server stays listed as `OFFLINE_HARD` until its connections have closed, so exclude it. Include
+    // `SHUNNED` servers, because ProxySQL itself shuns an unresponsive server and later restores it.
     format!(
         "SELECT hostname, port, status FROM runtime_mysql_servers \
          WHERE hostgroup_id = {hostgroup} AND status <> 'OFFLINE_HARD'"
@@ -149,7 +150,7 @@ async fn setting_columns(conn: &mut Conn) -> Result<String, mysql_async::Error> 
 }
 
 impl Group {
-    /// Whether clients of this hostgroup are led to its members and nobody else.
+    /// Checks whether the hostgroup contains exactly its desired members at runtime.
     async fn is_led(&self, conn: &mut Conn) -> Result<bool, mysql_async::Error> {
         // Rows are compared as they arrive, so a result of any size costs no memory.
         let mut missing = self.members.all();
@@ -209,7 +210,7 @@ impl Group {
 }
 
 impl Members {
-    /// All of them.
+    /// Returns the addresses of all members.
     #[must_use]
     pub fn all(&self) -> BTreeSet<ServerAddr> {
         match self {

@@ -1,8 +1,8 @@
-//! Facts: one struct for each thing that happened, told in one place.
+//! Telemetry events, with one struct for each kind.
 //!
-//! [`Event::emit`] writes the line and counts; [`Event::kubernetes`] is the same fact for the people who
-//! read `kubectl describe`, published by the Kubernetes shell. A line can be read alone and carries the
-//! identifiers in its text once more as fields: `cluster`, `epoch`, `recovery`, `server`.
+//! [`Event::emit`] writes the log line and updates the metrics. [`Event::kubernetes`] returns the Kubernetes Events for
+//! `kubectl describe`, which the `k8s` module publishes. Each log message is self-contained, and its identifiers are
+//! repeated as the fields `cluster`, `epoch`, `recovery` and `server`.
 
 pub mod analysis;
 pub mod api;
@@ -18,47 +18,48 @@ pub mod trace;
 
 use super::metrics::Metrics;
 
-/// Something that happened.
+/// Occurrence that is reported in logs, metrics and, optionally, Kubernetes Events.
 pub trait Event {
-    /// Writes the line and counts.
+    /// Writes the log line and updates the metrics.
     fn emit(&self, metrics: &Metrics);
 
-    /// What the objects concerned shall show of it; most facts: nothing.
+    /// Returns the Kubernetes Events to publish on the affected objects. Most events have none.
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
         Vec::new()
     }
 }
 
-/// Whether an Event is good news.
+/// Type of a Kubernetes Event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EventType {
-    /// As it should be.
+    /// Normal operation.
     Normal,
-    /// Somebody should look.
+    /// A problem that needs a user's attention.
     Warning,
 }
 
-/// An Event of `events.k8s.io`, yet without the object it is about.
+/// Content of an `events.k8s.io` Event, without the object that it refers to.
 ///
-/// The API aggregates Events of one `reason` and `action` and keeps the first `note`. Hence the note
-/// holds only what follows from these and the object; figures are in the record and in the log.
+/// Events with the same `reason` and `action` are aggregated into a series that keeps the first `note`. The note should
+/// therefore contain only what follows from those two fields and the object. Variable figures belong in the record and
+/// the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KubernetesEvent {
-    /// Good news or not.
+    /// `Normal` or `Warning`.
     pub type_: EventType,
-    /// One word, for programs: why.
+    /// Machine-readable reason, as one word.
     pub reason: String,
-    /// One word, for programs: what was done.
+    /// Machine-readable action, as one word.
     pub action: String,
-    /// A sentence, at most 1 kB.
+    /// Human-readable description, at most 1 kB.
     pub note: String,
 }
 
-/// The longest note that the API server takes, in bytes.
+/// Maximum length of a note that the API server accepts, in bytes.
 const NOTE_LEN_MAX: usize = 1024;
 
 impl KubernetesEvent {
-    /// An Event; a note that is too long is cut.
+    /// Creates an Event, and truncates a note that is too long.
     pub(crate) fn new(type_: EventType, reason: &str, action: &str, note: &str) -> Self {
         let mut end = note.len().min(NOTE_LEN_MAX);
         while !note.is_char_boundary(end) {

@@ -1,6 +1,6 @@
-//! Log lines: JSON for machines, plain for a terminal, and a level that can be changed while running.
+//! Logging in JSON or plain text, with a level that can be changed at runtime.
 //!
-//! Lines go to standard error; standard output belongs to what a command was asked to print.
+//! Logs go to standard error. Standard output is reserved for the output of commands.
 
 use std::io::{IsTerminal, stderr};
 
@@ -21,56 +21,58 @@ use tracing_subscriber::{
 
 use crate::core::printable;
 
-/// Longest level text that is read, in bytes.
+/// Maximum length of a log level string, in bytes.
 pub const LEVEL_LEN_MAX: usize = 1024;
 
-/// How lines look.
+/// Log output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// For people.
+    /// Human-readable text.
     Text,
 }
 
 impl Format {
-    /// Text on a terminal, JSON otherwise.
+    /// Returns the text format if standard error is a terminal, otherwise JSON.
     #[must_use]
     pub fn automatic() -> Self {
         if stderr().is_terminal() { Self::Text } else { Self::Json }
     }
 }
 
-/// Why logging cannot be set up or changed.
+/// Error from setting up logging or changing the log level.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The text is no level and no list of directives.
+    /// The string is neither a log level nor a list of filter directives.
     #[error(
         "{text:?} is not a log level, hint: use error, warn, info, debug, trace, or directives such as \
          info,baton::mysql=debug"
     )]
     Level {
-        /// The text, shortened.
+        /// Invalid input, truncated.
         text: String,
     },
     /// Another logger is installed in this process.
     #[error("another logger is installed already")]
     Installed,
-    /// The logger is gone.
+    /// The logger has been dropped.
     #[error("the logger has ended")]
     Ended,
 }
 
-/// Which lines are written, checked.
+/// Validated log level or list of filter directives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Level(String);
 
 impl std::str::FromStr for Level {
     type Err = LogError;
 
-    /// A bare level is about Baton's own lines; the libraries below it stay at `warn`, because their
-    /// `debug` is a flood that hides what was asked for, and so are kube's lines about an API server that
-    /// cannot be reached: many a second, while Baton says it once. Directives are taken as they are.
+    /// Parses a level or a list of directives. Directives are used unchanged.
+    ///
+    /// A bare `info`, `debug` or `trace` applies only to Baton. Libraries stay at `warn`, because their debug output
+    /// would drown Baton's. The errors of kube about an unreachable API server are also turned off: kube logs many per
+    /// second, and Baton reports the problem once.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.trim();
         let wrong = || LogError::Level { text: text.chars().take(80).collect() };
@@ -94,7 +96,7 @@ impl std::fmt::Display for Level {
 
 impl Level {
     fn filter(&self) -> EnvFilter {
-        // Directives name these crates by their paths in the library.
+        // Users name these crates by their re-exported paths, but log targets use the crate names.
         EnvFilter::new(self.0.replace("baton::engine", "baton_engine").replace("baton::mysql", "baton_mysql"))
     }
 }
@@ -106,18 +108,18 @@ pub struct LevelControl {
 }
 
 impl LevelControl {
-    /// From now on, writes the lines that `level` lets through.
+    /// Sets the log level.
     ///
     /// # Errors
-    /// [`LogError::Ended`] when the logger is gone.
+    /// [`LogError::Ended`] if the logger has been dropped.
     pub fn set(&self, level: &Level) -> Result<(), LogError> {
         self.filter.reload(level.filter()).map_err(|_| LogError::Ended)
     }
 
-    /// The directives in force.
+    /// Returns the active filter directives.
     ///
     /// # Errors
-    /// [`LogError::Ended`] when the logger is gone.
+    /// [`LogError::Ended`] if the logger has been dropped.
     pub fn get(&self) -> Result<String, LogError> {
         self.filter.with_current(ToString::to_string).map_err(|_| LogError::Ended)
     }
@@ -134,7 +136,7 @@ impl<'writer> FormatFields<'writer> for EscapedFields {
     }
 }
 
-/// A logger that writes to `writer`, and the control of its level.
+/// Creates a subscriber that logs to `writer`, and the handle for changing its level.
 pub fn subscriber<W>(level: &Level, format: Format, writer: W) -> (impl Subscriber + Send + Sync, LevelControl)
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
@@ -148,10 +150,10 @@ where
     (Registry::default().with(filter).with(lines), LevelControl { filter: handle })
 }
 
-/// Installs the logger of this process; lines go to standard error.
+/// Installs the global logger, which writes to standard error.
 ///
 /// # Errors
-/// [`LogError::Installed`] when there is one already.
+/// [`LogError::Installed`] if a logger is already installed.
 pub fn start(level: &Level, format: Format) -> Result<LevelControl, LogError> {
     let (subscriber, control) = subscriber(level, format, stderr);
     subscriber.try_init().map_err(|_| LogError::Installed)?;
@@ -164,7 +166,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// What was logged, as a test sees it.
+    /// Log output captured by a test.
     #[derive(Debug, Clone, Default)]
     pub(crate) struct Lines(Arc<Mutex<Vec<u8>>>);
 
@@ -180,7 +182,7 @@ pub(crate) mod tests {
     }
 
     impl Lines {
-        /// Runs `act` and parses each line it logged, without its time.
+        /// Runs `act` and returns each line that it logged as JSON, without the timestamp.
         pub(crate) fn of(level: &str, act: impl FnOnce(&LevelControl)) -> Vec<serde_json::Value> {
             let lines = Self::default();
             let writer = lines.clone();

@@ -1,8 +1,8 @@
-//! The numbers of a running operator: one registry, one struct, a method for each thing that is counted.
+//! Prometheus metrics of the operator: one registry, with one method for each measurement.
 //!
-//! Names start with `baton_` and end with their base unit. Labels are bounded: names of clusters, and
-//! words that the code itself chooses; never addresses, messages or anything a server says. The series
-//! of a cluster go when the cluster goes ([`Metrics::forget`]).
+//! Names start with `baton_` and end with their base unit. Label values are bounded: they are cluster names or
+//! constants from the code, and never addresses, messages or text from a server. The series of a cluster are removed
+//! when the cluster is deleted ([`Metrics::forget`]).
 
 mod per_cluster;
 
@@ -18,37 +18,37 @@ use crate::core::{
 };
 use per_cluster::PerCluster;
 
-/// Why metrics cannot be made or shown.
+/// Error from registering or encoding metrics.
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
-    /// A name or label is not allowed or taken: a defect of this program.
+    /// A metric name or label is invalid or already registered. This is a bug in Baton.
     #[error("cannot collect metrics")]
     Collect(#[from] prometheus::Error),
 }
 
-/// From a loopback answer to the longest deadline of a look, in seconds.
+/// Histogram buckets for probes in seconds, from a loopback round trip to the longest probe timeout.
 const PROBE_BUCKETS_S: [f64; 12] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0];
-/// A failover's phases, in seconds: the target for all of them together is one.
+/// Histogram buckets for recovery phases and steps, in seconds. The target for all phases together is one second.
 const PHASE_BUCKETS_S: [f64; 12] = [0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 30.0, 120.0];
-/// Requests to the API server, in seconds.
+/// Histogram buckets for API server requests, in seconds.
 const REQUEST_BUCKETS_S: [f64; 10] = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 5.0];
 
-/// Where the kernel says how much memory this process and its children may use.
+/// Path of the cgroup v2 file with the container's memory limit.
 const MEMORY_LIMIT: &str = "/sys/fs/cgroup/memory.max";
 
-/// How a recovery ended.
+/// Outcome of a finished recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecoveryOutcome {
-    /// The cluster is writable and in order.
+    /// The recovery completed, and the cluster is writable.
     Succeeded,
-    /// Given up.
+    /// The recovery was aborted.
     Failed,
-    /// Not begun, for a reason that is written down.
+    /// The recovery was not started. Its record gives the reason.
     Refused,
 }
 
 impl RecoveryOutcome {
-    /// The outcome a phase stands for; none while it is not the end.
+    /// Returns the outcome for a terminal phase, and `None` for any other phase.
     #[must_use]
     pub fn of(phase: Phase) -> Option<Self> {
         match phase {
@@ -70,21 +70,21 @@ impl RecoveryOutcome {
     }
 }
 
-/// How a write to the API server ended.
+/// Outcome of a write to the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteOutcome {
-    /// Applied.
+    /// The write was applied.
     Applied,
-    /// Refused because the object had changed.
+    /// The write was rejected with 409 Conflict, because the object had changed or already exists.
     Conflict,
-    /// Refused for good: forbidden, invalid.
+    /// The write was rejected permanently, for example as forbidden or invalid.
     Refused,
-    /// No answer in time, or an error that may pass.
+    /// The write timed out or failed with an error that may be temporary.
     Failed,
 }
 
 impl WriteOutcome {
-    /// One word for labels and lines.
+    /// Returns the value for metric labels and log fields.
     #[must_use]
     pub fn label(self) -> &'static str {
         match self {
@@ -96,7 +96,7 @@ impl WriteOutcome {
     }
 }
 
-/// Everything that is counted. Shared by reference; all methods can be called from anywhere.
+/// All metrics of the operator. Shared by reference, and safe to use from any thread.
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
@@ -121,10 +121,10 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes the registry with everything in it, and the figures of the process itself.
+    /// Creates the registry with all of Baton's metrics and the standard process metrics.
     ///
     /// # Errors
-    /// [`MetricsError`]: a defect of this program.
+    /// [`MetricsError`], which indicates a bug in Baton.
     pub fn new(version: &str) -> Result<Self, MetricsError> {
         let registry = Registry::new();
         registry.register(Box::new(ProcessCollector::for_self()))?;
@@ -189,17 +189,17 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// One look at a server of `cluster` was answered after `took_ms`.
+    /// Records the duration of a successful probe of a server in `cluster`.
     pub fn probed(&self, cluster: &ClusterKey, took_ms: u64) {
         self.probe_duration.with(cluster, &[]).observe(seconds(took_ms));
     }
 
-    /// One look at a server of `cluster` failed.
+    /// Counts a failed probe of a server in `cluster`.
     pub fn probe_failed(&self, cluster: &ClusterKey, kind: FailureKind) {
         self.probe_failures.with(cluster, &[kind.reason()]).inc();
     }
 
-    /// The analyses of `cluster` as they are now: one code for each server it concerns.
+    /// Sets the analysis gauges of `cluster`. `codes` contains a code once for each affected server.
     pub fn analyses<'a>(&self, cluster: &ClusterKey, codes: impl IntoIterator<Item = &'a str>) {
         self.analyses.each(cluster, |gauge| gauge.set(0));
         for code in codes {
@@ -207,8 +207,8 @@ impl Metrics {
         }
     }
 
-    /// `cluster` is served. What will be counted for it is there from now on: a counter that appears with its first
-    /// count has not increased.
+    /// Initializes the counters of `cluster` to zero. Otherwise a series would first appear with the value 1, and
+    /// Prometheus would not see that as an increase.
     pub fn serving(&self, cluster: &ClusterKey) {
         for outcome in RecoveryOutcome::ALL {
             self.recoveries.with(cluster, &[outcome.label()]);
@@ -219,18 +219,18 @@ impl Metrics {
         }
     }
 
-    /// A condition of `cluster`: true, false or not known.
+    /// Sets a condition gauge of `cluster`: 1 for true, 0 for false and -1 for unknown.
     pub fn condition(&self, cluster: &ClusterKey, kind: &'static str, value: Option<bool>) {
         self.conditions.with(cluster, &[kind]).set(value.map_or(-1, i64::from));
     }
 
-    /// How many servers `cluster` has and which reign it is.
+    /// Sets the server count and the epoch of `cluster`.
     pub fn cluster(&self, cluster: &ClusterKey, servers: usize, epoch: Epoch) {
         self.servers.with(cluster, &[]).set(i64::try_from(servers).unwrap_or(i64::MAX));
         self.epoch.with(cluster, &[]).set(i64::try_from(epoch.0).unwrap_or(i64::MAX));
     }
 
-    /// Lag of the replica of `cluster` that is furthest behind; `None`: it is not known.
+    /// Sets the highest replica lag of `cluster`, in seconds. `None` means unknown and removes the series.
     pub fn replica_lag(&self, cluster: &ClusterKey, lag_s: Option<u64>) {
         match lag_s {
             Some(lag_s) => self.replica_lag.with(cluster, &[]).set(i64::try_from(lag_s).unwrap_or(i64::MAX)),
@@ -238,38 +238,39 @@ impl Metrics {
         }
     }
 
-    /// A recovery left `phase` after `took_ms`.
+    /// Records the time that a recovery spent in `phase`.
     pub fn recovery_phase(&self, phase: Phase, took_ms: u64) {
         self.recovery_phase.with_label_values(&[phase_name(phase)]).observe(seconds(took_ms));
     }
 
-    /// A recovery's step (an action's name) took `took_ms`.
+    /// Records the duration of a recovery step. `step` is the name of the action.
     pub fn recovery_step(&self, step: &str, took_ms: u64) {
         self.recovery_step.with_label_values(&[step]).observe(seconds(took_ms));
     }
 
-    /// A recovery of `cluster` ended.
+    /// Counts a finished recovery of `cluster`.
     pub fn recovered(&self, cluster: &ClusterKey, outcome: RecoveryOutcome) {
         self.recoveries.with(cluster, &[outcome.label()]).inc();
     }
 
-    /// A route of clients of `cluster` was to lead elsewhere.
+    /// Counts a successful or failed route update of `cluster`.
     pub fn route(&self, cluster: &ClusterKey, succeeded: bool) {
         self.routes.with(cluster, &[succeeded_label(succeeded)]).inc();
     }
 
-    /// A run of a hook of `cluster` ended.
+    /// Counts a finished hook run of `cluster`.
     pub fn hook(&self, cluster: &ClusterKey, succeeded: bool) {
         self.hooks.with(cluster, &[succeeded_label(succeeded)]).inc();
     }
 
-    /// This process gained or lost the right to act.
+    /// Records that this process gained or lost leadership.
     pub fn leading(&self, leading: bool) {
         self.leader.set(i64::from(leading));
         self.leader_transitions.with_label_values(&[if leading { "leader" } else { "standby" }]).inc();
     }
 
-    /// A write of the Lease took `took_ms`; when it was applied, `at_unix_ms` is the time of its start.
+    /// Records the duration of a Lease write. If the write was applied, its start time `at_unix_ms` becomes the time of
+    /// the last renewal.
     pub fn lease_renewal(&self, outcome: WriteOutcome, took_ms: u64, at_unix_ms: u64) {
         self.lease_renewal.with_label_values(&[outcome.label()]).observe(seconds(took_ms));
         if outcome == WriteOutcome::Applied {
@@ -277,17 +278,18 @@ impl Metrics {
         }
     }
 
-    /// A write of an object of `kind` took `took_ms`.
+    /// Records the duration of an API server write for an object of `kind`.
     pub fn api_write(&self, kind: &'static str, outcome: WriteOutcome, took_ms: u64) {
         self.api_write.with_label_values(&[kind, outcome.label()]).observe(seconds(took_ms));
     }
 
-    /// The trace of a recovery is given up.
+    /// Counts a recovery trace that could not be delivered.
     pub fn trace_lost(&self) {
         self.traces_lost.inc();
     }
 
-    /// Drops every series of `cluster`; to be called when nothing counts for it any more.
+    /// Removes all series of `cluster`. Call it only after the cluster's tasks have stopped, because a later update
+    /// would recreate a series.
     pub fn forget(&self, cluster: &ClusterKey) {
         self.probe_duration.forget(cluster);
         self.probe_failures.forget(cluster);
@@ -301,16 +303,16 @@ impl Metrics {
         self.routes.forget(cluster);
     }
 
-    /// All of it in Prometheus' text format.
+    /// Encodes all metrics in the Prometheus text format.
     ///
     /// # Errors
-    /// [`MetricsError`]: a defect of this program.
+    /// [`MetricsError`], which indicates a bug in Baton.
     pub fn text(&self) -> Result<String, MetricsError> {
         Ok(TextEncoder::new().encode_to_string(&self.registry.gather())?)
     }
 }
 
-/// A phase's name as records have it.
+/// Returns the name of a phase as it appears in records.
 #[must_use]
 pub fn phase_name(phase: Phase) -> &'static str {
     match phase {
@@ -330,12 +332,12 @@ fn succeeded_label(succeeded: bool) -> &'static str {
     if succeeded { "succeeded" } else { "failed" }
 }
 
-/// How much memory this process may use, in bytes; 0 when nobody limits it, or the kernel does not say.
+/// Returns the memory limit of this process in bytes, or 0 if there is none or it cannot be read.
 fn memory_limit() -> i64 {
     std::fs::read_to_string(MEMORY_LIMIT).ok().and_then(|text| text.trim().parse().ok()).unwrap_or_default()
 }
 
-/// Milliseconds as seconds; exact far beyond any duration here.
+/// Converts milliseconds to seconds.
 #[expect(clippy::cast_precision_loss, reason = "exact up to 285 000 years")]
 fn seconds(ms: u64) -> f64 {
     ms as f64 / 1000.0

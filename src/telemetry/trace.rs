@@ -1,8 +1,9 @@
-//! A recovery that ended as a trace: one request of OpenTelemetry's protocol over HTTP, in JSON
+//! Encodes a finished recovery as an OpenTelemetry trace, in one OTLP/HTTP JSON request
 //! (<https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding>).
 //!
-//! All of it follows from the record, the identifiers too: whoever tells of it again tells the same trace. The
-//! `opentelemetry` crates are for programs that trace themselves while they run; a record is complete.
+//! The whole trace, including its IDs, is derived from the record, so any process that sends it again sends the same
+//! trace. The `opentelemetry` crates are not used, because they instrument running code and a record is already
+//! complete.
 
 use std::fmt::Write;
 
@@ -16,37 +17,37 @@ use crate::core::{
     recovery::{Loss, Outcome, Part, Phase, Recovery, Timings},
 };
 
-/// What the protocol calls a span that neither asks another process nor is asked by one.
+/// OTLP span kind `SPAN_KIND_INTERNAL`, for a span that is neither a client nor a server call.
 const INTERNAL: u8 = 1;
-/// What it calls the status of one that failed.
+/// OTLP status code `STATUS_CODE_ERROR`.
 const ERROR: u8 = 2;
 
-/// A recovery that ended.
+/// Finished recovery from which a trace is built.
 #[derive(Debug)]
 pub struct Ended {
-    /// The cluster.
+    /// Cluster of the recovery.
     pub cluster: ClusterKey,
     /// UID of the record.
     pub uid: String,
-    /// When the record was begun.
+    /// Time at which the record was started.
     pub began: Timestamp,
-    /// The record.
+    /// Final state of the recovery.
     pub recovery: Recovery,
 }
 
-/// One line of the trace. Times are in milliseconds since the first sign of the failure.
+/// Span of the trace. Times are in milliseconds since the first sign of the failure.
 struct Span {
     name: String,
     from_ms: u64,
     to_ms: u64,
     attributes: Value,
     error: Option<String>,
-    /// Place of the span that this one is a part of.
+    /// Index of the parent span.
     parent: Option<usize>,
 }
 
 impl Ended {
-    /// What is sent about it. `resource`: attributes of who sends.
+    /// Builds the body of the OTLP export request. `resource` holds the attributes that identify the sender.
     #[must_use]
     pub fn request(&self, resource: &Value) -> Value {
         let spans = self.spans();
@@ -56,7 +57,7 @@ impl Ended {
         json!({ "resourceSpans": [{ "resource": { "attributes": attributes(resource) }, "scopeSpans": scopes }] })
     }
 
-    /// The recovery, its phases, and what was done to servers in each.
+    /// Builds the root span, one child span per phase, and below those one span per step on a server.
     fn spans(&self) -> Vec<Span> {
         let Recovery { steps, timings, phase, message, .. } = &self.recovery;
         let acted_ms = steps.iter().map(|step| step.started_ms.saturating_add(step.took_ms)).max().unwrap_or_default();
@@ -112,12 +113,13 @@ impl Ended {
     }
 
     fn written(&self, place: usize, span: &Span) -> Value {
-        // The record is begun when the failure is certain.
+        // Span times count from the first sign of the failure, but `began` is the time at which the failure was
+        // confirmed. Subtract the detection time.
         let detected_ms = self.recovery.timings.detected.unwrap_or_default();
         let at =
             |ms: u64| (self.began.as_nanosecond() + (i128::from(ms) - i128::from(detected_ms)) * 1_000_000).to_string();
         json!({
-            // A UUID is what the protocol wants here: 16 bytes in hexadecimal.
+            // A trace ID is 16 bytes in hexadecimal, which is the record's UID without its hyphens.
             "traceId": self.uid.replace('-', ""),
             "spanId": self.span_id(place),
             "parentSpanId": span.parent.map(|parent| self.span_id(parent)).unwrap_or_default(),
@@ -139,7 +141,8 @@ impl Ended {
     }
 }
 
-/// What led to each milestone. With an error also the way to the next one, on which it was given up after the last act.
+/// Builds one span for the time leading up to each milestone that was reached. For a failed recovery, adds an error
+/// span for the unfinished phase, which ends with the last step.
 fn phases(timings: &Timings, acted_ms: u64, error: Option<&String>) -> Vec<Span> {
     let Timings { detected, recorded, fenced, chosen, writable, routed, completed } = *timings;
     let ways = [
@@ -166,11 +169,11 @@ fn phases(timings: &Timings, acted_ms: u64, error: Option<&String>) -> Vec<Span>
     phases
 }
 
-/// An object as the protocol has it; what is null is left out.
+/// Converts a JSON object to OTLP attributes, and omits null values.
 fn attributes(object: &Value) -> Vec<Value> {
     let entries = object.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
     let typed = |value: &Value| match value {
-        // 64 bits do not fit into every reader's numbers.
+        // Integers are encoded as strings, because not every JSON parser can represent 64 bits.
         Value::Number(number) => json!({ "intValue": number.to_string() }),
         value => json!({ "stringValue": value }),
     };
@@ -231,7 +234,8 @@ mod tests {
         attributes.iter().map(|one| format!(" {}={}", one.key, value(one))).collect()
     }
 
-    /// `span` and all below it, as OpenTelemetry's own types read them, with times since the first one.
+    /// Renders `span` and its descendants, as decoded by OpenTelemetry's own types, with times relative to the root
+    /// span.
     fn draw(all: &[Span], span: &Span, depth: usize) -> String {
         let first = all[0].start_time_unix_nano;
         let ms = |at: u64| (at - first) / 1_000_000;
@@ -291,7 +295,7 @@ mod tests {
             StopReceiver db-2:3306 100..112 baton.server=db-2:3306
             StopReceiver db-3:3306 100..130 baton.server=db-3:3306
         ");
-        // A hook refused it.
+        // A failover that a hook vetoed has no steps.
         (ended.recovery.steps, ended.recovery.timings.recorded) = (Vec::new(), None);
         let (_, spans) = read(&ended);
         assert_eq!((spans.len(), spans[0].end_time_unix_nano), (2, spans[1].end_time_unix_nano), "{spans:?}");

@@ -1,4 +1,4 @@
-//! Against a stand-in that does what Consul's documentation says of its KV store and of transactions.
+//! Tests against a mock that implements the KV store and transactions as Consul's documentation describes them.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -18,10 +18,10 @@ const LIMIT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 struct Kept {
-    /// Value, flags, index of the last change.
+    /// Value, flags and modify index of each key.
     keys: BTreeMap<String, (String, u64, u64)>,
     index: u64,
-    /// What somebody else writes before the next transaction.
+    /// Key and flags that a concurrent client writes just before the next transaction.
     between: Option<(String, u64)>,
     asked: Vec<Option<String>>,
 }
@@ -38,7 +38,7 @@ impl Kept {
         self.keys.insert(key.to_owned(), (value.to_owned(), flags, self.index));
     }
 
-    /// The keys with their values as text.
+    /// Returns each key with its decoded value and its flags.
     fn texts(&self) -> Vec<String> {
         let text = |value: &String| String::from_utf8(BASE64.decode(value.as_bytes()).unwrap()).unwrap();
         self.keys.iter().map(|(key, (value, flags, _))| format!("{key}={} {flags}", text(value))).collect()
@@ -109,7 +109,7 @@ fn addr(text: &str) -> ServerAddr {
 #[tokio::test]
 async fn keys_have_the_shape_that_orchestrator_gave_them() {
     let (place, kept) = start().await;
-    // As orchestrator left it.
+    // The key as orchestrator wrote it, without an epoch.
     lock(&kept).set("mysql/master/shop", &BASE64.encode(b"127.0.0.9:3306"), 0);
     assert!(place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap());
     let wanted = [

@@ -1,5 +1,5 @@
-//! Against a stand-in: the tables of an admin interface in the database that ProxySQL keeps them in, `SQLite`, behind as much of
-//! MySQL's protocol as the driver needs.
+//! Tests against a mock admin interface. Like ProxySQL, it keeps its tables in `SQLite`. It implements as much of the
+//! MySQL protocol as the driver needs.
 
 use std::sync::{Arc, Mutex};
 
@@ -39,7 +39,7 @@ impl Admin {
         let tables = Arc::clone(&admin.tables);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                // Whoever goes away ends it.
+                // The task ends when the client disconnects.
                 tokio::spawn(serve(stream, Arc::clone(&tables)));
             }
         });
@@ -50,7 +50,7 @@ impl Admin {
         run(&self.tables, statement)
     }
 
-    /// Who is where at runtime, with the settings of their rows.
+    /// Returns the active runtime rows: hostgroup, host, port, status and `use_ssl`.
     fn runtime(&self) -> Vec<String> {
         let columns = "hostgroup_id, hostname, port, status, use_ssl";
         let active = "runtime_mysql_servers WHERE status <> 'OFFLINE_HARD'";
@@ -59,7 +59,7 @@ impl Admin {
     }
 }
 
-/// Runs one statement as an admin interface does.
+/// Executes one statement, and emulates ProxySQL's `LOAD` and `SAVE` commands.
 fn run(tables: &Mutex<Connection>, statement: &str) -> rusqlite::Result<Vec<Vec<String>>> {
     let tables = tables.lock().unwrap();
     let copy =
@@ -109,7 +109,7 @@ async fn receive(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 async fn serve(mut stream: TcpStream, tables: Arc<Mutex<Connection>>) -> std::io::Result<()> {
     const OK: [u8; 7] = [0, 0, 0, 2, 0, 0, 0];
     const EOF: [u8; 5] = [0xfe, 0, 0, 2, 0];
-    // Protocol 4.1 with a password of the native kind, and results that end with EOF.
+    // Handshake for protocol 4.1, with `mysql_native_password` and result sets that end in an EOF packet.
     let greeting = [
         b"\x0a8.0.11 (ProxySQL Admin Module)\0\x01\0\0\0abcdefgh\0".as_slice(),
         &[0x09, 0xa2, 0x21, 2, 0, 0x08, 0, 21],

@@ -1,4 +1,4 @@
-//! What is wrong with a cluster began, changed or ended.
+//! Telemetry event for problems that are detected in a cluster or that clear.
 
 use crate::{
     core::{
@@ -11,21 +11,22 @@ use crate::{
     },
 };
 
-/// The analyses of a cluster are others than before.
+/// The list of analyses (detected problems) of a cluster changed.
 #[derive(Debug, Clone, Copy)]
 pub struct AnalysisChanged<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Its reign.
+    /// Current epoch of the cluster.
     pub epoch: Epoch,
-    /// As they were.
+    /// Previous analyses.
     pub before: &'a [AnalysisView],
-    /// As they are.
+    /// Current analyses.
     pub now: &'a [AnalysisView],
 }
 
 impl<'a> AnalysisChanged<'a> {
-    /// Those of `some` that `others` do not have, whatever their words are.
+    /// Returns the analyses in `some` that are not in `others`. Compares the code and the server, and ignores the
+    /// message.
     fn beyond(some: &'a [AnalysisView], others: &'a [AnalysisView]) -> impl Iterator<Item = &'a AnalysisView> {
         let same = |a: &AnalysisView, b: &AnalysisView| a.code == b.code && a.server == b.server;
         some.iter().filter(move |one| !others.iter().any(|other| same(one, other)))

@@ -1,22 +1,22 @@
-//! Writes to the API server, so that "an idle cluster causes none" can be seen (safety.md, I12).
+//! Telemetry event for writes to the API server. It shows whether an idle cluster causes no writes (safety.md, I12).
 
 use crate::telemetry::{
     event::Event,
     metrics::{Metrics, WriteOutcome},
 };
 
-/// An object was written, or could not be.
+/// A write to the API server succeeded or failed.
 #[derive(Debug, Clone, Copy)]
 pub struct ApiWritten<'a> {
-    /// Kind of the object; a word the code chooses.
+    /// Kind of the object. It is a metric label, so it comes from a fixed set.
     pub kind: &'static str,
-    /// Namespace and name, `/` between.
+    /// Object as `namespace/name`.
     pub object: &'a str,
-    /// How it ended.
+    /// Outcome of the write.
     pub outcome: WriteOutcome,
-    /// How long it took, in milliseconds.
+    /// Duration of the write, in milliseconds.
     pub took_ms: u64,
-    /// The error's words; empty when applied.
+    /// Error message. Empty if the write was applied.
     pub error: &'a str,
 }
 

@@ -1,4 +1,4 @@
-//! A cluster was taken up, refused, shown anew or let go.
+//! Telemetry events for a cluster that is accepted, rejected, changed or removed.
 
 use crate::{
     core::{id::ClusterKey, status::ClusterView},
@@ -8,12 +8,12 @@ use crate::{
     },
 };
 
-/// A `MysqlCluster` was taken up, or its wishes changed.
+/// The operator accepted a `MysqlCluster` and started its engine.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterAccepted<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Servers or pods it names.
+    /// Number of servers or pods that the spec names.
     pub servers: usize,
 }
 
@@ -25,14 +25,14 @@ impl Event for ClusterAccepted<'_> {
     }
 }
 
-/// A `MysqlCluster` cannot be served as it is.
+/// A `MysqlCluster` cannot be managed in its current form.
 #[derive(Debug, Clone, Copy)]
 pub struct InvalidCluster<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// One word, as in the condition.
+    /// Reason of the `Stalled` condition.
     pub reason: &'a str,
-    /// A sentence, as in the condition.
+    /// Message of the `Stalled` condition.
     pub message: &'a str,
 }
 
@@ -48,14 +48,14 @@ impl Event for InvalidCluster<'_> {
     }
 }
 
-/// What is shown of a cluster changed.
+/// The view of a cluster, from which its status is written, changed.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterShown<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// As it is now.
+    /// Current view.
     pub view: &'a ClusterView,
-    /// As it was shown before.
+    /// Previously reported view, if any.
     pub before: Option<&'a ClusterView>,
 }
 
@@ -92,10 +92,10 @@ impl Event for ClusterShown<'_> {
     }
 }
 
-/// A `MysqlCluster` is gone, and nothing counts for it any more.
+/// A `MysqlCluster` was deleted. Emitting this event removes its metric series.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterRemoved<'a> {
-    /// The cluster.
+    /// Deleted cluster.
     pub cluster: &'a ClusterKey,
 }
 

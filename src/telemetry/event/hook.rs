@@ -1,4 +1,4 @@
-//! A hook has run.
+//! Telemetry event for finished hook runs.
 
 use crate::{
     core::{hook::Run, id::ClusterKey},
@@ -8,18 +8,18 @@ use crate::{
     },
 };
 
-/// A run of a hook ended.
+/// A hook run succeeded or failed.
 #[derive(Debug, Clone, Copy)]
 pub struct HookEnded<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Name of the record, or of the switchover, that called for it.
+    /// Name of the record that triggered the hook. Empty for an event without a record.
     pub record: &'a str,
-    /// The run.
+    /// Hook name and triggering event.
     pub run: &'a Run,
-    /// Its Job, if there was one.
+    /// Name of the Job, if one was created.
     pub job: Option<&'a str>,
-    /// What it told in the end, which may be nothing, or why it failed.
+    /// Output of the hook, which may be empty, or the reason why it failed.
     pub result: Result<&'a str, &'a str>,
 }
 

@@ -1,16 +1,16 @@
-//! Who may act: gained, renewed, lost.
+//! Telemetry events for gaining, renewing and losing leadership.
 
 use crate::telemetry::{
     event::Event,
     metrics::{Metrics, WriteOutcome},
 };
 
-/// This process may act from now on.
+/// This process became the leader.
 #[derive(Debug, Clone, Copy)]
 pub struct LeadershipGained<'a> {
-    /// This process.
+    /// Holder identity of this process.
     pub identity: &'a str,
-    /// The Lease, `namespace/name`.
+    /// Lease as `namespace/name`.
     pub lease: &'a str,
 }
 
@@ -22,14 +22,14 @@ impl Event for LeadershipGained<'_> {
     }
 }
 
-/// This process may act no more.
+/// This process is no longer the leader.
 #[derive(Debug, Clone, Copy)]
 pub struct LeadershipLost<'a> {
-    /// This process.
+    /// Holder identity of this process.
     pub identity: &'a str,
-    /// The Lease, `namespace/name`.
+    /// Lease as `namespace/name`.
     pub lease: &'a str,
-    /// Why, as a sentence.
+    /// Human-readable reason.
     pub reason: &'a str,
 }
 
@@ -41,18 +41,18 @@ impl Event for LeadershipLost<'_> {
     }
 }
 
-/// The Lease was written, or could not be.
+/// A write of the Lease succeeded or failed.
 #[derive(Debug, Clone, Copy)]
 pub struct LeaseWritten<'a> {
-    /// The Lease, `namespace/name`.
+    /// Lease as `namespace/name`.
     pub lease: &'a str,
-    /// How it ended.
+    /// Outcome of the write.
     pub outcome: WriteOutcome,
-    /// How long it took, in milliseconds.
+    /// Duration of the write, in milliseconds.
     pub took_ms: u64,
-    /// When it began, in milliseconds since the Unix epoch.
+    /// Start time of the write, in milliseconds since the Unix epoch.
     pub at_unix_ms: u64,
-    /// The error's words; empty when applied.
+    /// Error message. Empty if the write was applied.
     pub error: &'a str,
 }
 

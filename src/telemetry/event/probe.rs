@@ -1,4 +1,5 @@
-//! Looks at servers. They happen many times a second, so only a change is worth a line.
+//! Telemetry events for server probes. Probes run many times per second, so only changes are logged at the default
+//! level.
 
 use crate::{
     core::{
@@ -8,14 +9,14 @@ use crate::{
     telemetry::{event::Event, metrics::Metrics},
 };
 
-/// A look succeeded.
+/// A probe succeeded.
 #[derive(Debug, Clone, Copy)]
 pub struct Probed<'a> {
-    /// Whose server.
+    /// Cluster of the server.
     pub cluster: &'a ClusterKey,
-    /// The server.
+    /// Probed server.
     pub server: &'a ServerAddr,
-    /// How long it took, in milliseconds.
+    /// Duration of the probe, in milliseconds.
     pub took_ms: u64,
 }
 
@@ -27,16 +28,16 @@ impl Event for Probed<'_> {
     }
 }
 
-/// A look failed.
+/// A probe failed.
 #[derive(Debug, Clone, Copy)]
 pub struct ProbeFailed<'a> {
-    /// Whose server.
+    /// Cluster of the server.
     pub cluster: &'a ClusterKey,
-    /// The server.
+    /// Probed server.
     pub server: &'a ServerAddr,
-    /// How.
+    /// Kind and message of the failure.
     pub failure: &'a Failure,
-    /// How the look before failed; `None`: it did not.
+    /// Kind of failure of the previous probe. `None` if that probe did not fail.
     pub before: Option<FailureKind>,
 }
 
@@ -53,14 +54,14 @@ impl Event for ProbeFailed<'_> {
     }
 }
 
-/// A server that could not be looked at answers again.
+/// A server responds again after failed probes.
 #[derive(Debug, Clone, Copy)]
 pub struct ServerBack<'a> {
-    /// Whose server.
+    /// Cluster of the server.
     pub cluster: &'a ClusterKey,
-    /// The server.
+    /// Probed server.
     pub server: &'a ServerAddr,
-    /// How long no look succeeded, in milliseconds.
+    /// Time since the first failed probe, in milliseconds.
     pub down_ms: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The life of this process.
+//! Telemetry events for the startup and shutdown of the operator.
 
 use std::net::SocketAddr;
 
@@ -7,11 +7,11 @@ use crate::telemetry::{event::Event, metrics::Metrics};
 /// The operator started.
 #[derive(Debug, Clone, Copy)]
 pub struct Started<'a> {
-    /// Version of the program.
+    /// Baton version.
     pub version: &'a str,
-    /// Name of this process among its replicas.
+    /// Identity of this operator replica in the leader election.
     pub identity: &'a str,
-    /// Namespaces it serves, in words.
+    /// Watched namespaces, separated by commas, or `all`.
     pub namespaces: &'a str,
 }
 
@@ -22,12 +22,12 @@ impl Event for Started<'_> {
     }
 }
 
-/// A server of this process accepts connections.
+/// An HTTP server of the operator started listening.
 #[derive(Debug, Clone, Copy)]
 pub struct Listening {
-    /// What it serves.
+    /// Description of the endpoints, for the log line.
     pub what: &'static str,
-    /// Where.
+    /// Listen address.
     pub address: SocketAddr,
 }
 
@@ -38,14 +38,14 @@ impl Event for Listening {
     }
 }
 
-/// A part of the process ended, in its turn.
+/// A stage of the shutdown finished or timed out.
 #[derive(Debug, Clone, Copy)]
 pub struct StageStopped {
-    /// Which part.
+    /// Name of the stage.
     pub stage: &'static str,
-    /// How long it took, in milliseconds.
+    /// Duration of the stage, in milliseconds.
     pub took_ms: u64,
-    /// It ended by itself; otherwise it was left behind.
+    /// Whether the stage finished before its timeout. If not, the shutdown continued without it.
     pub in_time: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Servers with transactions that the primary lacks came, are judged otherwise, or left.
+//! Telemetry event for servers with errant transactions that enter quarantine, are reevaluated, or leave quarantine.
 
 use crate::{
     core::{
@@ -11,19 +11,19 @@ use crate::{
     },
 };
 
-/// The servers in quarantine are others than before.
+/// The list of quarantined servers changed.
 #[derive(Debug, Clone, Copy)]
 pub struct QuarantineChanged<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// As they were.
+    /// Previous entries.
     pub before: &'a [Quarantined],
-    /// As they are.
+    /// Current entries.
     pub now: &'a [Quarantined],
 }
 
 impl QuarantineChanged<'_> {
-    /// Those that are new, or of which more is known.
+    /// Returns the entries that are new or have changed.
     fn begun(&self) -> impl Iterator<Item = &Quarantined> {
         self.now.iter().filter(|one| !self.before.contains(one))
     }
@@ -34,7 +34,7 @@ impl QuarantineChanged<'_> {
     }
 }
 
-/// One sentence about a server in quarantine; without the set, which may be long.
+/// Describes a quarantined server in one sentence. Omits the GTID set, which can be long.
 fn sentence(one: &Quarantined) -> String {
     let count = one.extra.as_ref().map_or(String::new(), |extra| format!("{} ", extra.count()));
     let told = match one.acknowledged {
@@ -59,7 +59,7 @@ impl Event for QuarantineChanged<'_> {
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
         let begun = |one: &Quarantined| {
-            // Events that differ in their note only are taken for the same one.
+            // Use different actions, because Events that differ only in their note are aggregated into one.
             let action = if one.extra.is_some() { "Judge" } else { "Quarantine" };
             KubernetesEvent::new(EventType::Warning, "Quarantined", action, &sentence(one))
         };

@@ -1,4 +1,5 @@
-//! A recovery, told as it goes: `grep` for one `recovery` reads as its story.
+//! Telemetry events for the progress of a recovery. Filtering the log by the `recovery` field gives the full history of
+//! one recovery.
 
 use crate::{
     core::{
@@ -14,20 +15,20 @@ use crate::{
 /// A recovery entered a phase.
 #[derive(Debug, Clone, Copy)]
 pub struct RecoveryPhase<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Name of the record object.
+    /// Name of the MysqlFailover record.
     pub record: &'a str,
-    /// The record, already in the new phase.
+    /// State of the recovery, already in the new phase.
     pub recovery: &'a Recovery,
-    /// The phase it left and the time it spent there in milliseconds; `None`: it just began.
+    /// Previous phase and its duration in milliseconds. `None` if this process has reported no earlier phase.
     pub left: Option<(Phase, u64)>,
     /// Time since the first sign of the failure, in milliseconds.
     pub at_ms: u64,
 }
 
 impl RecoveryPhase<'_> {
-    /// What a person needs to know, without a figure: it is the note of an Event too.
+    /// Describes the phase for users. The text contains no timings, because it is also the note of a Kubernetes Event.
     fn sentence(&self) -> String {
         match self.recovery.part {
             Part::Primary if self.recovery.cause.reopens() => self.of_reopening(),
@@ -107,22 +108,22 @@ impl Event for RecoveryPhase<'_> {
     }
 }
 
-/// A recovery did something to a server.
+/// A recovery executed a step on a server.
 #[derive(Debug, Clone, Copy)]
 pub struct StepTaken<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Name of the record object.
+    /// Name of the MysqlFailover record.
     pub record: &'a str,
-    /// Number of the reign it begins.
+    /// Epoch of the recovery.
     pub epoch: u64,
-    /// What was done: an action's name.
+    /// Name of the action, such as `StopReceiver`.
     pub step: &'a str,
-    /// On which server.
+    /// Server on which the step ran.
     pub server: &'a ServerAddr,
-    /// How long it took, in milliseconds.
+    /// Duration of the step, in milliseconds.
     pub took_ms: u64,
-    /// How it ended.
+    /// Outcome of the step.
     pub outcome: &'a Outcome,
 }
 
@@ -141,16 +142,16 @@ impl Event for StepTaken<'_> {
     }
 }
 
-/// The operator goes on with a recovery that it had left to a Job.
+/// The operator took over a recovery that it had delegated to a Job.
 #[derive(Debug, Clone, Copy)]
 pub struct TakenBack<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Name of the record object.
+    /// Name of the MysqlFailover record.
     pub record: &'a str,
-    /// Number of the reign it begins.
+    /// Epoch of the recovery.
     pub epoch: u64,
-    /// What became of the Job, as a sentence.
+    /// Human-readable reason why the Job was replaced.
     pub reason: &'a str,
 }
 

@@ -1,4 +1,4 @@
-//! Clients are led elsewhere, or cannot be.
+//! Telemetry event for route updates.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use crate::{
     },
 };
 
-/// A name in DNS, a proxy or the Service for reading leads elsewhere, or cannot be made to.
+/// An update of a DNS name, a proxy, Consul keys or the replica Service succeeded or failed.
 #[derive(Debug, Clone, Copy)]
 pub struct RouteChanged<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Its name for people.
+    /// Display name of the route.
     pub route: &'a str,
-    /// Where it leads, or was to lead.
+    /// Servers to which the route points, or should have pointed.
     pub to: &'a str,
-    /// How long it took.
+    /// Duration of the update.
     pub took: Duration,
-    /// Why it does not.
+    /// Success, or the error message.
     pub result: Result<(), &'a str>,
 }
 

@@ -1,18 +1,18 @@
-//! The trace of a recovery reached nobody.
+//! Telemetry event for traces that could not be delivered.
 
 use crate::{
     core::id::ClusterKey,
     telemetry::{event::Event, metrics::Metrics},
 };
 
-/// A trace is given up.
+/// The trace of a recovery was dropped without reaching the collector.
 #[derive(Debug, Clone, Copy)]
 pub struct TraceLost<'a> {
-    /// The cluster.
+    /// Affected cluster.
     pub cluster: &'a ClusterKey,
-    /// Name of the record, which has all that the trace had.
+    /// Name of the MysqlFailover record, which holds the same information as the trace.
     pub record: &'a str,
-    /// Why.
+    /// Reason why the trace was dropped.
     pub reason: &'a str,
 }
 

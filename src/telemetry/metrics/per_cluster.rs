@@ -1,4 +1,5 @@
-//! Metrics whose first label is the cluster, and that know which series to drop with it.
+//! Metric families whose first label is the cluster. They track their series, so that those of a deleted cluster can be
+//! removed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +10,7 @@ use prometheus::core::{MetricVec, MetricVecBuilder};
 
 use crate::core::id::ClusterKey;
 
-/// A family of metrics with the label values in use, by cluster.
+/// Metric family, with the label values that each cluster has used.
 pub(super) struct PerCluster<V> {
     family: V,
     used: Mutex<BTreeMap<String, BTreeSet<Vec<String>>>>,
@@ -28,14 +29,14 @@ impl<V> From<V> for PerCluster<V> {
 }
 
 impl<V> PerCluster<V> {
-    /// The map stays whole whatever a thread did that held it.
+    /// Locks the map. Poisoning is ignored, because a panic cannot leave the map inconsistent.
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<Vec<String>>>> {
         self.used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl<B: MetricVecBuilder> PerCluster<MetricVec<B>> {
-    /// The metric of `cluster` with the values of the labels after the first.
+    /// Returns the series of `cluster`. `labels` holds the values of the labels after `cluster`.
     pub(super) fn with(&self, cluster: &ClusterKey, labels: &[&str]) -> B::M {
         let mut values = vec![cluster.to_string()];
         values.extend(labels.iter().map(|label| (*label).to_owned()));
@@ -44,17 +45,17 @@ impl<B: MetricVecBuilder> PerCluster<MetricVec<B>> {
         metric
     }
 
-    /// Does something to every metric of `cluster` that was used.
+    /// Calls `act` on each existing series of `cluster`.
     pub(super) fn each(&self, cluster: &ClusterKey, mut act: impl FnMut(B::M)) {
         for values in self.lock().get(&cluster.to_string()).into_iter().flatten() {
             act(self.family.with_label_values(values));
         }
     }
 
-    /// Drops every metric of `cluster`.
+    /// Removes all series of `cluster`.
     pub(super) fn forget(&self, cluster: &ClusterKey) {
         for values in self.lock().remove(&cluster.to_string()).unwrap_or_default() {
-            // It is not there when another thread dropped it first: what was wanted.
+            // An error means that another thread has already removed the series.
             drop(self.family.remove_label_values(&values));
         }
     }

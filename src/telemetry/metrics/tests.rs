@@ -1,4 +1,4 @@
-//! What is shown of what was counted.
+//! Tests of the Prometheus text output.
 
 use super::*;
 

@@ -1,7 +1,7 @@
-//! Alerts: one for each analysis, and those that are about no analysis.
+//! Prometheus alerts: one for each analysis code, and additional ones for the operator and for clusters.
 //!
-//! Nothing here tells of a failover that goes as it should: what Baton repairs by itself is over before an alert
-//! is due. `max by (cluster)` makes one of what every replica of the operator sees.
+//! An analysis alert does not fire for a normal failover, because Baton resolves the problem before the alert's `for`
+//! duration has passed. Every operator replica exports series for each cluster, and `max by (cluster)` merges them.
 
 use std::collections::BTreeMap;
 
@@ -9,24 +9,24 @@ use serde::Serialize;
 
 use crate::core::analysis::{Code, Severity};
 
-/// An alert that is about no analysis. `docs/alerts.md` has a section for each.
+/// Alert that is not derived from an analysis code. `docs/alerts.md` has a section for each.
 #[derive(Debug, Clone, Copy)]
 pub struct Alert {
-    /// Its name.
+    /// Alert name.
     pub name: &'static str,
-    /// How bad it is, in the sense of analyses.
+    /// Severity, on the same scale as for analyses.
     pub severity: Severity,
-    /// For how long it must have been so.
+    /// Time for which the expression must hold before the alert fires (the rule's `for` field).
     pub hold: &'static str,
-    /// What Prometheus asks.
+    /// PromQL expression.
     pub expr: &'static str,
-    /// What it says, in one sentence.
+    /// One-sentence description of the problem, used as the `summary` annotation.
     pub about: &'static str,
-    /// What a person does about it, in one sentence.
+    /// One-sentence remedy, used as the `description` annotation.
     pub advice: &'static str,
 }
 
-/// About the operator itself.
+/// Alerts about the operator itself.
 pub const OPERATOR: &[Alert] = &[
     Alert {
         name: "BatonAbsent",
@@ -102,13 +102,13 @@ pub const OPERATOR: &[Alert] = &[
     },
 ];
 
-/// About one cluster.
+/// Alerts about an individual cluster.
 pub const CLUSTERS: &[Alert] = &[
     Alert {
         name: "BatonClusterNotReady",
         severity: Severity::Critical,
         hold: "2m",
-        // What an analysis has told already is not told twice.
+        // Suppress this alert while a critical analysis alert is firing for the same cluster.
         expr: concat!(
             r#"max by (cluster) (baton_cluster_condition{type="Ready"}) < 1 "#,
             r#"unless on (cluster) ALERTS{alertstate="firing",severity="critical",code!=""}"#
@@ -186,7 +186,7 @@ pub const CLUSTERS: &[Alert] = &[
     },
 ];
 
-/// A file of rules, as Prometheus reads it.
+/// Prometheus rule file.
 #[derive(Debug, Serialize)]
 pub(super) struct Rules {
     pub(super) groups: Vec<Group>,
@@ -224,7 +224,7 @@ impl Rules {
     }
 }
 
-/// The name of the cluster that an alert is about.
+/// Template that expands to the name of the alert's cluster.
 const CLUSTER: &str = "{{ $labels.cluster }}";
 
 impl Alert {
@@ -244,7 +244,8 @@ fn of_analysis(code: Code, runbooks: &str) -> Rule {
     let row = code.row();
     let series = format!("baton_analysis{{code=\"{}\"}}", row.name);
     let (expr, whose) = if of_the_operator(code) {
-        // Of all its clusters at once: one alert, not one for each.
+        // This analysis affects all clusters of an operator replica at once, so fire one alert per replica instead of
+        // one per cluster.
         (format!("count by (job, instance) ({series} > 0) > 0"), "Baton on {{ $labels.instance }}")
     } else {
         (format!("max by (cluster) ({series}) > 0"), CLUSTER)
@@ -262,12 +263,12 @@ fn of_analysis(code: Code, runbooks: &str) -> Rule {
     }
 }
 
-/// Whether it says something about who looks, rather than about the cluster that is looked at.
+/// Checks whether an analysis describes the operator replica rather than the cluster that it probes.
 fn of_the_operator(code: Code) -> bool {
     matches!(code, Code::WatchingAnew | Code::OperatorIsolated)
 }
 
-/// For how long an analysis must have been so. A failover is over long before.
+/// Returns the `for` duration of an analysis alert. A normal failover finishes well within it.
 #[must_use]
 pub fn hold(severity: Severity) -> &'static str {
     match severity {
@@ -277,7 +278,8 @@ pub fn hold(severity: Severity) -> &'static str {
     }
 }
 
-/// The usual words of Prometheus for how bad it is: who is woken, who is told, who may want to know.
+/// Maps a severity to the conventional Prometheus label: `critical` to page, `warning` to notify, and `info` for
+/// information only.
 #[must_use]
 pub fn label(severity: Severity) -> &'static str {
     match severity {

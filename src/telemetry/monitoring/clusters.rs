@@ -1,8 +1,9 @@
-//! What the dashboards show of clusters: of all, and of one.
+//! Panels of the dashboards for all clusters and for a single cluster.
 
 use super::panel::{Kind, Panel, quantile};
 
-/// Analyses that last, with columns that [`Kind::Analyses`] fills with their words.
+/// Returns the table of active analyses. The query copies the code into the `meaning` and `advice` columns, which
+/// [`Kind::Analyses`] maps to text.
 fn wrong(of: &str) -> Panel {
     let now = format!("max by (cluster, code) (baton_analysis{of}) > 0");
     let copied = |series: &str, into| format!(r#"label_replace({series}, "{into}", "$1", "code", "(.*)")"#);
@@ -16,7 +17,8 @@ fn wrong(of: &str) -> Panel {
     }
 }
 
-/// Time that recoveries spent in their phases and steps: of all clusters, for these have no label for one.
+/// Returns the panels for the durations of recovery phases and steps. They cover all clusters, because these metrics
+/// have no `cluster` label.
 fn durations() -> [Panel; 2] {
     let of = |name: &str| {
         let buckets = format!("increase(baton_recovery_{name}_seconds_bucket[$__range])");
@@ -40,7 +42,7 @@ fn durations() -> [Panel; 2] {
     ]
 }
 
-/// What ended, and how.
+/// Returns a panel that plots the increase of a counter by outcome.
 fn ended(title: &'static str, about: &'static str, metric: &str, of: &str, by: &'static str) -> Panel {
     let query = format!("sum by (outcome) (max by (cluster, outcome) (increase({metric}{of}[$__rate_interval])))");
     Panel { title, about, kind: Kind::Lines("short"), size: (8, 7), queries: vec![(query, by)] }
@@ -61,12 +63,12 @@ fn outcomes(of: &str) -> [Panel; 3] {
     ]
 }
 
-/// A condition of each cluster, once.
+/// Returns the query for one condition of every cluster, merged across operator replicas.
 fn condition(kind: &str) -> String {
     format!("max by (cluster) (baton_cluster_condition{{type=\"{kind}\"}})")
 }
 
-/// The dashboard of all clusters.
+/// Returns the panels of the dashboard for all clusters.
 pub(super) fn all() -> Vec<Panel> {
     let count =
         |title, about, kind, query: String| Panel { title, about, kind, size: (4, 4), queries: vec![(query, "")] };
@@ -123,7 +125,7 @@ pub(super) fn all() -> Vec<Panel> {
     panels
 }
 
-/// The dashboard of one cluster.
+/// Returns the panels of the dashboard for a single cluster.
 pub(super) fn one() -> Vec<Panel> {
     let of = "{cluster=\"$cluster\"}";
     let answer = |title, about, kind| {

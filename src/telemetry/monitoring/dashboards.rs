@@ -1,10 +1,10 @@
-//! Dashboards for Grafana: all clusters, one cluster, the operator.
+//! Grafana dashboards for all clusters, for a single cluster and for the operator.
 
 use serde_json::{Value, json};
 
 use super::{clusters, operator, panel};
 
-/// Each dashboard with its name, which is also the end of its address in Grafana.
+/// Returns each dashboard with its name, which is also the UID in its Grafana URL.
 #[must_use]
 pub fn all() -> Vec<(&'static str, Value)> {
     let cluster = json!({

@@ -1,8 +1,8 @@
-//! What the dashboard shows of the operator itself.
+//! Panels of the operator dashboard.
 
 use super::panel::{Kind, Panel, quantile};
 
-/// The dashboard of the operator.
+/// Returns the panels of the operator dashboard.
 pub(super) fn panels() -> Vec<Panel> {
     let panel = |title, about, kind, size, query: &str, by| Panel {
         title,

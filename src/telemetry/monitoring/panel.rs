@@ -1,51 +1,51 @@
-//! Panels of a dashboard, in the words of Grafana.
+//! Renders dashboard panels as Grafana JSON.
 
 use serde_json::{Value, json};
 
 use crate::core::analysis::{Code, Severity};
 
-/// Columns of a dashboard.
+/// Width of Grafana's layout grid, in columns.
 const COLUMNS: u64 = 24;
 
-/// Green while all is well.
+/// Color of healthy values.
 const GREEN: &str = "green";
-/// What is not known, or of no interest.
+/// Color of unknown or neutral values.
 const GREY: &str = "text";
 
-/// How a panel shows its series.
+/// Visualization of a panel.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
-    /// One number that is neither good nor bad.
+    /// Single number in a neutral color.
     Number,
-    /// One number that is good while it is zero.
+    /// Single number that is green at zero and red otherwise.
     Trouble,
-    /// One yes or no.
+    /// Single condition value: yes, no or unknown.
     Answer,
-    /// A bar for each series, in seconds.
+    /// Bar gauge with one bar per series, in seconds.
     Seconds,
-    /// Lines over time, in this unit.
+    /// Time series in the given Grafana unit.
     Lines(&'static str),
-    /// Yes and no over time.
+    /// State timeline of condition values.
     Answers,
-    /// A line for each analysis, with its words.
+    /// Table with one row per analysis, including its meaning and advice.
     Analyses,
-    /// A line for each cluster; the queries are its columns.
+    /// Table with one row per cluster and one column per query.
     Clusters,
 }
 
-/// What a panel shows.
+/// Definition of a dashboard panel.
 #[derive(Debug, Clone)]
 pub(super) struct Panel {
     pub(super) title: &'static str,
     pub(super) about: &'static str,
     pub(super) kind: Kind,
-    /// Columns and lines that it takes.
+    /// Width and height in grid units.
     pub(super) size: (u64, u64),
-    /// What is asked, and what the answer is called.
+    /// PromQL expressions, each with its legend.
     pub(super) queries: Vec<(String, &'static str)>,
 }
 
-/// Puts panels beside each other, and below when a line is full.
+/// Lays out panels from left to right, and starts a new row when one is full.
 pub(super) fn arrange(panels: &[Panel]) -> Vec<Value> {
     let (mut x, mut y, mut height) = (0, 0, 0);
     let mut arranged = Vec::new();
@@ -111,7 +111,7 @@ impl Panel {
     }
 }
 
-/// Names and order of the columns of a table.
+/// Returns the transformation that renames and orders the columns of a table.
 fn organize(names: &[(&str, &str)], order: &[&str]) -> Value {
     let names: serde_json::Map<_, _> = names.iter().map(|(old, new)| ((*old).to_owned(), json!(new))).collect();
     let order: serde_json::Map<_, _> =
@@ -174,7 +174,7 @@ impl Kind {
             ]),
             Self::Clusters => json!([
                 of("cluster", json!([{ "id": "links", "value": [link] }])),
-                // Numbers that are no answers.
+                // These columns hold plain numbers, so disable the yes/no mapping.
                 of("servers", json!([{ "id": "mappings", "value": [] }])),
                 of("epoch", json!([{ "id": "mappings", "value": [] }])),
             ]),
@@ -196,7 +196,7 @@ impl Kind {
     }
 }
 
-/// What the numbers of conditions mean.
+/// Returns the value mapping from condition values to yes, no and unknown.
 fn answers() -> Value {
     json!([{ "type": "value", "options": {
         "1": { "text": "yes", "color": GREEN, "index": 0 },
@@ -213,12 +213,12 @@ fn colour(severity: Severity) -> &'static str {
     }
 }
 
-/// The time in which this share of what `buckets` count was done, by `labels`.
+/// Returns the PromQL expression for the quantile `share` of the histogram `buckets`, grouped by `labels`.
 pub(super) fn quantile(share: f64, labels: &str, buckets: &str) -> String {
     format!("histogram_quantile({share}, sum by ({labels}) ({buckets}))")
 }
 
-/// The Prometheus that is chosen at the top of the dashboard.
+/// Returns the reference to the Prometheus data source that is selected in the dashboard's variable.
 pub(super) fn datasource() -> Value {
     json!({ "type": "prometheus", "uid": "${datasource}" })
 }

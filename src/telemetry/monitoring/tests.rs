@@ -1,4 +1,4 @@
-//! Alerts and dashboards ask for what is there, and say something about everything.
+//! Tests that alerts and dashboards query only existing metrics, and that they cover all metrics and analysis codes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::{
     telemetry::metrics::{Metrics, WriteOutcome},
 };
 
-/// Every metric that there is, with its labels.
+/// Returns every exported metric with its label names.
 fn metrics() -> BTreeMap<String, BTreeSet<String>> {
     let metrics = Metrics::new("1").unwrap();
     let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
@@ -42,7 +42,7 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
     found
 }
 
-/// Every text under the key `expr`.
+/// Collects every string under a key `expr`, recursively.
 fn expressions(value: &Value, into: &mut Vec<String>) {
     match value {
         Value::Object(object) => {
@@ -60,7 +60,7 @@ fn of_dashboards() -> Vec<String> {
     found
 }
 
-/// The metrics that `expr` names, with the labels that it picks them by.
+/// Returns the metrics that `expr` refers to, each with the labels in its selector.
 fn asked(expr: &str) -> Vec<(String, Vec<String>)> {
     let (series, label) =
         (Regex::new(r"\b((?:baton|process)_\w+)(?:\{([^}]*)\})?").unwrap(), Regex::new(r"(\w+)!?=").unwrap());
