@@ -32,7 +32,8 @@ use crate::{
     k8s::{deadline::call, operations::Operations, records::Records, switchovers::Switchovers},
 };
 
-/// A cluster and its requests may be applied together and seen in either order.
+/// Grace period before a request for a missing cluster is refused. A cluster and its requests may be applied together
+/// and observed in either order.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Pause before a retry, and between checks whether this process leads.
 const RETRY: Duration = Duration::from_secs(1);

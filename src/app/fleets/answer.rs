@@ -10,9 +10,9 @@ use super::{
 };
 use crate::core::fleet::{COLUMNS, Inventory, Reader, column};
 
-/// Longest response, in bytes.
+/// Maximum size of a response, in bytes.
 pub const ANSWER_MAX: usize = 16 << 20;
-/// Most columns of a row; MySQL has the same limit.
+/// Maximum number of columns in a row. MySQL has the same limit.
 const COLUMNS_MAX: usize = 4096;
 
 /// Parses a complete inventory from the body of one response. `pointer` is the JSON pointer of the array of rows.

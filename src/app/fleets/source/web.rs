@@ -18,11 +18,11 @@ use crate::{
     hooks::http::{self, Request},
 };
 
-/// Longest time for all pages.
+/// Timeout for reading all pages of an inventory.
 const ALL_PAGES_LIMIT: Duration = Duration::from_secs(120);
-/// Most pages of one inventory.
+/// Maximum number of pages of one inventory.
 const PAGES_MAX: usize = 1000;
-/// Most bytes on all pages.
+/// Maximum total size of all pages, in bytes.
 const TOTAL_MAX: usize = 64 << 20;
 /// Size above which a response needs a permit of [`LARGE`], in bytes.
 const SMALL_MAX: usize = 1 << 20;
@@ -50,7 +50,8 @@ async fn pages(mut request: Request, pointer: &str, single_page: bool) -> Result
         (reader, page, length) = fetch(&request, pointer, reader).await.map_err(in_page)?;
         warning = warning.or(page.warning);
         bytes += length;
-        // The highest total counts: a row that is deleted between two requests makes another one skip its page.
+        // Keep the highest total. If a row is deleted between two requests, later rows shift and one of them is
+        // skipped.
         total_rows = page.hints.total_rows.max(total_rows);
         total_pages = page.hints.total_pages.max(total_pages);
         let rows = reader.rows();
@@ -110,7 +111,8 @@ async fn download(mut response: Response) -> Result<(Vec<u8>, Option<SemaphorePe
         }
         if length > SMALL_MAX && permit.is_none() {
             permit = Some(LARGE.acquire().await.map_err(|error| error.to_string())?);
-            // Pages that are never written cost no memory, and growing by steps would leave holes in the heap.
+            // Reserve the maximum at once. Untouched memory pages cost nothing, and growing in steps would fragment the
+            // heap.
             body.reserve_exact(ANSWER_MAX - body.len());
         }
         body.extend_from_slice(&chunk);
