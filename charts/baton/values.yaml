@@ -1,13 +1,13 @@
-# Settings of the chart. README.md explains them; values.schema.json refuses what is none.
+# Default values. README.md describes them, and values.schema.json rejects unknown or invalid ones.
 
-# Two: one leads, the other watches along and takes over within the lease's duration.
+# Number of operator replicas. One is the leader; a standby takes over when the Lease expires.
 replicaCount: 2
 
 image:
   repository: localhost/baton
-  # Empty: the chart's appVersion.
+  # Image tag. Defaults to the chart's appVersion.
   tag: ""
-  # For instance sha256:...; in place of the tag, so that nobody can change what runs.
+  # Image digest (sha256:...). Overrides the tag and pins the exact image.
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -16,43 +16,44 @@ nameOverride: ""
 fullnameOverride: ""
 
 crds:
-  # The custom resource definitions are installed and upgraded with the chart.
+  # Install and upgrade the CRDs with the chart.
   install: true
-  # They stay, with every MysqlCluster, when the chart is uninstalled.
+  # Keep the CRDs, and with them every MysqlCluster, when the chart is uninstalled.
   keep: true
 
-# Namespaces whose clusters are served; empty: all. With a list the operator gets
-# Roles in these namespaces and no right in any other.
+# Namespaces whose MysqlClusters the operator manages. Empty means all.
+# With a list, the operator gets a Role in each of them instead of a ClusterRole.
 namespaces: []
 
 # The proxies, DNS servers and Consul agents that each namespace may use in spec.routing, as HOST:PORT or
-# HOST:PORT/TARGET (docs/routing.md). Empty: any. Otherwise a namespace may use only what is listed for it, for example
+# HOST:PORT/TARGET (docs/routing.md). Empty allows any. Otherwise a namespace may use only its own entries, for example:
 #   shop: ["10.0.0.9:9999/shop/*", "10.0.0.53:53/*.shop.example"]
 allowedRoutes: {}
 
 lease:
-  # Empty: the release's full name.
+  # Defaults to the release's full name.
   name: ""
-  # Fast: 3 s lease, renewed every 0.4 s. Standard: 6 s. Relaxed: 15 s.
+  # Duration of the leader election Lease: Fast (3 s, renewed every 0.4 s), Standard (6 s) or Relaxed (15 s).
+  # A longer Lease tolerates a slower API server, but a failed leader is replaced later.
   tier: Fast
 
 log:
   # error, warn, info, debug, trace, or directives such as info,baton::mysql=debug.
   level: info
-  # json, text, or auto: text on a terminal.
+  # json, text, or auto for text on a terminal.
   format: json
 
-# Jobs complete failovers, and carry them out where a cluster says failover.executor Job. Hooks run as Jobs too.
+# Jobs run hooks, complete failovers, and execute the whole failover of a cluster whose failover.executor is Job.
 jobs:
-  # false: the operator does all of it by itself, and hooks cannot run.
+  # If false, the operator executes failovers itself, and hooks cannot run.
   enabled: false
-  # Namespaces in which the operator may create Jobs and their account is made, those of the clusters; empty: `namespaces`,
-  # else the release's own.
+  # Cluster namespaces in which the operator may create Jobs, and the chart creates their ServiceAccount.
+  # Defaults to `namespaces`, or to the release namespace if that is empty too.
   namespaces: []
   serviceAccount:
     create: true
     name: baton-job
-  # Secrets that Jobs may read: those that clusters name. Empty: any, by name.
+  # Secrets that Jobs may read. List those that your clusters reference. Empty allows `get` on any Secret.
   secretNames: []
   resources:
     requests:
@@ -65,33 +66,33 @@ jobs:
   # Labels and annotations of all Job pods, for example sidecar.istio.io/inject: "false".
   podLabels: {}
   podAnnotations: {}
-  # Empty: user and group 65532, or on OpenShift the assigned ones. Otherwise only the IDs given here are set:
-  # { runAsNonRoot: true } leaves them all to the platform or the image.
+  # If empty, Job pods run as user and group 65532, or with the assigned IDs on OpenShift. Otherwise only the IDs
+  # given here are set: { runAsNonRoot: true } leaves them all to the platform or the image.
   podSecurityContext: {}
 
-# MysqlFleet: the operator makes, and removes, a MysqlCluster for each cluster of an inventory.
+# A MysqlFleet maintains one MysqlCluster for each cluster in an external inventory (docs/fleet.md).
 fleets:
-  # false: it may do neither.
+  # Let the operator read MysqlFleets, and create and delete MysqlClusters.
   enabled: false
 
 rbac:
   create: true
-  # false: nothing outside of `namespaces` and the release's own is made, for who has rights in these alone. Who has more
-  # installs the custom resource definitions (crds.install: false here), and jobs and fleets are not possible.
+  # If false, the chart creates objects only in `namespaces` and the release namespace. A cluster administrator must then
+  # install the CRDs (set crds.install to false). Jobs, fleets and Token authentication are not available.
   clusterWide: true
-  # Zone and region of servers that are pods come from their nodes.
+  # Let the operator read nodes, to find the zone and region of MySQL pods.
   nodes: true
-  # ClusterRoles for people, added to the built-in view and edit.
+  # Add Baton's resources to the built-in roles view, edit and admin.
   aggregate: true
 
 serviceAccount:
   create: true
-  # Empty: the release's full name.
+  # Defaults to the release's full name.
   name: ""
   annotations: {}
 
-# Requests are what an operator of a hundred servers was seen to need, and room.
-# No limit of CPU: a throttled operator notices a dead primary late.
+# The requests are sized for about 100 MySQL servers (docs/sizing.md).
+# There is no CPU limit, because throttling delays the detection of a dead primary.
 resources:
   requests:
     cpu: 100m
@@ -99,13 +100,15 @@ resources:
   limits:
     memory: 256Mi
 
-# For instance system-cluster-critical, where your cluster allows it: the operator is wanted when nodes are short.
+# For example system-cluster-critical, if your cluster allows it. This protects the operator from eviction when nodes
+# fail, which is when failovers are needed.
 priorityClassName: ""
 
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
-  # One for the pods of each of these MySQL clusters, where their owner has none: a pod with two cannot be evicted.
+  # MySQL clusters that get a PodDisruptionBudget, so that a drain evicts one server at a time.
+  # List only clusters that have none: a pod with two budgets cannot be evicted. For example:
   # - { name: shop-mysql, namespace: shop, matchLabels: { app: shop-mysql } }
   clusters: []
 
@@ -113,100 +116,101 @@ metrics:
   service:
     enabled: true
     port: 9090
-    # The annotations that many Prometheus installations look for.
+    # Add the prometheus.io scrape annotations to the Service.
     annotated: true
   serviceMonitor:
     enabled: false
     interval: 15s
     labels: {}
-  # The same without the Service; one of the two.
+  # Alternative to serviceMonitor that needs no Service. Enable at most one of the two.
   podMonitor:
     enabled: false
     interval: 15s
     labels: {}
-  # Alerts, for the Prometheus Operator: a PrometheusRule. Without it: files/alerts.yaml, or `baton alerts`.
+  # PrometheusRule with the alerts. Without the Prometheus Operator, use files/alerts.yaml or `baton alerts`.
   rules:
     enabled: false
-    # By which your Prometheus chooses its rules.
+    # Labels by which your Prometheus selects the PrometheusRule.
     selectorLabels: {}
-    # More labels of each alert.
+    # Extra labels for each alert.
     labels: {}
-    # What the links to runbooks begin with: where you publish the folder docs/.
+    # Base URL of the runbook links: the location where you publish the docs/ directory.
     runbooks: docs
-    # Names of alerts that you do not want.
+    # Names of alerts to omit.
     disabled: []
-  # Dashboards, for the sidecar of Grafana: a ConfigMap each.
+  # One ConfigMap per dashboard, for the Grafana sidecar.
   dashboards:
     enabled: false
-    # Empty: the release's own.
+    # Defaults to the release namespace.
     namespace: ""
     labels:
       grafana_dashboard: "1"
-    # For instance the folder: grafana_folder: MySQL
+    # For example, grafana_folder: MySQL selects the Grafana folder.
     annotations: {}
 
-# Each recovery that ended as a trace (docs/operations.md).
+# Export each finished recovery as an OpenTelemetry trace (docs/operations.md).
 traces:
-  # Who collects them by OTLP over HTTP, for instance http://collector.monitoring:4318. Empty: nobody.
+  # URL of an OTLP/HTTP collector, for example http://collector.monitoring:4318. Empty disables traces.
   endpoint: ""
-  # A Secret whose key `headers` has the headers that it wants: name=value, separated by commas.
+  # Secret whose key `headers` holds request headers for the collector, as comma-separated name=value pairs.
   headersSecretName: ""
 
-# orchestrator's API (docs/api-access.md).
+# The orchestrator-compatible API and the web UI (docs/api-access.md).
 api:
-  # None: it asks nobody who they are, and is on the loopback address of each replica alone, for `kubectl port-forward`.
-  # Basic, Proxy, Token or Certificate: how its users are known; a Service leads to it then.
+  # None: no authentication. The API listens only on the loopback address of each pod, for `kubectl port-forward`.
+  # Basic, Proxy, Token or Certificate: clients must authenticate, and the chart creates a Service.
   authentication: None
-  # Basic: a Secret whose key `users` has names and passwords, as `htpasswd -B` writes them.
+  # For Basic: Secret whose key `users` holds the output of `htpasswd -B`.
   usersSecretName: ""
-  # Proxy: it tells the user.
+  # For Proxy: an authenticating proxy passes the user and the groups in headers.
   proxy:
-    # Its addresses or networks, or the common name of its client certificate.
+    # Trusted proxies: IP addresses, networks, or common names of client certificates.
     from: []
     userHeader: X-Forwarded-User
     groupsHeader: X-Forwarded-Groups
-  # Who may change something; everybody else reads. With Token, Kubernetes decides.
+  # Users with write access; "*" means all. Other users can only read. With Token, Kubernetes RBAC decides instead.
   powerUsers: []
-  # With Proxy.
+  # For Proxy: groups with write access.
   powerGroups: []
   tls:
-    # A Secret of the type kubernetes.io/tls. Empty: no TLS, for behind something that has it.
+    # Secret of type kubernetes.io/tls. Empty disables TLS, which is safe only behind a proxy that terminates TLS.
     secretName: ""
-    # A Secret whose key `ca.crt` has the certificates of who issues those of clients; their common name is the user.
+    # Secret whose key `ca.crt` holds the CA for client certificates. A certificate's common name is the user name.
     clientCaSecretName: ""
   service:
     type: ClusterIP
     port: 3000
     annotations: {}
-    # NodePort and LoadBalancer: Local keeps clients' addresses for the audit; only nodes with a pod of the operator answer then.
-    # Empty: Cluster, as Kubernetes has it.
+    # For NodePort and LoadBalancer. Local preserves client addresses for the audit, but only nodes that run an
+    # operator pod respond. Empty uses the Kubernetes default, Cluster.
     externalTrafficPolicy: ""
-  # For tests and migrations: a Secret whose keys are files with settings of orchestrator, which the call
-  # reload-configuration?config=FILE gives to all clusters. Empty: no file is read.
+  # For tests and migrations: Secret whose keys are orchestrator configuration files. The API call
+  # reload-configuration?config=FILE applies one of them to all clusters. If empty, the call reads no file.
   orchestratorSettingsSecretName: ""
 
-# Nobody reaches more of the operator than its probes and checks (8080), its metrics (9090), and its API where that has a Service.
+# Allow ingress to the operator only on the health port (8080), the metrics port (9090) and, if it has a Service, the API.
 networkPolicy:
   enabled: true
-  # Who may reach the API, as `from` of a NetworkPolicy has it; empty: everybody.
+  # Peers that may reach the API, in the format of a NetworkPolicy `from`. Empty allows all.
   apiFrom: []
-  # Who may scrape the metrics, as `from` of a NetworkPolicy has it; empty: everybody.
+  # Peers that may scrape the metrics, in the same format. Empty allows all.
   metricsFrom: []
-  # What the operator may reach, as `egress` has it; empty: everything. It needs the API server, DNS, every MySQL server,
-  # the name servers, proxies and inventories that clusters and fleets name, and who collects traces.
+  # Egress rules for the operator. Empty allows all. The operator needs the API server, DNS, every MySQL server,
+  # the trace collector, and the DNS servers, proxies and inventories that clusters and fleets reference.
   egress: []
-  # The same of the pods of hooks, which nobody reaches, with jobs.enabled. They need DNS, and whom they tell.
+  # Egress rules for hook pods, with jobs.enabled. Empty allows all. Hooks need DNS and the systems that they call.
+  # Ingress to hook pods is always denied.
   hooksEgress: []
 
-# Empty: replicas prefer different nodes, and different zones where there are some.
+# If empty, replicas prefer different nodes and zones.
 affinity: {}
-# As a pod has them; without a labelSelector they are about the operator's replicas.
+# A constraint without a labelSelector selects the operator's pods.
 topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
 podLabels: {}
-# More environment variables, as a container has them.
+# Extra environment variables for the operator, in the format of a container's `env`.
 env: []
 
 # On OpenShift, which assigns the IDs, the chart omits those that are 65532.
@@ -224,5 +228,6 @@ securityContext:
   capabilities:
     drop: [ALL]
 
-# Longer than an orderly stop may take: 28 s with tier Relaxed while a failover ends, the 3 s before SIGTERM among them.
+# Must be at least 30. A graceful shutdown takes up to 28 s, with lease.tier Relaxed and a failover in progress.
+# That includes the 3 s preStop delay.
 terminationGracePeriodSeconds: 40

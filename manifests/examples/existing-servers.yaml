@@ -1,4 +1,4 @@
-# An existing cluster by the addresses of its servers; Baton only watches and says what it would do.
+# An existing cluster, listed by server address. With DetectOnly, Baton monitors it and reports problems, but does not fail over.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -6,7 +6,7 @@ metadata:
 stringData:
   username: baton
   password: change-me
-  # The account with which your replicas replicate: an old primary that never was one becomes a replica by it.
+  # The account that your replicas use for replication. Baton needs it to rejoin an old primary that has never been a replica.
   replication-username: replication
   replication-password: change-me
 ---

@@ -1,5 +1,5 @@
-# Servers that are pods, whoever made them. Write in the labels that yours have, here and in the budget: with it a drained node
-# takes one of them at a time.
+# A cluster whose servers are existing pods. Replace the labels with your own, in both objects.
+# The PodDisruptionBudget makes a node drain evict one server at a time.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
 metadata:

@@ -1,5 +1,5 @@
-# Every cluster of a business line in the inventory, its name in DNS, and what the platform does before and after a change of its
-# primary. Each business line has a fleet like this one, which names it when a change begins.
+# Manages every cluster of the business line Retail: its DNS name, its proxy, and the hooks that run before and after a change
+# of primary. Create one such fleet for each business line, with its name in the query and in the two start messages.
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFleet
 metadata: { name: retail }
@@ -14,8 +14,8 @@ spec:
       dns: { server: "platform-dns.default:53", zone: db.example, ttl: 5s, tsigSecretName: platform-dns }
       proxies: [{ name: platform, haproxy: { address: "platform-haproxy.default:9999" } }]
     hooks:
-      # Refuses while somebody is at work on the cluster, and writes the job row. With PreFailover it could refuse failovers,
-      # too, which then depend on this database, and on a node that starts the hook's pod in time.
+      # Refuses a switchover while the cluster is in the platform's maintenance table, and otherwise starts the job row.
+      # Add PreFailover to refuse failovers too. They then depend on this database, and on the hook's pod starting in time.
       - name: may-it-change
         events: [PreSwitchover]
         failurePolicy: Abort
@@ -37,7 +37,7 @@ spec:
         http:
           url: http://platform-messages:8080/chat
           body: '{"text": "$(BATON_TIME) Retail, $(BATON_DOMAIN): $(BATON_OLD_PRIMARY) hands over to $(BATON_NEW_PRIMARY). $(BATON_REQUESTED_BY): $(BATON_REASON)"}'
-      # The job row of a failover says that it runs as soon as this hook's pod does. No failover waits for that.
+      # Marks the job row of a failover as running. The failover does not wait for this hook.
       - name: job-row-begins
         events: [PreFailover]
         wait: false
@@ -55,7 +55,7 @@ spec:
         http:
           url: http://platform-messages:8080/monitoring/$(BATON_CLUSTER_NAME)
           body: '{"primary": "$(BATON_NEW_PRIMARY)"}'
-      # The job row gets its end, with every step, and backups another server.
+      # Stores the result and the steps in the job row, and moves backups off the new primary.
       - name: job-row
         events: [PostFailover, PostUnsuccessfulFailover]
         sql:

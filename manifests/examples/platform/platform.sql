@@ -1,4 +1,4 @@
--- What an operations platform knows about its MySQL clusters, and the rules by which their primaries may change.
+-- The platform's inventory of MySQL servers, its job table, and the procedures that Baton's hooks call.
 
 CREATE TABLE servers (
   cluster VARCHAR(63) NOT NULL,
@@ -18,8 +18,8 @@ INSERT INTO servers VALUES
 
 CREATE TABLE maintenance (cluster VARCHAR(63) PRIMARY KEY, who VARCHAR(64) NOT NULL);
 
--- Status: 0 pending (a person has planned it), 3 running, 1 succeeded, 2 failed.
--- Log: the object in Kubernetes that tells how it went, `kubectl get LOG -o yaml`.
+-- status: 0 pending (planned by a user), 3 running, 1 succeeded, 2 failed.
+-- log: the Kubernetes object that records the change; read it with `kubectl get LOG -o yaml`.
 CREATE TABLE jobs (
   id INT AUTO_INCREMENT PRIMARY KEY,
   cluster VARCHAR(63) NOT NULL,
@@ -38,8 +38,8 @@ CREATE TABLE jobs (
 
 DELIMITER //
 
--- The job that was begun with this log, else one that somebody has planned, else a new one; @job is its id. What is refused while
--- another change is under way has a job of its own.
+-- Marks a job as running and sets @job to its id. Uses the running job of the same Kubernetes object, or else a pending job,
+-- or else inserts one. A request that is refused while another change is running therefore gets its own row.
 CREATE PROCEDURE job_runs(of_cluster VARCHAR(63), what VARCHAR(64), why VARCHAR(1024), old VARCHAR(262), new VARCHAR(262),
                           asker VARCHAR(256), switchover VARCHAR(253), record VARCHAR(253))
 BEGIN
@@ -57,7 +57,7 @@ BEGIN
     WHERE id = @job;
 END //
 
--- Before a switchover: an error refuses it.
+-- Runs before a switchover. Signals an error to refuse it.
 CREATE PROCEDURE change_begins(of_cluster VARCHAR(63), what VARCHAR(64), why VARCHAR(1024), old VARCHAR(262), new VARCHAR(262),
                                asker VARCHAR(256), switchover VARCHAR(253), record VARCHAR(253))
 BEGIN
@@ -72,7 +72,8 @@ BEGIN
   CALL job_runs(of_cluster, what, why, old, new, asker, switchover, record);
 END //
 
--- When a failover begins. That waits for nobody: its row may have its end already. The lock keeps the two apart.
+-- Runs when a failover starts. The failover does not wait for this call, so change_ends may have written the row already.
+-- The named lock serializes the two procedures.
 CREATE PROCEDURE failover_begins(of_cluster VARCHAR(63), what VARCHAR(64), why VARCHAR(1024), old VARCHAR(262), record VARCHAR(253))
 BEGIN
   DO GET_LOCK(of_cluster, 10);
@@ -82,7 +83,8 @@ BEGIN
   DO RELEASE_LOCK(of_cluster);
 END //
 
--- After a switchover or failover. Backups are not taken from the primary, and from the old one only when there is no other.
+-- Runs after a switchover or failover, and stores the result. If the new primary was the backup server, moves backups to
+-- another server, and to the old primary only if there is no other.
 CREATE PROCEDURE change_ends(of_cluster VARCHAR(63), what VARCHAR(64), why VARCHAR(1024), old VARCHAR(262), new VARCHAR(262),
                              asker VARCHAR(256), switchover VARCHAR(253), record VARCHAR(253),
                              phase VARCHAR(16), message VARCHAR(4096), steps MEDIUMTEXT)

@@ -1,4 +1,4 @@
-# A small platform to try things with: inventory and jobs, name server, proxy, chat. Nothing of it keeps data.
+# A small platform for evaluation: inventory and job database, DNS server, proxy and chat stand-in. No data is persisted.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: platform-mysql }
@@ -76,7 +76,7 @@ spec:
   selector: { app: platform-haproxy }
   ports: [{ name: mysql, port: 3306 }, { name: admin, port: 9999 }]
 ---
-# Whoever reaches the admin port leads the clients: that is Baton alone.
+# HAProxy's admin port has no authentication and can redirect clients, so only Baton's namespace may reach it.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: { name: platform-haproxy }
