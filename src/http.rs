@@ -1,5 +1,5 @@
-//! What people and their programs ask of Baton over HTTP. It reads copies and writes resources: nothing that keeps a
-//! cluster available waits for it.
+//! The HTTP interface: the orchestrator-compatible API and the web page. Handlers read cached state and write
+//! Kubernetes resources, so nothing that keeps a cluster available ever waits for an HTTP request.
 
 pub mod access;
 pub mod description;

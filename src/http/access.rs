@@ -1,5 +1,5 @@
-//! Who may use what is served over HTTP: one door before all of it. Whoever passes is known to those behind it, and what is
-//! not known to read alone takes the power to change something.
+//! Authentication and authorization for the API and the web page, as one middleware in front of all routes. Handlers
+//! can look up the authenticated caller. A request needs write permission unless it is known to be read-only.
 
 mod browser;
 pub mod caller;
@@ -46,54 +46,55 @@ use self::{
     users::Users,
 };
 
-/// Changes that are under way, also for callers who have left.
+/// Limits the number of concurrent write requests, including those whose client has disconnected.
 static CHANGES: Semaphore = Semaphore::const_new(64);
 
-/// Longest wait for one's turn to be looked at.
+/// Maximum time that a request waits in the queue for its credentials to be verified.
 const TURN: Duration = Duration::from_secs(5);
-/// Longest name of a user, in bytes.
+/// Maximum length of a user name, in bytes.
 const NAME_LEN_MAX: usize = 512;
-/// In a list of users: all of them.
+/// Wildcard that matches every user in a list of users.
 const EVERYBODY: &str = "*";
 
-/// How users are known.
+/// Authentication method.
 #[derive(Debug, Clone)]
 pub enum Method {
-    /// They are not: whoever reaches the address may do everything, so it has to be a loopback address.
+    /// No authentication. Every client has full access, so the server must listen on a loopback address.
     None,
-    /// By name and password, as this file has them.
+    /// HTTP Basic authentication against this htpasswd file.
     Basic(PathBuf),
-    /// A proxy tells.
+    /// A trusted proxy passes the user name in a header.
     Proxy(Proxies),
-    /// By a token of Kubernetes, which tells what they may do, too.
+    /// A Kubernetes token. RBAC also determines the user's permissions.
     Token,
-    /// By a client certificate; one is enough with the other methods, too.
+    /// A client certificate. The other methods also accept a client certificate as sufficient.
     Certificate,
 }
 
-/// How the API is served, and to whom.
+/// Listener and access settings of the API.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Where.
+    /// Address to listen on.
     pub address: SocketAddr,
-    /// Below which path, too; empty: below none.
+    /// Path prefix under which the API is also served. Empty for no prefix.
     pub prefix: String,
-    /// How users are known.
+    /// Authentication method.
     pub method: Method,
-    /// Who may change something.
+    /// Users and groups with write permission.
     pub power: Power,
-    /// Certificates; `None`: without TLS.
+    /// TLS certificate files, or `None` for plain HTTP.
     pub tls: Option<tls::Files>,
     /// Format of timestamps in responses.
     pub timestamps: super::orchestrator::timestamps::Timestamps,
 }
 
-/// Who may change something, besides whom Kubernetes lets.
+/// Users and groups with write permission. Users who authenticate with a Kubernetes token get their permissions from
+/// RBAC instead.
 #[derive(Debug, Clone, Default)]
 pub struct Power {
-    /// These users; `*`: all.
+    /// User names. `*` matches every user.
     pub users: Vec<String>,
-    /// Users of these groups.
+    /// Groups whose members have write permission.
     pub groups: Vec<String>,
 }
 
@@ -104,7 +105,7 @@ impl Power {
     }
 }
 
-/// The door.
+/// State of the middleware that authenticates and authorizes each request.
 pub struct Access {
     way: Way,
     power: Power,
@@ -118,7 +119,7 @@ impl fmt::Debug for Access {
     }
 }
 
-/// A [`Method`], ready for use.
+/// An initialized [`Method`], with its runtime state.
 enum Way {
     None,
     Basic(Users),
@@ -128,10 +129,10 @@ enum Way {
 }
 
 impl Access {
-    /// A door for who is known by `method`.
+    /// Creates the access check for the authentication method `method`.
     ///
     /// # Errors
-    /// The users cannot be read; as a sentence.
+    /// Returns a message if the password file cannot be read or contains an unusable hash.
     pub fn new(method: Method, power: Power, reviews: Arc<dyn Reviews>) -> Result<Self, String> {
         let way = match method {
             Method::None => Way::None,
@@ -143,7 +144,7 @@ impl Access {
         Ok(Self { way, power, failures: Failures::default(), lines: Lines::default() })
     }
 
-    /// `router` behind this door: every route, and what is none.
+    /// Wraps `router` in the access check, which also covers requests that match no route.
     fn guard(self, router: Router) -> Router {
         Router::new().fallback_service(router).layer(middleware::from_fn_with_state(Arc::new(self), admit))
     }
@@ -192,7 +193,7 @@ impl Access {
         }
     }
 
-    /// Somebody who is known by name.
+    /// Validates the name of an authenticated user and determines whether the user has write permission.
     fn named(&self, from: IpAddr, name: String, groups: &[String]) -> Result<Caller, Refusal> {
         if name.is_empty() || name.len() > NAME_LEN_MAX || name.contains(char::is_control) {
             return Err(Refusal::Forbidden("this is no name of a user".to_owned()));
@@ -204,7 +205,8 @@ impl Access {
         self.failures.wait(claim).map_or(Ok(()), |left| Err(Refusal::Wait(left)))
     }
 
-    /// Counts an attempt, once it is its turn; others may have tried the same until then.
+    /// Waits for a permit to verify credentials, then counts the login attempt. The rate limit is checked again after
+    /// the wait, because other attempts for the same user and address may have reached it in the meantime.
     async fn attempt(
         &self,
         claim: &Claim,
@@ -277,7 +279,8 @@ impl Access {
     }
 }
 
-/// Lets a request in, or tells why not.
+/// Middleware that passes an authorized request to its handler and responds to any other with the reason for the
+/// refusal.
 async fn admit(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     let changes = rules::changes(&parts.method, parts.uri.path());
@@ -295,8 +298,8 @@ async fn admit(State(access): State<Arc<Access>>, request: Request, next: Next) 
     browser::harden(answer)
 }
 
-/// The answer to what may change something. That is done to its end also for somebody who leaves before: a change and its entry
-/// in the audit are two writes.
+/// Runs the handler of a write request in its own task, so that it completes even if the client disconnects. A change
+/// and its audit entry are two separate writes, and canceling the handler could leave only one of them.
 async fn finished(turn: SemaphorePermit<'static>, answer: impl Future<Output = Response> + Send + 'static) -> Response {
     let answer = async move {
         let answer = answer.await;
@@ -307,7 +310,7 @@ async fn finished(turn: SemaphorePermit<'static>, answer: impl Future<Output = R
     answer.unwrap_or_else(|_| Refusal::Busy("the operator failed at this: it may be done in part").into_response())
 }
 
-/// Whoever may have changed something can be found.
+/// Logs the user, address and path of a write request for the audit trail.
 fn tell(parts: &Parts, caller: &Caller) {
     let user = caller.name.as_deref().unwrap_or("somebody");
     let from = parts.extensions.get::<Peer>().map(|peer| peer.address.to_string()).unwrap_or_default();

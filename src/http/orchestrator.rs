@@ -1,8 +1,9 @@
-//! orchestrator's API, as far as it asks: the same paths, names, orders and texts, so that its command line client and what
-//! people have built on it go on. Its words (master, slave) live here alone.
+//! The orchestrator-compatible API. It has orchestrator's paths, field names, sort orders and messages, so that
+//! `orchestrator-client` and existing scripts keep working. orchestrator's terms (master, slave) are confined to this
+//! module.
 //!
-//! Every path is a GET. An answer is either what was asked for, or an envelope of code, message and details; whatever goes
-//! wrong is an envelope too, because the client gives up on anything else only after eleven seconds.
+//! Every call is a GET. A response is either the requested value or a JSON envelope with a code, a message and details.
+//! Errors are always envelopes, because `orchestrator-client` takes eleven seconds to give up on any other response.
 
 mod acks;
 pub mod acts;
@@ -64,60 +65,65 @@ use crate::{
     },
 };
 
-/// Where the answers come from.
+/// Backend of the API. It supplies the state of the clusters and executes the requested changes.
 pub trait Clusters: Send + Sync + 'static {
-    /// All clusters that answer, as they are now, by namespace and name.
+    /// Returns the current state of all clusters whose tasks respond, sorted by namespace and name.
     fn all(&self) -> BoxFuture<'_, Vec<Cluster>>;
 
-    /// The same for lists: programs take a cluster that is missing there for one that is gone. Else which one does not answer.
+    /// Returns all clusters, or an error that names one whose task does not respond. List calls use this, because
+    /// scripts assume that a cluster missing from a list has been deleted.
     fn complete(&self) -> BoxFuture<'_, Result<Vec<Cluster>, String>> {
         Box::pin(async move { Ok(self.all().await) })
     }
 
-    /// The clusters that a whole name means, or the address of a server: nobody waits for others. Where it means none, all that
-    /// answer. Else which one it means that does not, so that no other one is taken for that.
+    /// Returns the clusters that match a full name or server address, without waiting for other clusters. If none
+    /// matches, returns all clusters whose tasks respond. If a matching cluster does not respond, returns an error that
+    /// names it, so that the caller does not pick a different cluster.
     fn about<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Vec<Cluster>, String>> {
         Box::pin(async move { Ok(self.all().await) })
     }
 
-    /// Clusters that cannot be served and are in no list: the audit tells of them, too.
+    /// Returns the clusters that the operator cannot manage. They are absent from the lists, but the audit log includes
+    /// them.
     fn unserved(&self) -> Vec<Unserved> {
         Vec::new()
     }
 
-    /// Waits until servers of a cluster were looked at here since now, where another replica of the operator does what is asked
-    /// for; at most a few seconds.
+    /// Waits, for at most a few seconds, until this operator replica has probed the given servers again. A replica that
+    /// is not the leader needs this to see the result of an operation that the leader executed.
     fn catch_up<'a>(&'a self, _: &'a ClusterKey, _: &'a [ServerAddr]) -> BoxFuture<'a, ()> {
         Box::pin(std::future::ready(()))
     }
 
-    /// What people had done to servers of a cluster; nothing where nobody keeps that.
+    /// Returns the `MysqlOperation` resources of a cluster. The default implementation returns none.
     fn operations(&self, _: &ClusterKey) -> Operations {
         Operations::default()
     }
 
-    /// Switchovers that were asked of a cluster; nothing where nobody keeps that.
+    /// Returns the `MysqlSwitchover` resources of a cluster. The default implementation returns none.
     fn switchovers(&self, _: &ClusterKey) -> Switchovers {
         Switchovers::default()
     }
 
-    /// Names of the binary logs of a server that have some of these transactions, oldest first; none where nobody reads them.
+    /// Returns the names of a server's binary logs that contain any of the given transactions, oldest first. The
+    /// default implementation returns none.
     fn locate(&self, _: &ClusterKey, _: ServerAddr, _: GtidSet) -> BoxFuture<'_, Result<Vec<String>, String>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
 
-    /// Addresses of a host by its name, or why they are not known; none where nobody looks names up.
+    /// Resolves a host name to its IP addresses, or returns why the lookup failed. The default implementation returns
+    /// no addresses.
     fn addresses<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Vec<IpAddr>, String>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
 
-    /// Who answers.
+    /// Returns the identity and leadership state of this operator replica.
     fn node(&self) -> Node;
 
-    /// Has whoever leads leave that to another replica of the operator, at best to one with `to` in its name.
+    /// Asks the leader to release the Lease to another operator replica, preferably one whose name contains `to`.
     fn hand_over<'a>(&'a self, to: &'a str) -> BoxFuture<'a, Result<(), String>>;
 
-    /// Has something done to a cluster and waits for its end.
+    /// Requests an operation, switchover or failover on a cluster and waits until it ends.
     fn ask(&self, cluster: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked>;
 
     /// Runs an operation to its end, and returns whether it had anything to do.
@@ -125,68 +131,71 @@ pub trait Clusters: Send + Sync + 'static {
         Box::pin(async move { self.ask(cluster, Wish::Operation(Box::new(spec))).await.map(|_| true) })
     }
 
-    /// Changes what is registered of a cluster; answered when it counts.
+    /// Updates the cluster's `MysqlRegistration` and waits until the change takes effect.
     fn register(&self, cluster: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>>;
 
-    /// Takes note of recoveries of a cluster, so that they hold the next one back no longer; of those alone that `which` holds
-    /// for and that nobody took note of. Who does, and what they say about it, is written down.
+    /// Acknowledges the cluster's unacknowledged recoveries that match `which`, so that their cooldown no longer blocks
+    /// the next recovery. Records the author and comment from `said`.
     fn acknowledge(&self, cluster: &ClusterKey, which: Which, said: Said) -> BoxFuture<'_, Result<(), String>>;
 
-    /// Whether Baton acts by itself anywhere.
+    /// Checks whether automatic recoveries are enabled globally.
     fn acts(&self) -> bool;
 
-    /// Has it do so, or not; answered when that counts.
+    /// Enables or disables automatic recoveries globally and waits until the change takes effect.
     fn let_act(&self, acts: bool) -> BoxFuture<'_, Result<(), String>>;
 
-    /// Who had it do so or not, oldest first; nothing where nobody keeps that.
+    /// Returns the audit entries for enabling and disabling recoveries globally, oldest first. The default
+    /// implementation returns none.
     fn switched(&self) -> Deeds {
         Deeds::new()
     }
 
-    /// Gives all clusters the settings in one of orchestrator's files, and tells what has become of each; `None`: no files are
-    /// read here. Who wants it is written down.
+    /// Applies an orchestrator configuration file to all clusters, records who requested it, and returns a report on
+    /// each setting. Returns `None` if this operator is not configured to read such files.
     fn reload(&self, _file: String, _who: String) -> BoxFuture<'_, Option<Result<String, String>>> {
         Box::pin(std::future::ready(None))
     }
 }
 
-/// A change of what is registered. It may be done again, when others changed something meanwhile; where it is refused, why.
+/// An update to a `MysqlRegistration` spec. The function may be called again after a conflicting write. It returns an
+/// error message to refuse the update.
 pub type Change = Box<dyn Fn(&mut MysqlRegistrationSpec) -> Result<(), String> + Send + Sync>;
 
-/// What was done, with who wanted it.
+/// Audit entries: changes and their authors.
 pub type Deeds = Vec<Deed>;
 
-/// A cluster that cannot be served, with what is registered of it and its recoveries.
+/// A cluster that the operator cannot manage, with its registration and failover records.
 pub type Unserved = (ClusterKey, Arc<MysqlRegistrationSpec>, Arc<Vec<MysqlFailover>>);
 
-/// An operation that is requested.
+/// Spec of a requested operation.
 pub type OperationSpec = MysqlOperationSpec;
 
-/// Operations as they were asked for, with what came of them.
+/// `MysqlOperation` resources, including their status.
 pub type Operations = Arc<Vec<MysqlOperation>>;
 
-/// Switchovers as they were asked for, with what came of them.
+/// `MysqlSwitchover` resources, including their status.
 pub type Switchovers = Arc<Vec<MysqlSwitchover>>;
 
-/// Who says something, and what.
+/// Author and comment for acknowledging a recovery.
 pub type Said = (String, String);
 
-/// Whether a record is meant.
+/// Predicate that selects failover records.
 pub type Which = Box<dyn Fn(&MysqlFailover) -> bool + Send + Sync>;
 
-/// The record of the recovery that it was, if it was one, or why it came to nothing, as a sentence.
+/// Result of a requested action: the failover record if the action was a failover or switchover, or a message that
+/// explains why it failed.
 pub type Asked = Result<Option<MysqlFailover>, String>;
 
-/// What handlers are given.
+/// Shared state of the handlers.
 type World = Arc<dyn Clusters>;
 
-/// What comes after the question mark.
+/// Query parameters.
 type Parameters = Query<BTreeMap<String, String>>;
 
-/// What a handler answers.
+/// Result of a handler.
 type Answer = Result<Response, Failure>;
 
-/// Why a call came to nothing, as a sentence.
+/// Error message of a failed call.
 #[derive(Debug)]
 struct Failure(String);
 
@@ -202,7 +211,7 @@ impl IntoResponse for Failure {
     }
 }
 
-/// The same API and pages below `prefix`, as orchestrator's `URLPrefix` has them.
+/// Also serves `api` under `prefix`, like orchestrator's `URLPrefix` setting.
 pub fn below(prefix: &str, api: Router) -> Router {
     let prefix = format!("/{}", prefix.trim_matches('/'));
     let strip = move |path: &str| match path.strip_prefix(&prefix) {
@@ -214,11 +223,11 @@ pub fn below(prefix: &str, api: Router) -> Router {
     Router::new().fallback_service(layer.layer(api))
 }
 
-/// The API, below `/api`. It asks nobody who they are: [`super::access`] does.
+/// Builds the router for `/api`. It performs no authentication, which is the job of [`super::access`].
 pub fn router(clusters: World) -> Router {
     let api = Router::new().nest("/api", table().router.with_state(clusters));
     let api = api.layer(middleware::from_fn(guard)).layer(CompressionLayer::new());
-    // Before any route is looked for.
+    // Normalize the path before routing.
     Router::new().fallback_service(MapRequestLayer::new(paths::canonical).layer(api))
 }
 
@@ -230,13 +239,13 @@ fn table() -> Table {
     api.merge(takeover::routes()).merge(meta::routes()).merge(refused::routes())
 }
 
-/// Every call that is answered.
+/// Returns the description of every API call.
 #[must_use]
 pub fn calls() -> Vec<Call> {
     table().calls
 }
 
-/// The clusters that a call is about: the one that `hint` means, or all there are.
+/// Returns the cluster that `hint` identifies, or all clusters if there is no hint.
 async fn meant(world: &World, hint: Option<&str>) -> Result<Vec<Cluster>, Failure> {
     match hint {
         Some(hint) => Ok(vec![names::find(world, hint).await?]),
@@ -244,7 +253,8 @@ async fn meant(world: &World, hint: Option<&str>) -> Result<Vec<Cluster>, Failur
     }
 }
 
-/// The clusters that answer, if they hold what a call is about; else all there are.
+/// Returns the responding clusters if `hold` finds the wanted item among them. Otherwise returns the complete list,
+/// which is an error while any cluster does not respond.
 async fn holding(world: &World, hold: impl Fn(&[Cluster]) -> bool + Send) -> Result<Vec<Cluster>, Failure> {
     let clusters = world.all().await;
     if hold(&clusters) {
@@ -253,7 +263,7 @@ async fn holding(world: &World, hold: impl Fn(&[Cluster]) -> bool + Send) -> Res
     Ok(world.complete().await?)
 }
 
-/// All answers are JSON.
+/// Replaces any non-JSON response, such as one for an unknown path, with a JSON error envelope.
 async fn guard(request: Request, next: Next) -> Response {
     let response = next.run(request).await;
     let kind = response.headers().get(CONTENT_TYPE);
@@ -271,17 +281,17 @@ struct Envelope<T> {
     details: T,
 }
 
-/// What was asked for, in an envelope.
+/// Builds a success envelope.
 fn done(message: impl Into<String>, details: impl Serialize) -> Response {
     Json(Envelope { code: "OK", message: message.into(), details }).into_response()
 }
 
-/// Why there is no answer.
+/// Builds an error envelope with status 500.
 fn error(message: impl Into<String>) -> Response {
     refused(StatusCode::INTERNAL_SERVER_ERROR, message)
 }
 
-/// The same with another status, which orchestrator's client does not look at.
+/// Builds an error envelope with the given HTTP status. `orchestrator-client` ignores the status.
 pub(super) fn refused(status: StatusCode, message: impl Into<String>) -> Response {
     let envelope = Envelope { code: "ERROR", message: message.into(), details: Value::Null };
     (status, Json(envelope)).into_response()

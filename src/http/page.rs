@@ -1,8 +1,8 @@
-//! The web page: what `kubectl baton` tells, for people with a browser. Every page is complete without a script; with one it
-//! follows what happens, and what is asked for is shown with its plan before it is done.
+//! The web page, which shows the same information as `kubectl baton`. Every page is readable without JavaScript. With
+//! JavaScript, pages update live, and each action shows its plan before it is executed.
 //!
-//! A page is made of parts. Each is rendered once, for the page itself and for those who watch it. Its links are relative, as
-//! whoever serves it may do so below a prefix.
+//! A page consists of parts, which are rendered the same way for the initial load and for live updates. All links are
+//! relative, because the page may be served under a path prefix.
 
 mod acts;
 mod asked;
@@ -46,73 +46,73 @@ use crate::{
     engine::picture::Picture,
 };
 
-/// Shorter answers fit into one packet as they are, in bytes.
+/// Minimum response size for compression, in bytes. Smaller responses fit in one packet anyway.
 const PACKED_LEN_MIN: u64 = 1200;
 
-/// Where the pages come from, and who does what is asked for on them.
+/// Backend of the web page. It supplies the state of the clusters and executes the requested actions.
 pub trait Source: Send + Sync + 'static {
-    /// All clusters as they are now, by namespace and name.
+    /// Returns the current state of all clusters, sorted by namespace and name.
     fn all(&self) -> BoxFuture<'_, Vec<Cluster>>;
 
-    /// One of them.
+    /// Returns the current state of one cluster, or `None` if it is unknown.
     fn one(&self, key: ClusterKey) -> BoxFuture<'_, Option<Cluster>>;
 
-    /// Who answers.
+    /// Returns the identity and leadership state of this operator replica.
     fn node(&self) -> Node;
 
-    /// Has a switchover checked, and waits for what the checks come to.
+    /// Submits a dry-run switchover and waits for the results of its checks.
     fn check(&self, key: &ClusterKey, wish: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>>;
 
-    /// Has something done to a cluster and waits for its end.
+    /// Requests an operation, switchover or failover on a cluster and waits until it ends.
     fn ask(&self, key: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked>;
 
-    /// Writes down what people decide about a cluster.
+    /// Persists a pause, a maintenance or an acknowledged recovery.
     fn change(&self, key: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>>;
 }
 
-/// One cluster with all that is told of it.
+/// The data that the web page has about one cluster.
 #[derive(Debug, Clone)]
 pub struct Cluster {
-    /// Its namespace and name.
+    /// Namespace and name.
     pub key: ClusterKey,
-    /// Its resource.
+    /// The `MysqlCluster` resource.
     pub object: Arc<MysqlCluster>,
-    /// Its recoveries.
+    /// Failover records.
     pub records: Arc<Vec<MysqlFailover>>,
-    /// Switchovers that were asked for.
+    /// `MysqlSwitchover` resources.
     pub switchovers: Arc<Vec<MysqlSwitchover>>,
-    /// What is registered of it, with who changed what.
+    /// Spec of the cluster's `MysqlRegistration`, including its audit entries.
     pub registered: Arc<MysqlRegistrationSpec>,
-    /// What is seen at this moment; `None`: nobody looks here.
+    /// Cached cluster state, or `None` if this operator replica is not probing the cluster.
     pub picture: Option<Arc<Picture>>,
 }
 
-/// What people decide.
+/// A user's change to an existing resource.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
-    /// No automatic action, or action again.
+    /// Pauses or resumes automatic actions.
     Pause {
-        /// The first of the two.
+        /// True to pause, false to resume.
         paused: bool,
-        /// Who wants it.
+        /// Requester.
         by: String,
-        /// Why.
+        /// Reason that the user gave.
         reason: Option<String>,
     },
-    /// Maintenance of a server; `None`: it ends.
+    /// Begins or ends the maintenance of a server.
     Maintain {
-        /// The server.
+        /// Server address.
         server: String,
-        /// For how long and why.
+        /// Maintenance to begin, or `None` to end it.
         rest: Option<Rest>,
     },
-    /// Somebody took note of a recovery.
+    /// Acknowledges a recovery.
     Acknowledge {
-        /// Its record.
+        /// Name of the failover record.
         record: String,
-        /// Who.
+        /// Requester.
         by: String,
-        /// What else there is to say.
+        /// Comment that the user gave.
         comment: Option<String>,
     },
 }
@@ -120,15 +120,15 @@ pub enum Change {
 /// Maintenance of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rest {
-    /// How long it lasts at most.
+    /// Time at which the maintenance expires.
     pub until: Timestamp,
-    /// Why.
+    /// Reason that the user gave.
     pub reason: String,
-    /// Who wants it.
+    /// Requester.
     pub by: String,
 }
 
-/// A part of a page: one element with an id, which is replaced when it changes.
+/// A part of a page: one HTML element with an ID, which the script replaces when its content changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Part {
     id: String,
@@ -137,52 +137,52 @@ struct Part {
 
 impl Part {
     fn new(id: impl Into<String>, template: &impl Template) -> Self {
-        // Templates fail only where something cannot be written, and a text takes everything.
+        // Rendering fails only on a write error, which cannot happen when writing to a `String`.
         Self { id: id.into(), html: template.render().unwrap_or_default().into() }
     }
 }
 
-/// What a page says at one moment.
+/// The rendered content of a page at one point in time.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Page {
     title: String,
     parts: Vec<Part>,
-    /// Rows of the table below them, which come and go.
+    /// Rows of the table below the parts. Unlike parts, rows can be added and removed.
     rows: Vec<Part>,
 }
 
-/// What an address asks for behind its question mark.
+/// Query parameters of a page.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(default)]
 struct Search {
-    /// What is looked for; empty: nothing. orchestrator's pages call it `s`.
+    /// Search text, or empty for no filter. orchestrator's pages call this parameter `s`.
     #[serde(alias = "s")]
     q: String,
-    /// How many entries are newer than those that are to be told.
+    /// Number of newest entries to skip, for pagination.
     skip: usize,
 }
 
-/// Which page.
+/// Identifies a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Place {
-    /// Clusters with this in their names, or in those of their servers.
+    /// List of the clusters whose own name or a server's name contains this text.
     Overview(String),
     Cluster(ClusterKey),
     Recovery(ClusterKey, String),
     Analyses,
-    /// Of the cluster that is looked for, or of all.
+    /// History of the cluster that the query names, or of all clusters.
     History(Search),
     Audit(Search),
     Operator,
 }
 
-/// All that pages are made from.
+/// The input data for rendering pages.
 struct Scene {
     clusters: Vec<Cluster>,
     operations: BTreeMap<ClusterKey, Operations>,
-    /// Who had Baton act by itself or not, in all clusters.
+    /// Audit entries for enabling and disabling recoveries globally.
     switched: Deeds,
-    /// Whether it does.
+    /// Whether automatic recoveries are enabled globally.
     acts: bool,
     node: Node,
     now: Timestamp,
@@ -195,7 +195,7 @@ impl Page {
 }
 
 impl Place {
-    /// The page at a path; `None`: there is none. Names of resources need no decoding.
+    /// Parses a request path, or returns `None` if it names no page. Resource names never need percent-decoding.
     fn read(path: &str, asked: Search) -> Option<Self> {
         let words: Vec<_> = path.strip_prefix("/web/")?.split('/').collect();
         let key = |namespace: &str, name: &str| ClusterKey { namespace: namespace.to_owned(), name: name.to_owned() };
@@ -213,7 +213,7 @@ impl Place {
         })
     }
 
-    /// The page now; `None`: there is no such thing.
+    /// Renders the page, or returns `None` if its cluster or recovery does not exist.
     fn page(&self, scene: &Scene) -> Option<Page> {
         let find = |key: &ClusterKey| scene.clusters.iter().find(|cluster| cluster.key == *key);
         match self {
@@ -227,7 +227,7 @@ impl Place {
         }
     }
 
-    /// The cluster that it is about, where it is about one.
+    /// Returns the cluster that the page shows, if it shows a single cluster.
     fn key(&self) -> Option<&ClusterKey> {
         match self {
             Self::Cluster(key) | Self::Recovery(key, _) => Some(key),
@@ -238,10 +238,11 @@ impl Place {
 
 type World = Arc<Live>;
 
-/// The pages below `/web/`; `/` leads there. Whoever watches one is left alone at `stop`.
+/// Builds the router for the pages under `/web/` and a redirect from `/`. Live update streams end when `stop` is
+/// canceled.
 pub fn router<W: Source + Clusters>(world: Arc<W>, stop: CancellationToken) -> Router {
     let live = Live::start(world.clone(), world, stop);
-    // Events are told at once, and not when there are enough of them to be packed.
+    // Do not compress server-sent events, because the compressor would buffer and delay them.
     let packed = SizeAbove::new(PACKED_LEN_MIN).and(NotForContentType::SSE);
     Router::new()
         .route("/", get(enter))
@@ -255,7 +256,8 @@ pub fn router<W: Source + Clusters>(world: Arc<W>, stop: CancellationToken) -> R
         .layer(CompressionLayer::new().compress_when(packed))
 }
 
-/// Leads to the first page, as seen from the address that somebody typed: `/`, or a prefix with a slash behind it or without.
+/// Redirects to the overview page. The target is relative to the requested URL, which is `/` or a prefix with or
+/// without a trailing slash.
 async fn enter(OriginalUri(typed): OriginalUri) -> Redirect {
     match typed.path().rsplit('/').next() {
         None | Some("") => Redirect::temporary("./web/"),
@@ -263,27 +265,27 @@ async fn enter(OriginalUri(typed): OriginalUri) -> Redirect {
     }
 }
 
-/// The way from the page at a path to the first one.
+/// Returns the relative URL from the page at `path` to the overview page.
 fn up(path: &str) -> String {
     format!("./{}", "../".repeat(path.matches('/').count().saturating_sub(2)))
 }
 
-/// What surrounds every page.
+/// Template for the frame around every page.
 #[derive(Template)]
 #[template(path = "layout.html")]
 struct Layout<'a> {
     page: &'a Page,
-    /// `None`: there is no such page.
+    /// Current page, or `None` for the not-found page.
     place: Option<&'a Place>,
-    /// The way to the first page.
+    /// Relative URL of the overview page.
     up: String,
-    /// Which clusters are looked for.
+    /// Text in the cluster search box.
     query: &'a str,
     sum: String,
 }
 
 impl Layout<'_> {
-    /// Says to those who cannot see it which of the pages this is.
+    /// Returns the `aria-current` value of a navigation link, which identifies the current page to screen readers.
     fn current(&self, place: &str) -> &'static str {
         let here = match self.place {
             Some(Place::Overview(_)) => "clusters",

@@ -1,8 +1,8 @@
-//! Browsers do what any page tells them, with the rights of whoever sits before them. So a page of somebody else may read
-//! nothing here, and only Baton's own may change something.
+//! Protection against cross-site requests. Any web page can make a browser send a request with its user's credentials.
+//! Pages of other sites must therefore be unable to read responses, and only Baton's own page may make changes.
 //!
-//! A page can have a browser ask for any address, but it cannot set a header of its own towards another origin, unless that
-//! answers to a question before that it may; nothing here does. [`OWN_PAGE`] proves therefore that Baton's own page asks.
+//! A page cannot add a custom header to a cross-origin request unless the server allows that in a CORS preflight, which
+//! Baton never does. The [`OWN_PAGE`] header therefore proves that a browser request comes from Baton's own page.
 
 use std::net::IpAddr;
 
@@ -17,14 +17,16 @@ use axum::{
 
 use crate::core::hook::ON_BEHALF;
 
-/// Baton's own page sends it with whatever changes something, with any value.
+/// Header that Baton's web page sends with every write request. The value is ignored.
 pub(super) const OWN_PAGE: &str = "x-baton";
-/// By this header browsers tell who has them ask, unless the address is neither TLS nor this machine.
+/// Header in which a browser states which site initiated the request. Browsers send it only over TLS or to the local
+/// machine.
 const FETCHED_BY: &str = "sec-fetch-site";
-/// By this one whether somebody goes there, or a page fetches it.
+/// Header in which a browser states whether the request is a navigation or a fetch by a page.
 const FETCHED_AS: &str = "sec-fetch-mode";
 
-/// With every answer: pages run what comes from here alone, nobody frames them, and no other site gets any of it.
+/// Security headers on every response. They allow only same-origin scripts and assets, forbid framing, and prevent
+/// other sites from loading the response.
 const HEADERS: [(HeaderName, &str); 5] = [
     (
         header::CONTENT_SECURITY_POLICY,
@@ -37,7 +39,10 @@ const HEADERS: [(HeaderName, &str); 5] = [
     (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
 ];
 
-/// Why a browser gets no answer, if it is one that asks for somebody else's page.
+/// Returns the reason to refuse a request that a browser may have sent for another site's page, or `None` to allow it.
+///
+/// Also refuses requests that Baton itself sends to a URL named in a resource, such as an HTTP hook. The API may trust
+/// local clients, so a user who can edit a cluster could otherwise gain the operator's permissions.
 pub(super) fn refusal(headers: &HeaderMap, changes: bool) -> Option<&'static str> {
     if headers.contains_key(ON_BEHALF) {
         return Some("Baton asks itself for nothing that a resource names");
@@ -45,7 +50,7 @@ pub(super) fn refusal(headers: &HeaderMap, changes: bool) -> Option<&'static str
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let foreign = text(FETCHED_BY).is_some_and(|by| !matches!(by, "none" | "same-origin"));
     if !changes {
-        // A link to a page leads there; what a page fetches is for its own site.
+        // Following a link from another site is allowed. A fetch by another site's page is not.
         let leads = text(FETCHED_AS) == Some("navigate");
         return (foreign && !leads).then_some("a page of another site asks for this, and must not");
     }
@@ -56,7 +61,8 @@ pub(super) fn refusal(headers: &HeaderMap, changes: bool) -> Option<&'static str
         .then_some("a browser changes something from Baton's own page alone; a program sends X-Baton")
 }
 
-/// Whether this machine is asked by a name of its own. A page can let its own name mean 127.0.0.1, and be the same site then.
+/// Checks whether the `Host` header, if present, is `localhost` or a loopback address. This prevents DNS rebinding, in
+/// which a site points its own name at 127.0.0.1 so that its requests count as same-origin.
 pub(super) fn asks_this_machine(headers: &HeaderMap) -> bool {
     let Some(host) = headers.get(HOST) else { return true };
     let host = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok());
@@ -66,13 +72,14 @@ pub(super) fn asks_this_machine(headers: &HeaderMap) -> bool {
     })
 }
 
-/// The answer, with what browsers have to keep to.
+/// Adds the browser security headers to a response.
 pub(super) fn harden(mut answer: Response) -> Response {
     let headers = answer.headers_mut();
     for (name, value) in HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    // Files of a page may stay in the browser; what is told to one user is not for the next.
+    // Static files set their own cache policy. Other responses are not cached, so that the next user of the browser
+    // cannot see them.
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     answer
 }
@@ -94,7 +101,7 @@ mod tests {
             (vec![], true, true),
             (vec![("user-agent", "curl/7.88.1")], true, true),
             (vec![(ON_BEHALF, "a resource")], false, false),
-            // An image, or a link, on an address without TLS: nothing but its name tells a browser.
+            // An image or link request without TLS: only `User-Agent` identifies the client as a browser.
             (vec![browser], true, false),
             (vec![browser, own], true, true),
             (vec![("origin", "http://elsewhere.example")], true, false),

@@ -1,22 +1,23 @@
-//! Who asks, known to whatever answers them: it is told where a record names who wanted it.
+//! The authenticated caller of the current request. Handlers use it to record who requested a change.
 
 use std::{fmt, future::Future, net::IpAddr};
 
-/// Longest name that is told, in characters: fields have room for 256, and the address has to be there, too.
+/// Maximum displayed length of a user name, in characters. The resource fields hold 256 characters and must also fit
+/// the address.
 const NAME_LEN_MAX: usize = 128;
 
-/// Who asks, and what they may do.
+/// Identity and permission of the client that sent a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
-    /// By this name; `None`: nobody is asked for one.
+    /// User name, or `None` if authentication is disabled.
     pub name: Option<String>,
-    /// From this address: that of a proxy where one is between.
+    /// Client address. Behind a proxy, this is the proxy's address.
     pub from: IpAddr,
-    /// They may change something.
+    /// Whether the caller has write permission.
     pub power: bool,
 }
 
-/// As objects say it: `ann at 192.0.2.7`.
+/// Formats the caller as resources record it, for example `ann at 192.0.2.7`.
 impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.name.as_deref().unwrap_or("somebody");
@@ -25,16 +26,16 @@ impl fmt::Display for Caller {
 }
 
 tokio::task_local! {
-    /// Whom the task answers.
+    /// Caller of the request that this task handles.
     static CALLER: Caller;
 }
 
-/// `answer`, given to `caller`.
+/// Runs the future `answer` with `caller` as the current caller.
 pub(super) async fn answering<T>(caller: Caller, answer: impl Future<Output = T>) -> T {
     CALLER.scope(caller, answer).await
 }
 
-/// Whom this task answers; `None`: nobody who asked over HTTP.
+/// Returns the caller of the current request, or `None` if this task is not handling an HTTP request.
 #[must_use]
 pub fn current() -> Option<Caller> {
     CALLER.try_with(Clone::clone).ok()

@@ -83,7 +83,7 @@ impl Connections {
     }
 }
 
-/// The room of one connection, which is free again when this is dropped.
+/// One connection's share of the connection limit. Dropping the slot releases it.
 #[derive(Debug)]
 pub(super) struct Slot {
     pub(super) login: Login,

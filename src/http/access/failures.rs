@@ -1,5 +1,5 @@
-//! How often somebody may be wrong about who they are: guessing is slow, and one who guesses does not shut out everybody else
-//! behind the same proxy, nor have those at other addresses wait.
+//! Rate limiting of failed logins, per client address and user name. It slows down password guessing without locking
+//! out other users behind the same proxy or delaying clients at other addresses.
 
 use std::{
     collections::BTreeMap,
@@ -10,24 +10,25 @@ use std::{
 
 use tokio::{sync::Semaphore, time::Instant};
 
-/// Failures within [`PERIOD`], after which a claim has to wait for its end.
+/// Number of failed logins within [`PERIOD`] after which a user and address are blocked until the period ends.
 pub(super) const FAILURES: u32 = 10;
-/// Begins with the first of them.
+/// Length of the rate-limit window, which starts at the first counted attempt.
 pub(super) const PERIOD: Duration = Duration::from_secs(60);
-/// What a wrong claim costs: whose turn it was keeps it for so long.
+/// Penalty for a failed login: the attempt keeps its verification permit for this much longer.
 pub(super) const PAUSE: Duration = Duration::from_millis(250);
-/// Claims that are remembered; the oldest goes first.
+/// Maximum number of tracked pairs of address and user. The oldest is evicted first.
 const CLAIMS: usize = 4096;
 
-/// Failures by claim.
+/// Counts of failed logins, per client address and user name.
 #[derive(Debug, Default)]
 pub(super) struct Failures(Mutex<BTreeMap<Claim, Tally>>);
 
-/// Where attempts from one address wait for each other, so that no more than one of them waits among those of others.
+/// One queue of login attempts per client address. Only the first attempt of each address waits for a verification
+/// permit, so one address cannot crowd out the others.
 #[derive(Debug, Default)]
 pub(super) struct Lines(Mutex<BTreeMap<IpAddr, Arc<Semaphore>>>);
 
-/// Somebody says that they are somebody.
+/// Rate-limit key of a login attempt: the client address and the user name (or token digest) that the client presents.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Claim {
     from: IpAddr,
@@ -43,7 +44,7 @@ struct Tally {
 impl Claim {
     pub(super) fn new(from: IpAddr, name: &str) -> Self {
         let from = match from {
-            // Whoever has one of these addresses has a network of them.
+            // An IPv6 client usually controls a whole /64 network, so treat the network as one address.
             IpAddr::V6(address) => Ipv6Addr::from_bits((address.to_bits() >> 64) << 64).into(),
             IpAddr::V4(address) => address.into(),
         };
@@ -52,10 +53,10 @@ impl Claim {
 }
 
 impl Lines {
-    /// The line that an attempt with this claim stands in.
+    /// Returns the queue for the client address of a login attempt.
     pub(super) fn of(&self, claim: &Claim) -> Arc<Semaphore> {
         let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // So there are no more than connections.
+        // Drop unused queues, so that there are never more queues than connections.
         lines.retain(|_, line| Arc::strong_count(line) > 1);
         Arc::clone(lines.entry(claim.from).or_insert_with(|| Arc::new(Semaphore::new(1))))
     }
@@ -66,14 +67,15 @@ impl Failures {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// For how long the claim has to wait.
+    /// Returns how much longer this user and address are blocked, or `None` if they are not blocked.
     pub(super) fn wait(&self, claim: &Claim) -> Option<Duration> {
         let tally = *self.tallies().get(claim)?;
         let left = PERIOD.checked_sub(tally.since.elapsed())?;
         (tally.count >= FAILURES && !left.is_zero()).then_some(left)
     }
 
-    /// Counts an attempt, before it is known how it ends: who does not wait for that has tried, too.
+    /// Counts an attempt as failed before its result is known, so that a client cannot avoid the count by disconnecting
+    /// early.
     pub(super) fn count(&self, claim: &Claim) {
         let (mut tallies, now) = (self.tallies(), Instant::now());
         if tallies.len() >= CLAIMS && !tallies.contains_key(claim) {
@@ -87,7 +89,7 @@ impl Failures {
         tally.count = tally.count.saturating_add(1);
     }
 
-    /// The attempt that was counted was right.
+    /// Removes a counted attempt that turned out not to be a failed login.
     pub(super) fn forgive(&self, claim: &Claim) {
         if let Some(tally) = self.tallies().get_mut(claim) {
             tally.count = tally.count.saturating_sub(1);

@@ -1,17 +1,17 @@
-//! What somebody sends to prove who they are.
+//! Parsing of the credentials that a client sends.
 
 use axum::http::{HeaderMap, header::AUTHORIZATION};
 use data_encoding::BASE64;
 use secrecy::SecretString;
 
-/// By the header `Authorization`.
+/// Credentials from the `Authorization` header.
 #[derive(Debug)]
 pub(super) enum Given {
-    /// Nothing, or nothing that can be read.
+    /// The header is missing or malformed, or uses an unsupported scheme.
     Nothing,
-    /// `Basic`: a name and a password.
+    /// User name and password of the `Basic` scheme.
     Password(String, SecretString),
-    /// `Bearer`.
+    /// Token of the `Bearer` scheme.
     Token(SecretString),
 }
 
@@ -31,7 +31,8 @@ impl Given {
         Some(Self::Password(name.to_owned(), password.into()))
     }
 
-    /// A token of Kubernetes, also as the password of whoever can send nothing else: a browser, orchestrator's client.
+    /// Returns the Kubernetes token. A Basic password also counts as a token, because browsers and
+    /// `orchestrator-client` cannot send a bearer token.
     pub(super) fn token(self) -> Option<SecretString> {
         match self {
             Self::Token(token) | Self::Password(_, token) => Some(token),

@@ -1,4 +1,5 @@
-//! A proxy that has asked who somebody is says so in a header. That is worth as much as it is sure that the proxy wrote it.
+//! Authentication by a reverse proxy that passes the user name in a header. Any client can send such a header, so it is
+//! accepted only from a trusted proxy.
 
 use std::{net::IpAddr, str::FromStr};
 
@@ -7,23 +8,23 @@ use ipnet::IpNet;
 
 use super::server::Peer;
 
-/// What is believed, and from whom.
+/// Trusted proxies and the headers in which they identify the user.
 #[derive(Debug, Clone)]
 pub struct Proxies {
-    /// Who they are.
+    /// Trusted proxies.
     pub from: Vec<Proxy>,
-    /// The header with the user.
+    /// Header that holds the user name.
     pub user: HeaderName,
-    /// The header with the user's groups, separated by commas.
+    /// Header that holds the user's groups, separated by commas.
     pub groups: HeaderName,
 }
 
-/// By what a proxy is known.
+/// Identification of a trusted proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proxy {
-    /// Its address is one of these.
+    /// The proxy's address is in this network.
     Network(IpNet),
-    /// Its client certificate has this common name.
+    /// The proxy's client certificate has this common name.
     Certificate(String),
 }
 
@@ -43,7 +44,7 @@ impl FromStr for Proxy {
 }
 
 impl Proxies {
-    /// Whether one of them is at the other end.
+    /// Checks whether `peer` is a trusted proxy.
     pub(super) fn include(&self, peer: &Peer) -> bool {
         let address = peer.address.ip();
         self.from.iter().any(|proxy| match proxy {
@@ -52,7 +53,8 @@ impl Proxies {
         })
     }
 
-    /// The user and the groups that a proxy tells. A second header of either is one that somebody sent past it.
+    /// Reads the user and groups from the proxy's headers. Returns `None` if the user is missing or either header
+    /// occurs twice. A duplicate means that the proxy passed on a header that the client supplied.
     pub(super) fn told(&self, headers: &HeaderMap) -> Option<(String, Vec<String>)> {
         let mut users = headers.get_all(&self.user).iter();
         let (user, None) = (users.next()?.to_str().ok()?, users.next()) else { return None };

@@ -1,4 +1,5 @@
-//! Why somebody is not let in, as an answer. It does not tell which part of what they said was wrong.
+//! HTTP responses for requests that the access check refuses. They do not reveal which part of the credentials was
+//! wrong.
 
 use std::time::Duration;
 
@@ -12,19 +13,19 @@ use axum::{
 
 use crate::http::orchestrator;
 
-/// A name and a password, as browsers ask people for them.
+/// `WWW-Authenticate` challenge that makes a browser prompt for a user name and password.
 const PASSWORD: HeaderValue = HeaderValue::from_static(r#"Basic realm="Baton", charset="UTF-8""#);
 
-/// Why not.
+/// Reason for refusing a request.
 #[derive(Debug)]
 pub(super) enum Refusal {
-    /// They did not say who they are, or it is not true: another password could help.
+    /// The credentials are missing or wrong (401). Other credentials might succeed.
     Unknown(&'static str),
-    /// They were wrong too often.
+    /// There were too many failed logins (429). Holds the time until the client may retry.
     Wait(Duration),
-    /// They may not do this, whatever they send.
+    /// The request is not permitted (403).
     Forbidden(String),
-    /// It cannot be found out now.
+    /// The request cannot be checked or handled at the moment (503).
     Busy(&'static str),
 }
 

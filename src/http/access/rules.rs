@@ -1,11 +1,12 @@
-//! Which calls only read. Whatever is not here takes the power to change something: a new call does until somebody has
-//! thought about it. The method says nothing: orchestrator's API changes things by GET.
+//! Classification of requests as read-only or writing. Any call that is not listed here needs write permission, so a
+//! new call is restricted by default. The HTTP method is no guide, because orchestrator's API makes changes with GET.
 
 use axum::http::Method;
 
 use crate::http::orchestrator::paths;
 
-/// Calls of orchestrator's API by the first word of their path, also those that are not served yet.
+/// Read-only calls of orchestrator's API, by the first segment of their path. The list may include calls that Baton
+/// does not implement.
 const READING: &[&str] = &[
     // Clusters and servers.
     "all-instances",
@@ -34,7 +35,7 @@ const READING: &[&str] = &[
     "topology",
     "topology-tabulated",
     "topology-tags",
-    // What is wrong, and what was done.
+    // Problems and history.
     "active-cluster-recovery",
     "audit",
     "audit-failure-detection",
@@ -57,7 +58,7 @@ const READING: &[&str] = &[
     "replication-analysis",
     "replication-analysis-changelog",
     "write-buffer-metrics-raw",
-    // Who answers.
+    // Status of the operator.
     "_ping",
     "agent-active-seeds",
     "agent-recent-seeds",
@@ -75,10 +76,10 @@ const READING: &[&str] = &[
     "status",
 ];
 
-/// Where pages are, which keep to what the methods of HTTP mean.
+/// Page paths outside the API calls. On these paths, the HTTP method determines whether a request is read-only.
 const PAGES: [&str; 3] = ["/", "/api", "/web"];
 
-/// Whether a call may change something.
+/// Checks whether a request may change something and therefore needs write permission.
 pub(in crate::http) fn changes(method: &Method, path: &str) -> bool {
     let path = paths::canonical_path(path);
     match path.strip_prefix(paths::PREFIX) {

@@ -1,5 +1,5 @@
-//! Serves the API, with TLS or without, to a bounded number of clients at a time, and tells of each request who is at the
-//! other end. Whoever connects and says nothing is cut.
+//! The HTTP server, with optional TLS. It limits the number of concurrent connections, attaches the peer's identity to
+//! each request, and closes connections that send no request in time.
 
 use std::{
     fmt, io,
@@ -30,34 +30,36 @@ use super::{
 };
 use crate::http::orchestrator;
 
-/// Concurrent connections to the API.
+/// Maximum number of concurrent connections to the API.
 const CONNECTIONS: usize = 256;
-/// Concurrent connections to a port for probes and scrapes. No client logs in there, so the oldest one always makes room.
+/// Maximum number of concurrent connections to the port for kubelet probes and metrics scrapes. No client logs in
+/// there, so any connection can be closed to make room for a new one.
 const OPEN_CONNECTIONS: usize = 1024;
-/// Longest head of a request, in bytes.
+/// Maximum size of the request line and headers, in bytes.
 const HEAD: usize = 16 * 1024;
-/// How long a client may take to agree on TLS, and then for what it asks.
+/// Timeout for the TLS handshake, and separately for reading the headers of each request.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Pause when no connection can be had.
+/// Delay before retrying after accepting a connection failed.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Who is at the other end of a connection.
+/// The client end of a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// Its address.
+    /// Client address.
     pub(super) address: SocketAddr,
-    /// The common name in its certificate, if it has one.
+    /// Common name of the client certificate, if the client presented one.
     pub(super) certificate: Option<String>,
 }
 
 impl Peer {
-    /// A listener for IPv6 and IPv4 has 192.0.2.7 as `::ffff:192.0.2.7`. From here on it is as people write it.
+    /// Creates a peer with a canonical address. A dual-stack listener reports the IPv4 client 192.0.2.7 as
+    /// `::ffff:192.0.2.7`, which is converted back to IPv4 here.
     pub(super) fn new(address: SocketAddr, certificate: Option<String>) -> Self {
         Self { address: (address.ip().to_canonical(), address.port()).into(), certificate }
     }
 }
 
-/// What serves the API.
+/// An HTTP listener with optional TLS.
 pub struct Server {
     listener: TcpListener,
     certificates: Option<Certificates>,
@@ -69,7 +71,7 @@ impl fmt::Debug for Server {
     }
 }
 
-/// Listens at `address`; where the kernel has no IPv6, at all addresses of IPv4 instead of all that there are.
+/// Listens on `address`. If that is `[::]` and the kernel has no IPv6 support, listens on `0.0.0.0` instead.
 async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     match TcpListener::bind(address).await {
         Err(error) => match without_ipv6(address, &error) {
@@ -80,17 +82,17 @@ async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     }
 }
 
-/// Where to listen instead of `address`, for which there was this error.
+/// Returns the IPv4 address to try after binding `address` failed with `error`, or `None` if no fallback applies.
 fn without_ipv6(address: SocketAddr, error: &io::Error) -> Option<SocketAddr> {
     let all = address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse;
     all.then(|| (Ipv4Addr::UNSPECIFIED, address.port()).into())
 }
 
 impl Server {
-    /// Listens on `address`, with TLS where there are certificates.
+    /// Listens on `address`, with TLS if `tls` is given.
     ///
     /// # Errors
-    /// The address is taken, or the certificates cannot be used.
+    /// Fails if the address cannot be bound or the certificates cannot be loaded.
     pub async fn bind(address: SocketAddr, tls: Option<Files>) -> io::Result<Self> {
         let certificates = match tls {
             Some(files) => Some(Certificates::read(files).await.map_err(io::Error::other)?),
@@ -99,28 +101,29 @@ impl Server {
         Ok(Self { listener: listen(address).await?, certificates })
     }
 
-    /// Where it listens.
+    /// Returns the address that the server listens on.
     ///
     /// # Errors
-    /// As the system has it.
+    /// Fails if the operating system cannot report the socket's address.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Has `router` answer whom `access` lets in, below `prefix` too, until `stop` is cancelled and whoever was asking then has
-    /// an answer.
+    /// Serves `router` to the clients that `access` admits, both at the root and under `prefix`. Returns when `stop`
+    /// has been canceled and the requests in progress have completed.
     pub async fn run(self, access: Access, prefix: &str, router: Router, stop: CancellationToken) {
-        // Only a request that `access` has let in reaches this layer.
+        // Only requests that `access` has admitted reach this layer.
         let logged_in = |request: extract::Request| {
             request.extensions().get::<Login>().into_iter().for_each(Login::succeeded);
             request
         };
         let router = Router::new().fallback_service(MapRequestLayer::new(logged_in).layer(router));
-        // Outside: the door knows paths without it.
+        // Strip the prefix before the access check, which expects paths without it.
         self.serve(orchestrator::below(prefix, access.guard(router)), CONNECTIONS, stop).await;
     }
 
-    /// The same for everybody. Whoever keeps connections is not to keep the kubelet from its probes.
+    /// Serves `router` without authentication. The connection limit is higher than the API's, because clients that hold
+    /// connections open must not block the kubelet's probes.
     pub async fn open(self, router: Router, stop: CancellationToken) {
         self.serve(router, OPEN_CONNECTIONS, stop).await;
     }
@@ -149,18 +152,18 @@ impl Server {
                 drop(slot);
             });
         }
-        // Whoever listens here next does not have to wait for them.
+        // Release the port now, so that the next listener need not wait for the remaining clients.
         drop(self.listener);
         clients.close();
         clients.wait().await;
     }
 }
 
-/// The next client, once there is a place for it.
+/// Accepts the next connection and waits for a free slot for it.
 async fn accept(listener: &TcpListener, connections: &mut Connections) -> io::Result<(TcpStream, SocketAddr, Slot)> {
     let (stream, address) = listener.accept().await?;
-    // The last piece of an answer would wait up to 40 ms for the client to acknowledge the one before. A client that is gone is
-    // noticed when it is read from.
+    // Without `TCP_NODELAY`, the last segment of a response would wait up to 40 ms for the client's delayed ACK. An
+    // error is ignored, because the first read detects a client that has disconnected.
     drop(stream.set_nodelay(true));
     Ok((stream, address, connections.admit(address.ip()).await))
 }
@@ -185,7 +188,7 @@ async fn converse(
     answer(stream, Peer::new(address, certificate), login, router, stop).await;
 }
 
-/// Answers one client until it goes, or until `stop`.
+/// Serves one connection until the client closes it or `stop` is canceled.
 async fn answer(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     peer: Peer,
@@ -199,11 +202,11 @@ async fn answer(
         request
     };
     let service = TowerToHyperService::new(MapRequestLayer::new(tell).layer(router));
-    // To guess the version it would wait for a first word for ever.
+    // Use HTTP/1 only. Detecting the HTTP version would wait for the client's first bytes without a timeout.
     let mut server = Builder::new(TokioExecutor::new()).http1_only();
     server.http1().timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD);
     let mut connection = pin!(server.serve_connection(TokioIo::new(stream), service));
-    // Whoever goes in the middle of something is nothing to tell.
+    // Connection errors, such as a client that disconnects during a request, are not worth logging.
     tokio::select! {
         _ = connection.as_mut() => return,
         () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
@@ -230,7 +233,7 @@ mod tests {
         testing::{folder::Folder, process::run},
     };
 
-    /// A certificate `name`.crt with its key, by itself or by another.
+    /// Creates the certificate `<name>.crt` and its key. The certificate is signed by the CA `by`, or else self-signed.
     fn certify(folder: &Path, name: &str, subject: &str, by: Option<&str>) {
         let file = |name: &str, kind: &str| folder.join(format!("{name}.{kind}")).display().to_string();
         let request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 \
@@ -244,7 +247,7 @@ mod tests {
         run("openssl", &words.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
     }
 
-    /// Asks for the clusters, with the certificate of `user`; the first line of the answer.
+    /// Requests `/api/clusters` with the client certificate of `user` and returns the status line.
     async fn ask(address: SocketAddr, folder: &Path, user: Option<&str>) -> io::Result<String> {
         let certificate = |name: &str| CertificateDer::from_pem_file(folder.join(format!("{name}.crt"))).unwrap();
         let mut roots = RootCertStore::empty();
@@ -303,14 +306,15 @@ mod tests {
             idle.push(connect().await);
         }
         assert_eq!(status(&mut connect().await, "localhost").await, "200");
-        // Had the new client waited for the idle timeout, that would have closed this connection first.
+        // This connection is still open, so the new client did not get its slot through the idle timeout, which would
+        // have closed this one first.
         assert_eq!(status(&mut client, "localhost").await, "200");
         assert_eq!(refused.read(&mut [0]).await.unwrap(), 0, "a refused request is no login");
     }
 
     #[test]
     fn a_kernel_without_ipv6_has_the_addresses_of_ipv4() {
-        // "Address family not supported by protocol", as Linux has it.
+        // 97 is Linux's `EAFNOSUPPORT`, "Address family not supported by protocol".
         let (unsupported, taken) = (io::Error::from_raw_os_error(97), io::Error::from(io::ErrorKind::AddrInUse));
         for (address, error, instead) in [
             ("[::]:8080", &unsupported, Some("0.0.0.0:8080")),

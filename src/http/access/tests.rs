@@ -1,4 +1,4 @@
-//! The door before the routes that are really there, for users of every kind.
+//! Tests of the access check in front of the real routes, for each authentication method.
 
 use std::{collections::BTreeSet, fs};
 
@@ -24,7 +24,8 @@ use crate::{
     testing::folder::Folder,
 };
 
-/// A token that is the name of who has it: `root` may do everything, `ann` may read, `guest` nothing. Others are nobody's.
+/// Fake token review in which the token is the user name. `root` may read and write, `ann` may only read, and `guest`
+/// may do neither. All other tokens are invalid.
 pub(super) struct Names;
 
 impl Reviews for Names {
@@ -36,7 +37,7 @@ impl Reviews for Names {
     }
 }
 
-/// The shop as its page has it.
+/// Returns the test cluster `shop` in the form that the web page uses.
 fn shop() -> page::Cluster {
     let spec = json!({ "credentials": { "secretName": "shop" }, "servers": [{ "host": "p" }] });
     let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "spec": spec,
@@ -77,7 +78,8 @@ impl page::Source for Known {
     }
 }
 
-/// The page and the API of the shop behind a door, for which `root` has power, and the group `dba`.
+/// The web page and API of the cluster `shop` behind the access check. The user `root` and the group `dba` have write
+/// permission.
 struct House {
     known: Arc<Known>,
     router: Router,
@@ -91,7 +93,7 @@ impl House {
         Self { router: access.guard(pages.fallback_service(orchestrator::router(known.clone()))), known }
     }
 
-    /// Asks from 10.0.0.1, with a certificate of this name.
+    /// Sends a GET from 10.0.0.1. `certificate` is the common name of the client certificate.
     async fn ask(&self, path: &str, certificate: Option<&str>, headers: &[(&str, &str)]) -> Response {
         let request = Request::builder().uri(path);
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
@@ -113,7 +115,7 @@ fn password(name: &str, password: &str) -> String {
     format!("Basic {}", BASE64.encode(format!("{name}:{password}").as_bytes()))
 }
 
-/// Changes something, and is answered at once here.
+/// A write call that the fake backend completes immediately.
 const TAKEOVER: &str = "/api/force-master-failover/shop";
 
 #[tokio::test]
@@ -138,8 +140,8 @@ async fn every_route_asks_who_is_there_and_readers_change_nothing() {
     }
 }
 
-/// The paths of the page's routes, with something that is there in the place of each parameter. A router names them only to
-/// whoever debugs it.
+/// Returns the paths of the web page's routes, with each parameter replaced by an existing value. An axum router
+/// exposes its paths only in its `Debug` output.
 fn pages() -> BTreeSet<String> {
     let router = format!("{:?}", page::router(Known::shop(), CancellationToken::new()));
     let paths = router.split('"').filter(|text| text.starts_with('/') && !text.contains("__private__"));
@@ -229,7 +231,7 @@ async fn tokens_give_the_rights_of_their_holders_and_wrong_ones_have_to_wait() {
     assert_eq!(house.status("/api/clusters", &wrong).await, 401);
 }
 
-/// By tokens, for which time can be made to pass; passwords wait in the same way.
+/// Uses tokens because their verification works with a paused clock. Password attempts are queued in the same way.
 #[tokio::test(start_paused = true)]
 async fn who_guesses_on_many_connections_keeps_nobody_else_out() {
     let house = House::new(Method::Token);
@@ -241,7 +243,7 @@ async fn who_guesses_on_many_connections_keeps_nobody_else_out() {
     };
     for number in 0..200 {
         tokio::spawn(ask(&format!("guess-{number}"), "10.0.0.1:4000"));
-        // Until it waits.
+        // Let the request run until it is queued.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     assert_eq!(ask("ann", "10.0.0.2:4000").await.unwrap().status(), 200);
@@ -271,7 +273,8 @@ async fn a_header_counts_only_from_a_proxy() {
     }
 }
 
-/// A page that somebody has open could ask by an image, or after a name in DNS began to mean this machine.
+/// A page of another site could send a request through an image URL, or use DNS rebinding to point its own name at the
+/// loopback address.
 #[tokio::test]
 async fn pages_of_others_cannot_use_the_api_of_this_machine() {
     let house = House::new(Method::None);

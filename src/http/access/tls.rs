@@ -1,5 +1,5 @@
-//! The certificate of the API, from the folder of a mounted Secret. It is looked at again every few seconds: whoever renews it
-//! need not start Baton anew. And who a client's certificate is about.
+//! TLS for the API. The server certificate comes from a mounted Secret and is reloaded periodically, so renewing it
+//! needs no restart. This module also reads the common name from client certificates.
 
 use std::{
     path::{Path, PathBuf},
@@ -17,19 +17,19 @@ use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use x509_cert::{Certificate, der::Decode};
 
-/// How long what was read is taken for what is there.
+/// Minimum time between two reads of the certificate files.
 const FRESH: Duration = Duration::from_secs(10);
 
-/// Where certificates are.
+/// Locations of the certificate files.
 #[derive(Debug, Clone)]
 pub struct Files {
-    /// With `tls.crt` and `tls.key`, as a Secret of the type `kubernetes.io/tls` is mounted.
+    /// Directory with `tls.crt` and `tls.key`, the layout of a mounted `kubernetes.io/tls` Secret.
     pub folder: PathBuf,
-    /// Whose certificates clients may have; `None`: they are asked for none.
+    /// CA file for verifying client certificates. With `None`, the server does not request a client certificate.
     pub client_ca: Option<PathBuf>,
 }
 
-/// What was read, and what came of it.
+/// The loaded certificate files and the TLS acceptor built from them.
 pub(super) struct Certificates {
     files: Files,
     texts: Vec<Vec<u8>>,
@@ -67,7 +67,7 @@ fn acceptor(texts: &[Vec<u8>]) -> Result<TlsAcceptor, String> {
                 roots.add(root).map_err(|error| words(&error))?;
             }
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-            // Who has none may have a password.
+            // A client without a certificate may still authenticate with a password or token.
             let verifier = verifier.allow_unauthenticated().build().map_err(|error| words(&error))?;
             config.with_client_cert_verifier(verifier)
         }
@@ -79,13 +79,14 @@ fn acceptor(texts: &[Vec<u8>]) -> Result<TlsAcceptor, String> {
 }
 
 impl Certificates {
-    /// The certificates in `files`.
+    /// Loads the certificates from `files`.
     pub(super) async fn read(files: Files) -> Result<Self, String> {
         let texts = texts(&files).await?;
         Ok(Self { acceptor: acceptor(&texts)?, files, texts, read: Instant::now() })
     }
 
-    /// What accepts a client now. What cannot be used does not take the place of what could.
+    /// Returns the current TLS acceptor, reloading the files if a reload is due. If the new files are unusable, the
+    /// previous certificates stay in use.
     pub(super) async fn acceptor(&mut self) -> TlsAcceptor {
         if self.read.elapsed() >= FRESH {
             self.read = Instant::now();
@@ -105,7 +106,7 @@ impl Certificates {
     }
 }
 
-/// The common name in a certificate.
+/// Returns the common name of a certificate's subject.
 pub(super) fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let certificate = Certificate::from_der(certificate).ok()?;
     certificate.tbs_certificate().subject().common_name().ok()?.map(String::from)

@@ -1,5 +1,5 @@
-//! Whoever has a token of Kubernetes may do here what they may do there. What the API server says of a token holds for some
-//! seconds.
+//! Authentication with Kubernetes tokens. A token's holder has the permissions that Kubernetes RBAC grants. The result
+//! of a token review is cached for a few seconds.
 
 use std::{
     collections::BTreeMap,
@@ -18,38 +18,39 @@ use tokio::{
 
 use super::failures::PAUSE;
 
-/// How long an answer holds.
+/// Lifetime of a cached token review.
 const VALID: Duration = Duration::from_secs(10);
-/// Answers that are remembered; the oldest goes first.
+/// Maximum number of cached token reviews. The oldest is evicted first.
 const ANSWERS: usize = 1024;
-/// Tokens asked about at the same time.
+/// Maximum number of concurrent token reviews.
 const TURNS: usize = 4;
 
-/// Somebody with a token, and what they may do.
+/// The user that a token belongs to, and that user's permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
-    /// Their name in Kubernetes.
+    /// Kubernetes user name.
     pub name: String,
-    /// They may read all clusters that are served.
+    /// Whether the user may read all clusters that this operator manages.
     pub reads: bool,
-    /// They may change them, too.
+    /// Whether the user may also change those clusters.
     pub changes: bool,
 }
 
-/// The API server, asked about tokens.
+/// Token review by the Kubernetes API server.
 pub trait Reviews: Send + Sync + 'static {
-    /// Whose token it is; `None`: nobody's. Else why it could not be asked.
+    /// Returns the holder of `token`, or `None` if the token is invalid. Returns an error message if the API server
+    /// could not be queried.
     fn review<'a>(&'a self, token: &'a SecretString) -> BoxFuture<'a, Result<Option<Holder>, String>>;
 }
 
-/// Tokens by their digests, with what was said of them.
+/// Token reviewer with a cache that is keyed by token digest.
 pub(super) struct Tokens {
     reviews: Arc<dyn Reviews>,
     known: Mutex<BTreeMap<String, (Holder, Instant)>>,
     turns: Arc<Semaphore>,
 }
 
-/// What stands for a token.
+/// Returns the SHA-256 digest that is stored in place of a token.
 pub(super) fn digest(token: &SecretString) -> String {
     HEXLOWER.encode(&Sha256::digest(token.expose_secret()))
 }
@@ -63,21 +64,23 @@ impl Tokens {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whose token it was a moment ago.
+    /// Returns the holder of `token` from the cache, unless the entry has expired.
     pub(super) fn remembers(&self, token: &SecretString) -> Option<Holder> {
         let known = self.known();
         let (holder, since) = known.get(&digest(token))?;
         (since.elapsed() < VALID).then(|| holder.clone())
     }
 
-    /// Waits until the API server may be asked.
+    /// Waits for a permit to send a token review to the API server.
     pub(super) async fn turn(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.turns).acquire_owned().await.ok()
     }
 
-    /// Whose token it is; `None`: nobody's. The `turn` ends with the answer, whether or not somebody still waits for it.
+    /// Reviews `token` and returns its holder, or `None` if the token is invalid. The permit `turn` is held until the
+    /// review ends, even if the client disconnects earlier.
     pub(super) async fn ask(&self, token: &SecretString, turn: OwnedSemaphorePermit) -> Result<Option<Holder>, String> {
-        // A browser asks for many things at once, and each waits for its turn.
+        // A browser sends many requests at once, so an earlier one may have cached the token while this one waited for
+        // its permit.
         if let Some(holder) = self.remembers(token) {
             return Ok(Some(holder));
         }
@@ -110,7 +113,7 @@ mod tests {
 
     use super::*;
 
-    /// Knows every token.
+    /// Fake API server that accepts every token.
     struct Server;
 
     impl Reviews for Server {

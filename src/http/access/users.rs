@@ -1,5 +1,5 @@
-//! Users with passwords, in a file as `htpasswd -B` writes it: a Secret that is mounted. It is read at every call, so that
-//! whoever is removed from it is out.
+//! Password authentication against a file in `htpasswd -B` format, from a mounted Secret. The file is read on every
+//! request, so removing a user from it takes effect immediately.
 
 use std::{
     collections::BTreeMap,
@@ -20,10 +20,11 @@ use tokio::{
 
 use super::failures::PAUSE;
 
-/// Highest cost of a hash: a second of one core, which belongs to those who look after servers.
+/// Maximum bcrypt cost. Verifying such a hash takes about one second of a CPU core that the operator needs for
+/// monitoring servers.
 const COST_MAX: u32 = 14;
 
-/// The file, and who was right so far.
+/// The password file and a cache of successful logins.
 #[derive(Debug)]
 pub(super) struct Users {
     file: PathBuf,
@@ -31,20 +32,21 @@ pub(super) struct Users {
     turn: Arc<Semaphore>,
 }
 
-/// A password that was right for a hash. As slow as it is to find one, it is not to be found again at every call.
+/// SHA-256 digest of a bcrypt hash and a password that matched it. Caching the digest avoids running the slow bcrypt
+/// check on every request.
 type Proof = [u8; 32];
 
 fn proof(hash: &str, password: &SecretString) -> Proof {
     Sha256::new().chain_update(hash).chain_update([0]).chain_update(password.expose_secret()).finalize().into()
 }
 
-/// Names with their hashes; `#` begins a comment.
+/// Parses the file into pairs of user name and hash. Lines that start with `#` are comments.
 fn entries(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let lines = text.lines().map(str::trim).filter(|line| !line.starts_with('#'));
     lines.filter_map(|line| line.split_once(':'))
 }
 
-/// Why a hash cannot be used.
+/// Returns the reason why a hash is unusable, or `None` if it is usable.
 fn fault(hash: &str) -> Option<&'static str> {
     match hash.parse::<HashParts>() {
         Ok(parts) if parts.get_cost() <= COST_MAX => None,
@@ -54,10 +56,10 @@ fn fault(hash: &str) -> Option<&'static str> {
 }
 
 impl Users {
-    /// The users in `file`.
+    /// Validates the password file `file`.
     ///
     /// # Errors
-    /// It cannot be read, or somebody in it could never log in; as a sentence.
+    /// Returns a message if the file cannot be read or contains a hash that no login could use.
     pub(super) fn new(file: PathBuf) -> Result<Self, String> {
         let text =
             std::fs::read_to_string(&file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
@@ -73,7 +75,8 @@ impl Users {
         self.proven.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The hash of a user; of somebody else where there is no such user, so that finding out takes as long.
+    /// Returns whether the user exists, and a hash to verify against. For an unknown user this is another user's hash,
+    /// so that the response time does not reveal which users exist.
     async fn hash(&self, name: &str) -> io::Result<Option<(bool, String)>> {
         let text = tokio::fs::read_to_string(&self.file).await?;
         let own = entries(&text).find(|(user, _)| *user == name).map(|(_, hash)| (true, hash.to_owned()));
@@ -85,18 +88,19 @@ impl Users {
         self.proven().get(name).is_some_and(|proven| proven.ct_eq(given).into())
     }
 
-    /// Whether this password of the user was right before, and is still theirs.
+    /// Checks whether this password has already been verified against the user's current hash.
     pub(super) async fn remembers(&self, name: &str, password: &SecretString) -> io::Result<bool> {
         let hash = self.hash(name).await?;
         Ok(hash.is_some_and(|(own, hash)| own && self.is_proven(name, &proof(&hash, password))))
     }
 
-    /// Waits until nobody else's password is looked at: that takes a core of its own.
+    /// Waits for the permit to verify a password. Only one verification runs at a time, because it occupies a CPU core.
     pub(super) async fn turn(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.turn).acquire_owned().await.ok()
     }
 
-    /// Whether it is the user's password. The `turn` ends with the work, whether or not somebody still waits for it.
+    /// Verifies the user's password. The permit `turn` is held until the verification ends, even if the client
+    /// disconnects earlier.
     pub(super) async fn prove(
         &self,
         name: &str,
@@ -109,7 +113,8 @@ impl Users {
             return Ok(false);
         }
         let given = proof(&hash, &password);
-        // A browser asks for many things at once, and each waits for its turn.
+        // A browser sends many requests at once, so an earlier one may have verified the password while this one waited
+        // for the permit.
         if own && self.is_proven(name, &given) {
             return Ok(true);
         }
@@ -136,7 +141,7 @@ mod tests {
     use super::*;
     use crate::testing::folder::Folder;
 
-    /// As cheap as it can be.
+    /// Hashes a password with the lowest bcrypt cost.
     fn hash(password: &str) -> String {
         bcrypt::hash(password, 4).unwrap()
     }

@@ -1,11 +1,12 @@
-//! The description is held against what is answered.
+//! Checks the OpenAPI description against the actual responses.
 
 use std::collections::BTreeSet;
 
 use super::*;
 use crate::http::orchestrator::tests::{Known, ask_at};
 
-/// Why `value` is not what `schema` says; as far as schemas are used here.
+/// Returns the first way in which `value` violates `schema`. Supports only the JSON Schema keywords that the
+/// description uses.
 fn fault(all: &Value, schema: &Value, value: &Value) -> Option<String> {
     if let Some(name) = schema["$ref"].as_str() {
         return fault(all, all.pointer(&name[1..]).unwrap_or_else(|| panic!("{name} leads nowhere")), value);

@@ -1,4 +1,5 @@
-//! What lets Baton act again, or keeps it from acting at all: taking note of recoveries, and the one switch for all clusters.
+//! Calls that acknowledge recoveries, which ends their cooldown, and calls that enable or disable automatic recovery
+//! for all clusters.
 
 use axum::{
     extract::{Path, State},
@@ -43,7 +44,7 @@ pub(super) fn routes() -> Table {
         )
 }
 
-/// Why somebody takes note, which orchestrator wants to know.
+/// Reads the `comment` parameter, which orchestrator requires for acknowledging a recovery.
 fn comment(asked: &Parameters) -> Result<String, &'static str> {
     let comment = asked.get("comment").map(|comment| comment.trim().to_owned());
     comment.filter(|comment| !comment.is_empty()).ok_or("No acknowledge comment given")
@@ -80,7 +81,7 @@ async fn by_uid(State(world): State<World>, Path(uid): Path<String>, asked: Para
     .await
 }
 
-/// The one recovery that `which` holds for.
+/// Acknowledges the recovery that matches `which`.
 async fn one(world: &World, asked: &Parameters, named: impl Serialize, which: impl Fn() -> Which + Send) -> Answer {
     let comment = comment(asked)?;
     let clusters = world.all().await;

@@ -1,5 +1,5 @@
-//! What changes something. Each call becomes a resource, which is checked, carried out and recorded as any other; the answer
-//! comes when it has ended, as clients expect.
+//! Calls that change a server. Each call creates a resource, which the operator checks, executes and records like any
+//! other. The response is sent when the operation has ended, as orchestrator's clients expect.
 
 use axum::{
     extract::{Path, Query, State},
@@ -28,26 +28,26 @@ use crate::{
     http::access::caller,
 };
 
-/// What asks for it, as the resources say.
+/// Name of this API in the `requestedBy` field of the resources that it creates.
 const THIS_API: &str = "the orchestrator API";
 
-/// What a client wants done.
+/// An action that a client requests, as the spec of the resource to create.
 #[derive(Debug, Clone)]
 pub enum Wish {
-    /// Something with one server's replication.
+    /// An operation on one server.
     Operation(Box<MysqlOperationSpec>),
-    /// Another primary in place of a healthy one.
+    /// A switchover from a healthy primary.
     Switchover(Box<MysqlSwitchoverSpec>),
-    /// Another primary, whatever the old one is like.
+    /// A forced failover, regardless of the primary's state.
     Failover(Box<MysqlFailoverSpec>),
 }
 
-/// Who wants what is answered here, and from where.
+/// Returns the `requestedBy` text for the current request: the user, the address and this API.
 pub(super) fn requested_by() -> String {
     caller::current().map_or_else(|| THIS_API.to_owned(), |caller| format!("{caller} through {THIS_API}"))
 }
 
-/// The same as a reason, where one is needed.
+/// Returns a reason that names the requester, for resources that need a reason.
 pub(super) fn asked() -> String {
     format!("asked for by {}", requested_by())
 }
@@ -55,7 +55,7 @@ pub(super) fn asked() -> String {
 type Server = Path<(String, String)>;
 type Pair = Path<(String, String, String, String)>;
 
-/// Calls about one server.
+/// Calls that act on one server, and the action that each maps to.
 const OF_SERVER: &[(&str, Action)] = &[
     ("start-replica", Action::StartReplica),
     ("stop-replica", Action::StopReplica),
@@ -83,11 +83,11 @@ const OF_SERVER: &[(&str, Action)] = &[
     ("regroup-replicas-pgtid", Action::Regroup),
 ];
 
-/// Calls that move one server below another. How is Baton's business: by GTID.
+/// Calls that move a server below another server. Baton always moves by GTID, whichever method the call's name implies.
 const BELOW: &[&str] =
     &["relocate", "move-below", "move-below-gtid", "move-gtid", "move-equivalent", "repoint", "match", "match-below"];
 
-/// What each of them does.
+/// Returns the summary of an action for the OpenAPI description.
 pub(super) fn about(action: Action) -> &'static str {
     match action {
         Action::StartReplica => "Has a replica replicate again",
@@ -149,7 +149,7 @@ pub(super) fn routes() -> Table {
         .wrapped::<u32>("/delay-replication/{host}/{port}/{seconds}", about(Action::DelayReplication), get(delay))
 }
 
-/// Something that is to be done to a server.
+/// Builds the spec of a `MysqlOperation` on `server`.
 pub(super) fn operation(
     cluster: &Cluster,
     action: Action,
@@ -168,21 +168,22 @@ pub(super) fn operation(
     }
 }
 
-/// Another primary, whatever the old one is like.
+/// Builds the spec of a forced failover, which replaces the primary regardless of its state.
 pub(super) fn forced(cluster: &Cluster, candidate: Option<String>) -> MysqlFailoverSpec {
     let cause = FailoverCause { analysis: FORCED.to_owned(), server: None, reason: Some(asked()) };
     let (cluster_name, gone_servers) = (cluster.key.name.clone(), Vec::new());
     MysqlFailoverSpec { cluster_name, cause, role: LostRole::Primary, candidate, skip_hooks: false, gone_servers }
 }
 
-/// How servers of a cluster are now that something was done to them.
+/// Returns the state of `servers` after an operation has changed them.
 pub(super) async fn now(world: &World, cluster: &ClusterKey, servers: &[ServerAddr]) -> Vec<Instance> {
     world.catch_up(cluster, servers).await;
     let clusters = world.all().await;
     servers.iter().filter_map(|server| instance(cluster::of_server(&clusters, server)?, server)).collect()
 }
 
-/// Does something with a server, and answers with how it is then; with its replicas where those are moved.
+/// Runs an operation on a server and responds with the server's new state. For a regroup, responds with the server's
+/// former replicas instead.
 async fn operate(
     State(world): State<World>,
     call: &'static str,
@@ -194,7 +195,7 @@ async fn operate(
     let (cluster, server) = cluster::server(&clusters, &server)?;
     let below = below.map(|below| cluster::server(&clusters, &below).map(|(_, addr)| addr)).transpose()?;
     let replicas: Vec<_> = cluster.picture.topology().replicas(&server).cloned().collect();
-    // The operation would move the replica of an intermediate primary up.
+    // Refuse to reattach a connected replica: the operation would move it from its intermediate primary to the primary.
     if call.starts_with("reattach-") && is_connected(cluster, &server) {
         return Err(not_detached(&server).into());
     }
@@ -210,7 +211,8 @@ async fn operate(
     })
 }
 
-/// orchestrator's error for a call that finds nothing to do. `None`: it reports success.
+/// Returns orchestrator's error for a call that has nothing to do, or `None` if orchestrator reports success in that
+/// case.
 fn nothing_to_do(cluster: &Cluster, call: &str, server: &ServerAddr) -> Option<String> {
     let not_a_replica = || format!("instance is not a replica: {server}");
     let has_source = cluster.picture.snapshot.last(server).is_some_and(|seen| !seen.channels.is_empty());
@@ -230,14 +232,14 @@ fn not_detached(server: &ServerAddr) -> String {
     format!("instance does not seem to be detached: {server}")
 }
 
-/// Whether the server receives transactions from another server of the cluster.
+/// Checks whether the server receives transactions from another server of the cluster.
 fn is_connected(cluster: &Cluster, server: &ServerAddr) -> bool {
     let snapshot = &cluster.picture.snapshot;
     let mut channels = snapshot.last(server).into_iter().flat_map(|seen| &seen.channels);
     channels.any(|channel| channel.receiver == Receiver::Running && snapshot.source_of(channel).is_some())
 }
 
-/// Removes binary logs of a server, or has it go on in a new one; `log`: up to where.
+/// Purges or flushes a server's binary logs. `log` is the binary log to purge or flush up to.
 async fn binary_logs(
     State(world): State<World>,
     action: Action,
@@ -251,7 +253,7 @@ async fn binary_logs(
     Ok(done(format!("{action:?} of {server} is done"), now(&world, &cluster.key, &[server]).await.pop()))
 }
 
-/// Has a replica lag behind on purpose, and answers with how far.
+/// Sets the replication delay of a replica and responds with the delay in seconds.
 async fn delay(State(world): State<World>, Path((host, port, seconds)): Path<(String, String, u32)>) -> Answer {
     let clusters = world.all().await;
     let (cluster, server) = cluster::server(&clusters, &(host, port))?;

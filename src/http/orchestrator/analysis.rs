@@ -1,5 +1,5 @@
-//! What is wrong, as `replication-analysis` tells it: one entry for each server with a problem, failures by orchestrator's
-//! codes where there is one, weaknesses of the structure beside them.
+//! The response of `replication-analysis`: one entry for each server with a problem. A failure has orchestrator's
+//! analysis code if one exists. Structural warnings are listed in a separate field.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,10 +20,10 @@ use crate::core::{
     version::Flavor,
 };
 
-/// What orchestrator says of a server that has weaknesses only.
+/// orchestrator's analysis code for a server that has only structural warnings.
 const NO_PROBLEM: &str = "NoProblem";
 
-/// One server with what is wrong with it.
+/// Analysis of one server that has a failure or a structural warning.
 #[derive(Debug, Clone, Serialize, JsonSchema, Default)]
 #[serde(rename_all = "PascalCase")]
 pub struct Entry {
@@ -41,7 +41,7 @@ pub struct Entry {
     last_check_partial_success: bool,
     replication_depth: u32,
     is_failing_to_connect_to_master: bool,
-    /// orchestrator's code; Baton's own where orchestrator has none.
+    /// Analysis code, for example DeadMaster. Baton's own code is used if orchestrator has no equivalent.
     pub(super) analysis: String,
     description: String,
     structure_analysis: Vec<&'static str>,
@@ -72,7 +72,7 @@ pub struct Entry {
     replicas: Replicas,
 }
 
-/// What is counted of the replicas of that server.
+/// Counts and summaries of the analyzed server's replicas.
 #[derive(Debug, Clone, Serialize, JsonSchema, Default)]
 #[serde(rename_all = "PascalCase")]
 struct Replicas {
@@ -107,7 +107,8 @@ struct Replicas {
 }
 
 impl Entry {
-    /// What is written down of a failure that is over. `replicas`: those of the lost master; `None`: it was none.
+    /// Builds the entry for a past failure from the data in its record. `replicas` lists the replicas of the failed
+    /// primary, and is `None` if the failed server was not the primary.
     pub(super) fn past(
         server: Key,
         cluster_details: ClusterInfo,
@@ -131,7 +132,7 @@ impl Entry {
     }
 }
 
-/// A cluster's entries, most urgent first.
+/// Returns the analysis entries of a cluster, most urgent first.
 #[must_use]
 pub fn entries(cluster: &Cluster) -> Vec<Entry> {
     let mut by_server: BTreeMap<&ServerAddr, Vec<&Analysis>> = BTreeMap::new();

@@ -1,5 +1,6 @@
-//! Recoveries, and what follows from them: which are under way, which hold back the next. Baton detects a failure and records a
-//! recovery at the same moment, so the lists of both are one.
+//! Calls that list recoveries: past ones, running ones, and those whose cooldown blocks the next. Baton detects a
+//! failure and records its recovery at the same moment, so `audit-failure-detection` and `audit-recovery` return the
+//! same list.
 
 use axum::{
     Json,
@@ -32,7 +33,7 @@ use crate::{
     engine::picture::Picture,
 };
 
-/// Entries on one page.
+/// Number of entries per page.
 pub(super) const PAGE: usize = 20;
 
 pub(super) fn routes() -> Table {
@@ -118,13 +119,13 @@ fn recoveries(cluster: &Cluster, which: impl Fn(&MysqlFailover) -> bool) -> Vec<
     cluster.records.iter().filter(|record| which(record)).map(|record| recovery::recovery(cluster, record)).collect()
 }
 
-/// A page of the recoveries of one cluster or of all.
+/// Responds with one page of the recoveries of one cluster or of all clusters.
 async fn audit(State(world): State<World>, asked: Parameters, hint: Option<String>, page: usize) -> Answer {
     let clusters = meant(&world, hint.as_deref()).await?;
     Ok(listed(&clusters, &asked, page, |_| true))
 }
 
-/// The one recovery that is wanted.
+/// Responds with the recovery that matches `wanted`.
 async fn one(
     State(world): State<World>,
     asked: Parameters,
@@ -134,7 +135,7 @@ async fn one(
     Ok(listed(&clusters, &asked, 0, wanted))
 }
 
-/// The clusters in which to look for the one recovery that is wanted.
+/// Returns the clusters in which to search for the recovery that matches `wanted`.
 async fn with_record(
     world: &World,
     wanted: impl Fn(&MysqlFailover) -> bool + Send + Sync,
@@ -142,7 +143,7 @@ async fn with_record(
     holding(world, |clusters| clusters.iter().flat_map(|cluster| cluster.records.iter()).any(&wanted)).await
 }
 
-/// A page of recoveries, newest first.
+/// Builds one page of recoveries, newest first.
 fn listed(
     clusters: &[Cluster],
     Query(asked): &Parameters,
@@ -174,7 +175,7 @@ async fn of_server(State(world): State<World>, Path(server): Path<(String, Strin
     Ok(Json(recoveries(cluster, |record| about(record) && holds_back(cluster, record))).into_response())
 }
 
-/// Whether a recovery is so recent that it holds back the next of its kind.
+/// Checks whether a recovery is still in its cooldown, which blocks the next recovery of the same kind.
 fn holds_back(cluster: &Cluster, record: &MysqlFailover) -> bool {
     let (history, block_ms) = (&cluster.picture.history, cluster.picture.policy.failover.block_ms);
     let name = recovery::uid(record);
@@ -182,7 +183,7 @@ fn holds_back(cluster: &Cluster, record: &MysqlFailover) -> bool {
         || history.relocations.iter().any(|past| past.record == name && past.counts(block_ms))
 }
 
-/// A failure about which nothing is done because of a recent recovery.
+/// A failure whose recovery is blocked by the cooldown of a recent recovery.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 struct Blocked {
@@ -194,7 +195,7 @@ struct Blocked {
 }
 
 impl Blocked {
-    /// `by`: name of the recent recovery.
+    /// `by` is the name of the recovery whose cooldown blocks this one.
     fn new(cluster: &Cluster, failed: &ServerAddr, analysis: &str, by: &str) -> Self {
         let record = cluster.records.iter().find(|record| recovery::uid(record) == by);
         Self {
@@ -213,7 +214,7 @@ async fn blocked(State(world): State<World>, hint: Option<String>) -> Answer {
     Ok(Json(blocked.collect::<Vec<_>>()).into_response())
 }
 
-/// The failure of a primary for which the engine waits with a failover because of an earlier one.
+/// Returns the primary's failure if the cooldown of an earlier failover blocks its failover.
 fn held_back(cluster: &Cluster) -> Option<Blocked> {
     let Picture { policy, history, view, .. } = &*cluster.picture;
     let view = view.as_ref().filter(|view| view.readiness.reason == "Blocked")?;
@@ -222,7 +223,8 @@ fn held_back(cluster: &Cluster) -> Option<Blocked> {
     Some(Blocked::new(cluster, &failure.server, &failure.code, &newest.name))
 }
 
-/// The failures of intermediate primaries whose replicas stay with them because some were moved away not long ago.
+/// Returns the failed intermediate primaries whose replicas are not being relocated because of the cooldown of a recent
+/// relocation.
 fn left_below(cluster: &Cluster) -> Vec<Blocked> {
     let Picture { snapshot, policy, history, .. } = &*cluster.picture;
     if policy.paused || policy.failover.intermediate == Mode::DetectOnly {
@@ -244,7 +246,7 @@ fn left_below(cluster: &Cluster) -> Vec<Blocked> {
     analyses.iter().filter(|analysis| relocation::called_for(snapshot, analysis)).filter_map(blocked).collect()
 }
 
-/// Clusters for which Baton acts by itself.
+/// Responds with the clusters that have automatic recovery enabled.
 async fn filters(State(world): State<World>) -> Answer {
     let clusters = world.complete().await?;
     let acts = |mode: fn(&Cluster) -> Mode| {

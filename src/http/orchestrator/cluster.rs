@@ -1,4 +1,5 @@
-//! A cluster as orchestrator's API knows it: named after its primary, found by many names.
+//! A cluster as the orchestrator API presents it, and the lookup of clusters and servers by name. orchestrator names a
+//! cluster after its primary, but several other names also identify it.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
@@ -22,37 +23,38 @@ use crate::{
     engine::picture::Picture,
 };
 
-/// A replica that is further behind has a problem, in seconds; orchestrator's `ReasonableReplicationLagSeconds`.
+/// Replication lag, in seconds, above which a replica is reported as a problem. Matches orchestrator's
+/// `ReasonableReplicationLagSeconds`.
 const LAG_MAX_S: u64 = 10;
 
-/// One cluster with what the API tells of it.
+/// The data that the API has about one cluster.
 #[derive(Debug, Clone)]
 pub struct Cluster {
-    /// Its resource.
+    /// Namespace and name of the `MysqlCluster`.
     pub key: ClusterKey,
-    /// What its task knows.
+    /// Cached cluster state from the cluster's task.
     pub picture: Arc<Picture>,
-    /// Where clients write.
+    /// Domain name that clients use for writes.
     pub domain: String,
-    /// Its recoveries, newest first.
+    /// Failover records, newest first.
     pub records: Arc<Vec<MysqlFailover>>,
-    /// What is registered of it now.
+    /// Current spec of the cluster's `MysqlRegistration`.
     pub registered: Arc<MysqlRegistrationSpec>,
-    /// `spec.maintenance` of its resource.
+    /// `spec.maintenance` of the `MysqlCluster`.
     pub maintenance: Vec<Maintenance>,
-    /// Keys in Consul that lead to its primary.
+    /// Consul keys that point to the primary.
     pub keys: BTreeSet<String>,
-    /// What the clock of people showed at `picture.snapshot.at`.
+    /// Wall-clock time that corresponds to `picture.snapshot.at`.
     pub seen_at: Timestamp,
 }
 
-/// A server as orchestrator names it; of none both fields are empty.
+/// Host and port of a server. An empty host with port 0 means no server.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema, Default)]
 #[serde(rename_all = "PascalCase")]
 pub struct Key {
-    /// Host name or address.
+    /// Host name or IP address.
     pub hostname: String,
-    /// Port.
+    /// TCP port.
     pub port: u16,
 }
 
@@ -68,30 +70,33 @@ impl From<Option<&ServerAddr>> for Key {
     }
 }
 
-/// How a whole name means a cluster, the surest first.
+/// The way in which a full name matches a cluster, from the strongest match to the weakest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum By {
-    /// It is `namespace:name` or `namespace/name` of the MysqlCluster, which no other cluster can have.
+    /// The name is `namespace:name` or `namespace/name` of the MysqlCluster, which is unique.
     Key,
-    /// It is its own.
+    /// The name is the cluster's own name.
     Name,
-    /// One of its servers has this host and port. A host alone means the usual port, as in orchestrator.
+    /// The name is the host and port of one of the cluster's servers. A host without a port implies 3306, as in
+    /// orchestrator.
     Server,
-    /// One of its servers has this host, with another port. Those of other clusters may have it, too.
+    /// The name is the host of one of the cluster's servers, whose port is not 3306. Other clusters may have servers on
+    /// that host too.
     Host,
-    /// It is the alias in its MysqlRegistration. An alias never displaces another name.
+    /// The name is the alias in the cluster's MysqlRegistration. An alias never takes precedence over another name.
     Alias,
 }
 
 impl By {
-    /// Like [`Self::of`], but also for the key and the registered alias of the cluster.
+    /// Like [`Self::of`], but also matches the cluster's namespaced name and registered alias.
     pub(crate) fn of_cluster<'a>(
         name: &str,
         (key, alias): (&ClusterKey, Option<&str>),
         called: bool,
         servers: impl IntoIterator<Item = &'a ServerAddr>,
     ) -> Option<Self> {
-        // An address is never a key, or the object `3306` in the namespace `db-1` would displace a server.
+        // Never parse `host:port` as `namespace:name`. Otherwise a MysqlCluster `3306` in the namespace `db-1` would
+        // shadow the server `db-1:3306`.
         let qualified =
             name.split_once('/').or_else(|| name.split_once(':').filter(|(_, it)| it.parse::<u16>().is_err()));
         if qualified == Some((key.namespace.as_str(), key.name.as_str())) {
@@ -100,7 +105,8 @@ impl By {
         Self::of(name, called, servers).or_else(|| (alias == Some(name)).then_some(Self::Alias))
     }
 
-    /// How a whole name means a cluster that has these servers, and is called so or not; `None`: it does not.
+    /// Returns how `name` matches a cluster with these servers, or `None` if it does not match. `called` is true if
+    /// `name` is the cluster's own name.
     #[must_use]
     pub fn of<'a>(name: &str, called: bool, servers: impl IntoIterator<Item = &'a ServerAddr>) -> Option<Self> {
         if called {
@@ -116,7 +122,7 @@ impl By {
     }
 }
 
-/// What `cluster-info` tells.
+/// Summary of a cluster, as returned by `cluster-info`.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema, Default)]
 #[serde(rename_all = "PascalCase")]
 pub struct ClusterInfo {
@@ -130,7 +136,7 @@ pub struct ClusterInfo {
 }
 
 impl Cluster {
-    /// The primary; while none is known, the server at the head of most others.
+    /// Returns the primary. If no primary is known, returns the server with the most direct replicas.
     #[must_use]
     pub fn head(&self) -> Option<&ServerAddr> {
         let known = self.picture.snapshot.primary.as_ref().or_else(|| self.picture.topology().primary.as_ref());
@@ -140,25 +146,26 @@ impl Cluster {
         })
     }
 
-    /// `host:port` of the primary, which is how orchestrator names a cluster.
+    /// Returns the primary's `host:port`, which is how orchestrator names a cluster. A cluster without servers is named
+    /// by its alias.
     #[must_use]
     pub fn name(&self) -> String {
         self.head().map_or_else(|| self.alias().to_owned(), ToString::to_string)
     }
 
-    /// The name that people gave it.
+    /// Returns the registered alias, or else the configured cluster name.
     #[must_use]
     pub fn alias(&self) -> &str {
         self.registered.alias.as_deref().unwrap_or(&self.picture.policy.cluster_name)
     }
 
-    /// Whether people gave it that name.
+    /// Checks whether `name` is the cluster's registered alias or configured name.
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         self.alias() == name || self.picture.policy.cluster_name == name
     }
 
-    /// For how long and why a server is left alone, if somebody wrote that down.
+    /// Returns a server's downtime or maintenance entry from the `MysqlRegistration`, or else from `spec.maintenance`.
     #[must_use]
     pub fn rest(&self, addr: &ServerAddr) -> Option<Rest> {
         let server = addr.to_string();
@@ -166,30 +173,30 @@ impl Cluster {
         if let Some(rest) = registered.find(|rest| rest.server == server) {
             return Some(rest.clone());
         }
-        // A host alone means all its servers.
+        // A host without a port matches all servers on that host.
         let means = |text: &String| {
             text.eq_ignore_ascii_case(&server) || text.trim_matches(['[', ']']).eq_ignore_ascii_case(addr.host())
         };
         let counts = |entry: &&Maintenance| entry.until.0 > self.seen_at && entry.servers.iter().any(means);
         let last = self.maintenance.iter().filter(counts).max_by_key(|entry| entry.until.0)?;
         let owner = last.owner.clone().unwrap_or_default();
-        // The resource does not say since when.
+        // `spec.maintenance` has no start time, so use the current time.
         Some(Rest::new(server, self.seen_at, last.until.0, owner, last.reason.clone()))
     }
 
-    /// Its servers by host and port.
+    /// Returns the cluster's servers, sorted by host and port.
     pub fn servers(&self) -> impl Iterator<Item = &ServerAddr> {
         self.picture.snapshot.servers.keys()
     }
 
-    /// When something was, on the clock of people.
+    /// Converts a monotonic time to wall-clock time.
     #[must_use]
     pub fn time(&self, at: Mono) -> Timestamp {
         let ago = i64::try_from(self.picture.snapshot.at.since_ms(at)).unwrap_or(i64::MAX);
         Timestamp::from_millisecond(self.seen_at.as_millisecond().saturating_sub(ago)).unwrap_or(self.seen_at)
     }
 
-    /// What `cluster-info` tells of it.
+    /// Builds the `cluster-info` response.
     #[must_use]
     pub fn info(&self) -> ClusterInfo {
         let failover = &self.picture.policy.failover;
@@ -206,7 +213,7 @@ impl Cluster {
         }
     }
 
-    /// How a whole name means it; `None`: it does not.
+    /// Returns how a full name matches this cluster, or `None` if it does not match.
     pub(super) fn named_by(&self, name: &str) -> Option<By> {
         let by_head = self.head().is_some_and(|head| head.to_string().eq_ignore_ascii_case(name));
         let called = self.picture.policy.cluster_name == name;
@@ -214,8 +221,8 @@ impl Cluster {
         by.into_iter().chain(by_head.then_some(By::Server)).min()
     }
 
-    /// Ranks the clusters that list one server, best first. A cluster of any namespace can list any address, so the one
-    /// whose probes have succeeded there comes first.
+    /// Returns a sort key for choosing among clusters that list the same server; the lowest wins. A cluster in any
+    /// namespace can list any address, so a cluster that has successfully probed the server is preferred.
     fn standing(&self, is_server: impl Fn(&ServerAddr) -> bool) -> (bool, bool) {
         let snapshot = &self.picture.snapshot;
         let probed = snapshot.servers.iter().any(|(addr, state)| state.last.is_some() && is_server(addr));
@@ -223,10 +230,10 @@ impl Cluster {
     }
 }
 
-/// The cluster that a whole name means; `None`: there is none.
+/// Finds the cluster that best matches a full name. Returns `None` if no cluster matches.
 ///
 /// # Errors
-/// There are several.
+/// Fails if several clusters match equally well.
 pub(super) fn named<'a>(clusters: &'a [Cluster], name: &str) -> Result<Option<&'a Cluster>, String> {
     let rank = |cluster: &Cluster| {
         let by = cluster.named_by(name)?;
@@ -237,8 +244,8 @@ pub(super) fn named<'a>(clusters: &'a [Cluster], name: &str) -> Result<Option<&'
     only(&found.collect::<Vec<_>>(), name)
 }
 
-/// The cluster of the one server that has `part` in its address. An IP address is no part of another one: 10.0.0.1 is not
-/// 10.0.0.15.
+/// Finds the cluster of the only server whose address contains `part`. An IP address never matches as a substring, so
+/// 10.0.0.1 does not find 10.0.0.15.
 pub(super) fn with_part<'a>(clusters: &'a [Cluster], part: &str) -> Option<&'a Cluster> {
     let part = part.to_ascii_lowercase();
     if part.is_empty() || part.parse::<IpAddr>().is_ok() || part.parse::<ServerAddr>().is_ok_and(|addr| is_ip(&addr)) {
@@ -249,10 +256,10 @@ pub(super) fn with_part<'a>(clusters: &'a [Cluster], part: &str) -> Option<&'a C
     found.next().filter(|_| found.next().is_none())
 }
 
-/// The one cluster that a name may mean; `None`: there is none.
+/// Returns the only cluster in `found`, or `None` if `found` is empty.
 ///
 /// # Errors
-/// There are several.
+/// Fails if `found` has several clusters, which makes `name` ambiguous.
 pub(super) fn only<'a>(found: &[&'a Cluster], name: &str) -> Result<Option<&'a Cluster>, String> {
     if found.len() > 1 {
         return Err(ambiguous(name, found.iter().map(|cluster| &cluster.key)));
@@ -260,7 +267,7 @@ pub(super) fn only<'a>(found: &[&'a Cluster], name: &str) -> Result<Option<&'a C
     Ok(found.first().copied())
 }
 
-/// The error for a name that several clusters have, with the choices.
+/// Builds the error message for an ambiguous name, which lists the matching clusters.
 pub(crate) fn ambiguous<'a>(name: &str, clusters: impl Iterator<Item = &'a ClusterKey>) -> String {
     let keys: Vec<_> = clusters.map(ToString::to_string).collect();
     format!("{name} means several clusters: {}; select one as NAMESPACE:NAME", keys.join(", "))
@@ -270,10 +277,10 @@ fn is_ip(addr: &ServerAddr) -> bool {
     addr.host().parse::<IpAddr>().is_ok()
 }
 
-/// The server that a path names, and its cluster.
+/// Finds a server and its cluster by the exact host and port in a request path.
 ///
 /// # Errors
-/// There is none, in orchestrator's words.
+/// Returns orchestrator's error message if the server is unknown.
 pub fn server<'a>(
     clusters: &'a [Cluster],
     (host, port): &(String, String),
@@ -284,7 +291,8 @@ pub fn server<'a>(
     found.ok_or_else(|| format!("Cannot read instance: {name}"))
 }
 
-/// The same for calls that only read: the beginning of its name up to a dot is enough, where one server alone has that.
+/// Finds a server and its cluster for a read-only call. Besides the exact host, accepts an unambiguous prefix that ends
+/// before a dot, such as `db-1` for `db-1.example.com`.
 pub(super) fn server_in_short<'a>(
     clusters: &'a [Cluster],
     named: &(String, String),
@@ -301,10 +309,10 @@ pub(super) fn server_in_short<'a>(
     one_of(clusters, &asked, &found)?.ok_or(unknown)
 }
 
-/// The one server that a name may mean, and its cluster; `None`: there is none.
+/// Returns the only server in `found` and its cluster, or `None` if `found` is empty.
 ///
 /// # Errors
-/// There are several.
+/// Fails if `found` has several servers, which makes `name` ambiguous.
 pub(super) fn one_of<'a>(
     clusters: &'a [Cluster],
     name: &ServerAddr,
@@ -317,14 +325,15 @@ pub(super) fn one_of<'a>(
     Ok(found.first().and_then(|addr| Some((of_server(clusters, addr)?, addr.clone()))))
 }
 
-/// The cluster of a server, by its address; a host name without port means the usual one.
+/// Finds the cluster that contains `server`. If several clusters list the address, prefers one that has successfully
+/// probed it.
 #[must_use]
 pub fn of_server<'a>(clusters: &'a [Cluster], server: &ServerAddr) -> Option<&'a Cluster> {
     let listing = clusters.iter().filter(|cluster| cluster.picture.snapshot.servers.contains_key(server));
     listing.min_by_key(|cluster| cluster.standing(|addr| addr == server))
 }
 
-/// Whether a replica is so far behind that it is a problem.
+/// Checks whether a replica lags enough to be reported as a problem.
 pub(super) fn lags(seen: &Observation) -> bool {
     lag_s(seen).is_some_and(|lag_s| lag_s > LAG_MAX_S)
 }

@@ -26,12 +26,13 @@ const OWNER: &str = "baton";
 /// Remaining time of such a downtime. orchestrator keeps renewing it for a year.
 const REMAINING: SignedDuration = SignedDuration::from_hours(365 * 24);
 
-/// Whether clients see the server as downtimed.
+/// Checks whether the API reports the server as downtimed.
 pub(super) fn is_downtimed(cluster: &Cluster, addr: &ServerAddr) -> bool {
     cluster.picture.policy.rests(addr).is_some() || lost_in(cluster, addr).is_some()
 }
 
-/// Owner, reason and times of the server's downtime. One that a user began takes precedence.
+/// Returns the owner, reason and times of the server's downtime. A downtime that a user began takes precedence over
+/// `lost-in-recovery`.
 pub(super) fn downtime(cluster: &Cluster, addr: &ServerAddr) -> Option<Rest> {
     cluster.rest(addr).or_else(|| {
         let since = lost_in(cluster, addr)?.began().unwrap_or(cluster.seen_at);
@@ -40,7 +41,7 @@ pub(super) fn downtime(cluster: &Cluster, addr: &ServerAddr) -> Option<Rest> {
     })
 }
 
-/// The recovery that left the server behind, if the server has not rejoined since.
+/// Returns the recovery that left the server behind, if the server has not rejoined since.
 fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailover> {
     let snapshot = &cluster.picture.snapshot;
     let primary = cluster.head().filter(|primary| *primary != addr)?;
@@ -61,22 +62,23 @@ fn lost_in<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Option<&'a MysqlFailo
     let rejoined = match &state.last {
         // A server that rejoined, and failed or was stopped later, is an ordinary problem.
         Some(seen) => channel.is_some() && has_newer_transactions(status, seen),
-        // Nothing is known of it since the operator started. After a switchover the old primary rejoins at once.
+        // The server has not been probed successfully since the operator started. Assume that it rejoined only after a
+        // switchover, where the old primary rejoins immediately.
         None => status.switchover.is_some(),
     };
     (!rejoined).then_some(record)
 }
 
-/// Whether a recovery replaced the server or could not repoint it.
+/// Checks whether a recovery replaced the server or could not repoint it.
 fn leaves_behind(status: &MysqlFailoverStatus, name: &str, seen: Option<&Observation>) -> bool {
     let promoted = status.phase.is_some_and(|phase| phase.promoted()) && status.new_primary != status.old_primary;
-    // A recreated pod has another address.
+    // Also match by `server_uuid`, because a recreated pod has a new address.
     let same_uuid = seen.is_some_and(|seen| status.old_primary_uuid.as_ref() == Some(&seen.identity.uuid));
     let mut named = status.old_primary.iter().chain(&status.lost_replicas).chain(&status.pending_replicas);
     promoted && (same_uuid || named.any(|server| server == name))
 }
 
-/// Whether the server has replicated anything that was written after the promotion.
+/// Checks whether the server has replicated any transaction that was written after the promotion.
 fn has_newer_transactions(status: &MysqlFailoverStatus, seen: &Observation) -> bool {
     let promoted = status.promoted_set.clone().and_then(|text| GtidSet::try_from(text).ok());
     let replicated = match seen.identity.version.flavor {

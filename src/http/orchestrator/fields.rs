@@ -1,11 +1,11 @@
-//! The fields of a server in orchestrator's API, with its names for them, the misspelt ones too.
+//! The JSON fields of a server in orchestrator's API. The names are orchestrator's, including its misspellings.
 
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::cluster::Key;
 
-/// A number that may be missing, as orchestrator's database library writes it.
+/// An optional integer. Int64 holds the value if Valid is true.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct NullInt {
@@ -19,13 +19,13 @@ impl From<Option<u64>> for NullInt {
     }
 }
 
-/// A place in a log.
+/// A position in a binary log or relay log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema, Default)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Coordinates {
     pub(super) log_file: String,
     pub(super) log_pos: u64,
-    /// 0: binary log; 1: relay log.
+    /// Kind of log: 0 for a binary log, 1 for a relay log.
     #[serde(rename = "Type")]
     pub(super) kind: u8,
 }
@@ -36,7 +36,7 @@ impl Coordinates {
     }
 }
 
-/// A server.
+/// State of a MySQL server.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Instance {
     #[serde(flatten)]
@@ -55,7 +55,7 @@ pub struct Instance {
     pub(super) group: Group,
 }
 
-/// Who it is, and where.
+/// Identity and location of the server.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Identity {
@@ -77,7 +77,7 @@ pub(super) struct Identity {
     pub(super) physical_environment: String,
 }
 
-/// What it writes down of its changes.
+/// Binary log settings.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Logs {
@@ -90,7 +90,7 @@ pub(super) struct Logs {
     pub(super) self_binlog_coordinates: Coordinates,
 }
 
-/// Where its changes come from, and who takes them from it.
+/// Replication state, source and replicas.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Replication {
@@ -134,7 +134,7 @@ pub(super) struct Replication {
     pub(super) replication_credentials_available: bool,
 }
 
-/// Its transactions.
+/// GTID settings and sets.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub(super) struct Gtids {
     #[serde(rename = "GTIDMode")]
@@ -155,7 +155,7 @@ pub(super) struct Gtids {
     pub(super) errant: String,
 }
 
-/// Both sides of semi-synchronous replication.
+/// Semi-sync state, as a source and as a replica.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct SemiSync {
@@ -170,7 +170,7 @@ pub(super) struct SemiSync {
     pub(super) semi_sync_replica_status: bool,
 }
 
-/// How it was last looked at, and what people decided about it.
+/// Result of the last probe, promotion rule and downtime.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Check {
@@ -181,7 +181,7 @@ pub(super) struct Check {
     pub(super) seconds_since_last_seen: NullInt,
     #[serde(rename = "CountMySQLSnapshots")]
     pub(super) count_snapshots: u32,
-    /// In nanoseconds.
+    /// Duration of the last successful probe, in nanoseconds.
     pub(super) last_discovery_latency: u64,
     pub(super) problems: Vec<&'static str>,
     pub(super) is_candidate: bool,
@@ -190,14 +190,14 @@ pub(super) struct Check {
     pub(super) downtime_reason: String,
     pub(super) downtime_owner: String,
     pub(super) downtime_end_timestamp: String,
-    /// In nanoseconds.
+    /// Time since the downtime began, in nanoseconds.
     pub(super) elapsed_downtime: u64,
     pub(super) unresolved_hostname: String,
     #[serde(rename = "AllowTLS")]
     pub(super) allow_tls: bool,
 }
 
-/// Group replication, which Baton leaves to itself.
+/// Group Replication fields. They are always empty, because Baton does not manage Group Replication.
 #[derive(Debug, Clone, Serialize, JsonSchema, Default)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Group {

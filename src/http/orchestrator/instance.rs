@@ -1,5 +1,5 @@
-//! A server as orchestrator's API shows it. What Baton does not read
-//! from servers (such as the coordinates of its own binary log) is there and empty.
+//! Conversion of a server's state to orchestrator's `Instance` format. Fields that Baton does not read from servers,
+//! such as the server's own binary log coordinates, are present but empty.
 
 use jiff::Timestamp;
 
@@ -23,10 +23,10 @@ use crate::{
     },
 };
 
-/// A server that was not looked at for longer is not recently checked, in milliseconds.
+/// Maximum age of the last probe, in milliseconds, for a server to count as recently checked.
 const RECENT_MS: u64 = 10_000;
 
-/// In a second: orchestrator tells lengths of time so.
+/// Nanoseconds per second. orchestrator reports durations in nanoseconds.
 const NANOSECONDS: u64 = 1_000_000_000;
 
 /// Formats a timestamp, by default as MySQL does.
@@ -34,12 +34,12 @@ pub(super) fn stamp(at: Timestamp) -> String {
     timestamps::format(at, Timestamps::Mysql)
 }
 
-/// Whole seconds from one moment to a later one.
+/// Returns the whole seconds from `from` to `to`, or 0 if `to` is earlier.
 pub(super) fn between_s(from: Timestamp, to: Timestamp) -> u64 {
     u64::try_from(to.as_second().saturating_sub(from.as_second())).unwrap_or_default()
 }
 
-/// One server of a cluster; `None`: it is not there.
+/// Builds the API representation of a server, or returns `None` if the server is not in the cluster.
 #[must_use]
 pub fn instance(cluster: &Cluster, addr: &ServerAddr) -> Option<Instance> {
     let state = cluster.picture.snapshot.servers.get(addr)?;
@@ -91,7 +91,7 @@ fn logs(seen: Option<&Observation>) -> Logs {
     }
 }
 
-/// A format of the binary log in the server's words.
+/// Returns MySQL's name for a `binlog_format` value.
 pub(super) fn format_name(format: BinlogFormat) -> &'static str {
     match format {
         BinlogFormat::Statement => "STATEMENT",
@@ -100,7 +100,7 @@ pub(super) fn format_name(format: BinlogFormat) -> &'static str {
     }
 }
 
-/// `gtid_mode` in the server's words.
+/// Returns MySQL's name for a `gtid_mode` value.
 pub(super) fn gtid_mode(mode: GtidMode) -> &'static str {
     match mode {
         GtidMode::Off => "OFF",
@@ -110,7 +110,8 @@ pub(super) fn gtid_mode(mode: GtidMode) -> &'static str {
     }
 }
 
-/// -1: there is none; 0: stopped; 1: running; 2: neither.
+/// Returns orchestrator's state codes for the receiver and applier threads: -1 if the server is not a replica, 0 for
+/// stopped, 1 for running and 2 for connecting.
 fn threads(channel: Option<&Channel>) -> (i8, i8) {
     let Some(channel) = channel else { return (-1, -1) };
     let receiver = match channel.receiver {
@@ -151,7 +152,7 @@ fn replication(cluster: &Cluster, addr: &ServerAddr, seen: Option<&Observation>)
         has_replication_filters: channel.is_some_and(|channel| channel.filtered),
         read_binlog_coordinates: place(|channel| &channel.read_position),
         exec_binlog_coordinates: place(|channel| &channel.applied_position),
-        // No log is called so: by such a name orchestrator detaches a replica.
+        // orchestrator detaches a replica by giving it a binary log name that starts with `//`, which no real log has.
         is_detached: channel.is_some_and(|channel| channel.applied_position.0.starts_with("//")),
         relaylog_coordinates: Coordinates { kind: 1, ..Coordinates::default() },
         last_sql_error: error(|channel| channel.applier_error.as_ref()),
@@ -203,7 +204,7 @@ fn semi_sync(seen: Option<&Observation>) -> SemiSync {
     }
 }
 
-/// How the looks at a server went, and what people have said of it.
+/// Builds the fields for a server's probe results, promotion rule and downtime.
 pub(super) fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -> Check {
     let seen = state.last.as_ref();
     let now = cluster.picture.snapshot.at;
@@ -234,7 +235,7 @@ pub(super) fn check(cluster: &Cluster, addr: &ServerAddr, state: &ServerState) -
     }
 }
 
-/// A promotion rule as it is registered, as it counts, and in orchestrator's words.
+/// Each promotion rule as its resource value, its policy value and its orchestrator name.
 pub(super) const RULES: [(Registered, PromotionRule, &str); 5] = [
     (Registered::Must, PromotionRule::Must, "must"),
     (Registered::Prefer, PromotionRule::Prefer, "prefer"),
@@ -247,7 +248,7 @@ fn rule_name(rule: PromotionRule) -> &'static str {
     RULES.iter().find(|(_, one, _)| *one == rule).map_or("neutral", |(.., name)| *name)
 }
 
-/// The first four exclude each other.
+/// Returns orchestrator's problem codes for a server. All codes except `errant_gtid` are mutually exclusive.
 fn problems(state: &ServerState, valid: bool, recent: bool) -> Vec<&'static str> {
     let seen = state.last.as_ref();
     let threads = seen.and_then(|seen| seen.channels.first()).map(|channel| threads(Some(channel)));
@@ -262,28 +263,28 @@ fn problems(state: &ServerState, valid: bool, recent: bool) -> Vec<&'static str>
 }
 
 impl Instance {
-    /// How far it is behind, in seconds; `None`: it replicates from nobody, or cannot tell.
+    /// Returns the replication lag in seconds, or `None` if the server is not a replica or its lag is unknown.
     pub(super) fn lag_s(&self) -> Option<u64> {
         let lag = self.replication.replication_lag_seconds;
         lag.valid.then_some(lag.int64)
     }
 
-    /// Whether it is a replica whose threads both run.
+    /// Checks whether the receiver and applier threads are both running.
     pub(super) fn replicates(&self) -> bool {
         (self.replication.io_thread_state, self.replication.sql_thread_state) == (1, 1)
     }
 
-    /// Whether it replicates from anybody.
+    /// Checks whether the server has a replication source configured.
     pub(super) fn is_replica(&self) -> bool {
         self.replication.sql_thread_state >= 0
     }
 
-    /// Whether the newest look succeeded, and was made a moment ago.
+    /// Checks whether the server was probed recently, regardless of whether the probe succeeded.
     pub(super) fn recently_checked(&self) -> bool {
         self.check.is_recently_checked
     }
 
-    /// What `topology` says of it beyond its state, in its order.
+    /// Returns the flags that `topology` prints after the server's state, in orchestrator's order.
     pub(super) fn marks(&self) -> Vec<&'static str> {
         let errant = !self.gtids.errant.is_empty();
         let by_gtid = self.gtids.supports_oracle || self.gtids.uses_mariadb;
@@ -300,7 +301,7 @@ impl Instance {
         .collect()
     }
 
-    /// The format of its binary log, or that it has none.
+    /// Returns the binary log format, or `nobinlog` if binary logging is disabled.
     pub(super) fn binlog(&self) -> &'static str {
         if self.logs.log_bin_enabled { self.logs.binlog_format } else { "nobinlog" }
     }

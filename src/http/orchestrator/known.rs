@@ -1,5 +1,6 @@
-//! Which servers and clusters there are. Baton knows that from its resources and from what servers say of each other, all the
-//! time: who asks it to look, or to forget, is told how things are and, where that is not as wished, what to change.
+//! Discovery calls, such as `discover`, `refresh` and `forget`. Baton continuously derives its servers from its
+//! resources and from the replication topology. These calls therefore only report the current state and, if that is not
+//! what the caller asked for, explain what to change.
 
 use axum::{
     Json,
@@ -58,7 +59,8 @@ pub(super) fn routes() -> Table {
         .wrapped::<()>("/reload-cluster-alias", "Nothing: names of clusters count at once", nothing(named, Value::Null))
 }
 
-/// Where no files are read, one counts for nothing until somebody imports it, and must not seem to.
+/// Handles `reload-configuration`. If the operator is not configured to read orchestrator files, a call that names a
+/// file fails, so that the caller does not assume that the file was applied.
 async fn reload(State(world): State<World>, Query(asked): Parameters) -> Answer {
     let Some(file) = asked.get("config").filter(|file| !file.is_empty()) else {
         return Ok(done("resources count as soon as they change", ""));
@@ -68,7 +70,7 @@ async fn reload(State(world): State<World>, Query(asked): Parameters) -> Answer 
     Ok(done(format!("Settings of {file} are applied"), report))
 }
 
-/// What is to be done about a server that nobody knows.
+/// Builds the error message for an unknown server, which explains how to add the server.
 fn stranger(server: &Server, reason: &str) -> String {
     format!(
         "{reason}: name it in spec.servers of a MysqlCluster, or have it replicate from one of its servers ({}:{})",
@@ -126,7 +128,7 @@ async fn all(State(world): State<World>) -> Answer {
     Ok(Json(clusters.iter().flat_map(Cluster::servers).map(Key::from).collect::<Vec<_>>()).into_response())
 }
 
-/// A key in Consul.
+/// A key and its value in Consul's KV store.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 struct Pair {
@@ -134,7 +136,8 @@ struct Pair {
     value: String,
 }
 
-/// The keys that Baton keeps for the primaries of all clusters or of one. They are written when a primary changes.
+/// Responds with the Consul keys that point to the primary of one cluster or of all clusters. The call writes nothing,
+/// because Baton updates the keys whenever a primary changes.
 async fn kept(State(world): State<World>, hint: Option<String>) -> Answer {
     let clusters = meant(&world, hint.as_deref()).await?;
     let all = try_join_all(clusters.iter().map(|cluster| pairs(&world, cluster))).await?;
@@ -150,7 +153,7 @@ async fn pairs(world: &World, cluster: &Cluster) -> Result<Vec<Pair>, String> {
         return Ok(Vec::new());
     };
     let ips = names::addresses(world, primary.host()).await?;
-    // As in orchestrator: of a name that does not resolve the addresses are left out.
+    // As in orchestrator, omit the IP address keys if the host name does not resolve.
     let mut told = keys::told(primary, &ips).to_vec();
     told.retain(|(part, _)| !ips.is_empty() || !part.starts_with("/ip"));
     let mut pairs = Vec::new();

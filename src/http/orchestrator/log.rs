@@ -1,4 +1,4 @@
-//! `audit`: what was done to servers and who wanted it, told from the resources that say so.
+//! The `audit` call: actions on servers and their authors, derived from the resources that record them.
 
 use std::cmp::Reverse;
 
@@ -33,7 +33,7 @@ use crate::{
 
 type Server = (String, String);
 
-/// Something that was done.
+/// An entry in the audit log.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub(in crate::http) struct Audit {
@@ -44,7 +44,7 @@ pub(in crate::http) struct Audit {
     pub(in crate::http) message: String,
 }
 
-/// The same with its time, where that is known.
+/// An audit entry and its time, if known.
 pub(in crate::http) type Entry = (Option<Timestamp>, Audit);
 
 pub(super) fn routes() -> Table {
@@ -74,7 +74,7 @@ pub(super) fn routes() -> Table {
         )
 }
 
-/// A page of all that was done, or of what was done to one server, which may be gone.
+/// Responds with one page of the audit log, optionally filtered to one server. The server need not exist any more.
 async fn audit(State(world): State<World>, server: Option<Server>, page: usize) -> Answer {
     let server = server.map(|(host, port)| format!("{host}:{port}").parse::<ServerAddr>()).transpose();
     let server = server.map_err(|error| error.to_string())?;
@@ -83,7 +83,7 @@ async fn audit(State(world): State<World>, server: Option<Server>, page: usize) 
         None => world.complete().await?,
     };
     let only = server.as_ref().map(Key::from);
-    // Those of one second stay in this order.
+    // Add the entries newest first, because the stable sort below keeps entries of the same second in this order.
     let mut all: Vec<_> = world.switched().iter().rev().map(|deed| of_deed("all clusters", deed)).collect();
     let mut unserved = world.unserved();
     unserved.retain(|(key, ..)| clusters.iter().all(|cluster| cluster.key != *key));
@@ -99,7 +99,8 @@ async fn audit(State(world): State<World>, server: Option<Server>, page: usize) 
     Ok(Json(audits.collect::<Vec<_>>()).into_response())
 }
 
-/// What was done to a cluster, with analyses by Baton's names: the web page tells it, too.
+/// Collects the audit entries of a cluster. Analysis codes keep Baton's names, because the web page also shows these
+/// entries.
 pub(in crate::http) fn of_cluster(
     key: &ClusterKey,
     changes: &[Deed],
@@ -121,18 +122,19 @@ pub(in crate::http) fn of_cluster(
     changes.chain(switched).chain(recovered).chain(noted).chain(operated).collect()
 }
 
-/// Marks an entry from an object in the cluster's namespace, where any editor can write any author. The mark comes last, so that
-/// no text of the entry can follow it.
+/// Marks an entry's author as unverified. This applies to entries from objects in the cluster's namespace, where any
+/// editor can write any author. The mark comes last, so that no user-supplied text can follow it.
 pub(in crate::http) fn unverified((at, audit): Entry) -> Entry {
     (at, Audit { message: format!("{} (author unverified)", audit.message), ..audit })
 }
 
-/// Who asked for it, unless that is the reason, as it is where this API was asked.
+/// Formats the requester, unless `reason` already has the same text, as it does for requests made through this API.
 fn asked_by(by: Option<&String>, reason: Option<&String>) -> Option<String> {
     by.map(|by| format!("asked for by {by}")).filter(|asked| reason != Some(asked))
 }
 
-/// Who asked for the switchover that a record is of. Records of earlier versions do not say; the switchover does.
+/// Returns who requested the switchover that a failover record describes. Records written by earlier Baton versions
+/// lack the requester, so the `MysqlSwitchover` is the fallback.
 fn requested_by<'a>(found: &'a MysqlFailover, asked: &'a [MysqlSwitchover]) -> Option<&'a String> {
     let switchover = found.status.as_ref()?.switchover.as_ref()?;
     let own = asked.iter().find(|asked| asked.metadata.uid.as_ref() == Some(&switchover.uid));
@@ -153,7 +155,7 @@ fn of_recovery(found: &MysqlFailover, asked: &[MysqlSwitchover]) -> Entry {
     (at, audit)
 }
 
-/// A switchover that is over and of which no record tells: mostly it was refused.
+/// Builds the entry for a finished switchover that has no failover record, usually because it was refused.
 fn of_switchover(found: &MysqlSwitchover) -> Option<Entry> {
     let (spec, status) = (&found.spec, found.status.as_ref()?);
     status.phase.filter(|phase| phase.finished())?;
@@ -171,7 +173,7 @@ fn of_switchover(found: &MysqlSwitchover) -> Option<Entry> {
     Some((at, audit))
 }
 
-/// Who took note of a recovery: that is about the server that was lost.
+/// Builds the entry for an acknowledged recovery. The entry is filed under the server that failed.
 fn of_acknowledgement(found: &MysqlFailover) -> Option<Entry> {
     let (at, by) = (recovery::acknowledged_at(found), found.acknowledger()?);
     let said = [Some(recovery::uid(found)), recovery::comment(found).filter(|comment| !comment.is_empty())];
@@ -203,7 +205,8 @@ fn of_operation(found: &MysqlOperation) -> Entry {
     (at, audit)
 }
 
-/// `whole`: what it was done to, where that is no single server.
+/// Builds the entry for a recorded change. `whole` names the target, such as a cluster, if the change does not apply to
+/// a single server.
 pub(in crate::http) fn of_deed(whole: &str, found: &Deed) -> Entry {
     let Deed { at, what, server, by, said } = found;
     let told = [Some(whole).filter(|_| server.is_none()), Some(said.as_str()).filter(|said| !said.is_empty())];

@@ -1,5 +1,5 @@
-//! Who answers, and who leads. What orchestrator did with raft, a Lease does here: every replica answers for itself, and all of
-//! them know everything.
+//! Health and leadership calls. Baton elects its leader with a Kubernetes Lease instead of orchestrator's Raft. Every
+//! operator replica knows all clusters and responds itself, without forwarding to the leader.
 
 use axum::{
     Json,
@@ -14,24 +14,25 @@ use serde_json::Value;
 
 use super::{Answer, Envelope, World, done, error, table::Table};
 
-/// Why a replica of the operator is not healthy.
+/// Error message of the health calls when no leader is known.
 const UNLED: &str = "no replica of the operator is known to lead";
 
-/// This replica of the operator.
+/// Identity and leadership state of this operator replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
-    /// Its name: that of its pod.
+    /// Pod name.
     pub name: String,
-    /// Who holds the Lease, by the same name; `None`: nobody, as far as this one knows.
+    /// Pod name of the Lease holder, or `None` if this replica knows of no holder.
     pub leader: Option<String>,
-    /// This one does.
+    /// Whether this replica is the leader.
     pub leads: bool,
-    /// Version of the program.
+    /// Baton version.
     pub version: &'static str,
 }
 
 impl Node {
-    /// Whether somebody is known to lead. While this one does not, a Lease in its name is that of an earlier start.
+    /// Checks whether a leader is known. If the Lease names this pod but this process is not the leader, the Lease is
+    /// left over from before a restart and does not count.
     fn is_led(&self) -> bool {
         self.leads || self.leader.as_ref().is_some_and(|leader| *leader != self.name)
     }
@@ -88,8 +89,8 @@ pub(super) fn routes() -> Table {
         )
 }
 
-/// As orchestrator does it is answered before it is done: who answers may be the one that leads. `to` is a part of a name, or
-/// empty for any other replica.
+/// Asks the leader to step down. As in orchestrator, the response is sent before leadership changes, because this
+/// replica may itself be the leader. `to` is part of the preferred successor's name, or empty for any other replica.
 async fn hand_over(State(world): State<World>, to: String) -> Answer {
     let leader = world.node().leader.unwrap_or_default();
     if !to.is_empty() && leader.contains(&to) {
@@ -107,7 +108,8 @@ fn raft_health(node: &Node) -> Response {
     if node.is_led() { Json("healthy").into_response() } else { error(UNLED) }
 }
 
-/// For load balancers that look for the leader.
+/// Responds with 200 on the leader and with the error status `otherwise` elsewhere, so that a load balancer can find
+/// the leader.
 fn leads(node: &Node, otherwise: u16) -> Response {
     if node.leads {
         return Json("OK").into_response();
@@ -117,10 +119,10 @@ fn leads(node: &Node, otherwise: u16) -> Response {
     (status.unwrap_or(StatusCode::NOT_FOUND), Json("Not leader")).into_response()
 }
 
-/// A time that is none, as Go writes it: a client in Go fails on an empty one.
+/// Go's zero time. Go clients fail to parse an empty timestamp.
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
-/// The replica of the operator that leads. Others know its name, and not since when.
+/// The operator replica that is the leader. The time at which it became the leader is not reported.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 struct ActiveNode {

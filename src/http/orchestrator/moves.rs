@@ -1,5 +1,6 @@
-//! Calls that say by its place in the tree where a replica is to go: up, below its siblings, in place of its source; and
-//! those about the replicas of a server. What they mean is worked out here; operations then change who follows whom.
+//! Calls that move replicas relative to the topology (`move-up`, `take-siblings`, `take-master`), and calls that move
+//! the replicas of a server. This module translates each call into `MysqlOperation`s, which then change the replication
+//! sources.
 
 use axum::{
     extract::{Path, State},
@@ -28,13 +29,13 @@ use crate::{
 type Server = (String, String);
 type Pair = Path<(String, String, String, String)>;
 
-/// What has to be done: the action, the server that it is done to, and the source where it has one.
+/// Operations to run, each with its action, its target server and, if applicable, the new source.
 type Steps = Vec<(Action, ServerAddr, Option<ServerAddr>)>;
 
-/// What has to be done about a server, or why it cannot be.
+/// Function that plans the operations for a server, or returns why the move is impossible.
 type Plan = fn(&Cluster, &ServerAddr) -> Result<Steps, String>;
 
-/// Calls about one server, which answer with that server, and what they do.
+/// Calls that act on one server and respond with that server, each with its planning function and summary.
 const ONE: &[(&str, Plan, &str)] = &[
     ("move-up", up, "Has a replica replicate from the source of its source"),
     ("match-up", up, "Has a replica replicate from the source of its source"),
@@ -42,17 +43,17 @@ const ONE: &[(&str, Plan, &str)] = &[
     ("take-master", take_source, "Has a replica change places with its source, which is not the primary"),
 ];
 
-/// From whom the replicas of a server are to replicate; `None`: from it, connected anew.
+/// Function that returns the new source for a server's replicas. `None` means that they reconnect to the same server.
 type Goal = fn(&Cluster, &ServerAddr) -> Result<Option<ServerAddr>, String>;
 
-/// Calls about the replicas of a server, which answer with those that are moved.
+/// Calls that move a server's replicas and respond with the replicas that were moved.
 const REPLICAS: &[(&str, Goal, &str)] = &[
     ("move-up-replicas", above, "Has the replicas of a server replicate from its source"),
     ("match-up-replicas", above, "Has the replicas of a server replicate from its source"),
     ("repoint-replicas", |_, _| Ok(None), "Has the replicas of a server connect to it anew"),
 ];
 
-/// The same, with the new source in the path.
+/// Calls that move a server's replicas to a source given in the path.
 const REPLICAS_BELOW: &[&str] = &["relocate-replicas", "move-replicas-gtid", "match-replicas"];
 
 pub(super) fn routes() -> Table {
@@ -112,7 +113,7 @@ fn above(cluster: &Cluster, addr: &ServerAddr) -> Result<Option<ServerAddr>, Str
     source(cluster, addr).map(Some)
 }
 
-/// Has all of it done, one after the other.
+/// Runs the operations in order and stops at the first failure.
 async fn carry(world: &World, cluster: &Cluster, steps: Steps) -> Result<(), String> {
     for (action, server, source) in steps {
         let wish = operation(cluster, action, &server, source.as_ref());
@@ -142,7 +143,8 @@ async fn replicas_below(State(world): State<World>, asked: Parameters, server: S
     move_replicas(&world, cluster, &addr, Some(&below), &asked).await
 }
 
-/// Which servers are meant, by their `host:port`; `None`: all.
+/// Compiles the `pattern` parameter, which selects replicas by `host:port`. Returns `None` if there is no pattern,
+/// which selects all replicas.
 fn pattern(asked: &Parameters) -> Result<Option<Regex>, String> {
     let Some(text) = asked.get("pattern").filter(|text| !text.is_empty()) else { return Ok(None) };
     Compiler::default().compile(text).map(Some).map_err(|error| match error {
@@ -151,7 +153,7 @@ fn pattern(asked: &Parameters) -> Result<Option<Regex>, String> {
     })
 }
 
-/// Has those replicas of a server that are meant replicate from `source`, or connect to the server anew.
+/// Moves the selected replicas of `addr` to `source`. Without a source, restarts their replication instead.
 async fn move_replicas(
     world: &World,
     cluster: &Cluster,
@@ -166,13 +168,14 @@ async fn move_replicas(
     let each = |action| replicas.iter().map(|replica| (action, replica.clone(), source.cloned())).collect::<Steps>();
     let steps = match source {
         None => each(Action::RestartReplica),
-        // It moves all that there are, and some at the same time.
+        // Without a pattern, a single operation moves all replicas, several at a time.
         Some(_) if pattern.is_none() => vec![(Action::RelocateReplicas, addr.clone(), source.cloned())],
         Some(_) => each(Action::Relocate),
     };
     carry(world, cluster, steps).await?;
     let mut moved = now(world, &cluster.key, &replicas).await;
-    // Some may have had to stay: a script may switch off the old source.
+    // Report only the replicas that really moved. Some may have had to stay, and a script may use the response to
+    // decide to shut down the old source.
     moved.retain(|instance| source.is_none_or(|source| instance.replication.master_key == Key::from(source)));
     Ok(done(format!("Replicas of {addr}: {} moved", moved.len()), moved))
 }

@@ -1,6 +1,6 @@
-//! Clusters and servers by the names that people have for them. Calls that read go by parts of names, too, and by names that
-//! lead to the same address. What changes something wants whole names that Baton knows: a name may lead elsewhere a moment
-//! later, and a part of one is in several.
+//! Resolution of user-supplied names to clusters and servers. Read-only calls also accept partial names and DNS names
+//! that resolve to a known server. Write calls require a full name that Baton knows, because DNS can change at any
+//! moment and a partial name can match several servers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,32 +18,33 @@ use super::{
 };
 use crate::{api::mysql_cluster::MYSQL_PORT, core::id::ServerAddr};
 
-/// Longest wait for the addresses of a host.
+/// Timeout of a DNS lookup.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// A host is not looked up again for so long.
+/// Lifetime of a cached DNS result.
 const KEPT: Duration = Duration::from_secs(10);
-/// Lookups at the same time, also for callers who have left. Each takes a thread, and those of a failover must find some.
+/// Limits concurrent DNS lookups, including those whose client has disconnected. Each lookup occupies a blocking
+/// thread, and threads must remain available for the lookups of a failover.
 static LOOKUPS: Semaphore = Semaphore::const_new(8);
-/// Addresses of hosts, and when they were found.
+/// DNS cache: the lookup time and IP addresses of each host name.
 static FOUND: Mutex<BTreeMap<String, (Instant, Vec<IpAddr>)>> = Mutex::new(BTreeMap::new());
 
-/// What was found out about a host not long before `now`.
+/// Returns the cached addresses of a host, unless they have expired at `now`.
 pub(super) fn recall(host: &str, now: Instant) -> Option<Vec<IpAddr>> {
     let found = FOUND.lock().unwrap_or_else(PoisonError::into_inner);
     found.get(host).filter(|(at, _)| now.duration_since(*at) < KEPT).map(|(_, ips)| ips.clone())
 }
 
-/// Keeps the addresses of a host, and no others that are too old.
+/// Caches the addresses of a host and evicts expired entries.
 pub(super) fn remember(host: String, ips: Vec<IpAddr>, now: Instant) {
     let mut found = FOUND.lock().unwrap_or_else(PoisonError::into_inner);
     found.retain(|_, (at, _)| now.duration_since(*at) < KEPT);
     found.insert(host, (now, ips));
 }
 
-/// Addresses of a host by its name; none where it has none.
+/// Resolves a host name to its IP addresses. Returns an empty list if the name does not resolve.
 ///
 /// # Errors
-/// They are not known in time.
+/// Fails if the lookup times out.
 pub async fn lookup(host: &str) -> Result<Vec<IpAddr>, String> {
     if let Some(ips) = recall(host, Instant::now()) {
         return Ok(ips);
@@ -51,7 +52,7 @@ pub async fn lookup(host: &str) -> Result<Vec<IpAddr>, String> {
     let name = host.to_owned();
     let found = async {
         let turn = LOOKUPS.acquire().await.ok()?;
-        // One that has begun goes on whether or not somebody waits for it, and so does its turn.
+        // A started lookup cannot be canceled, so a separate task holds the permit until the lookup ends.
         let found = tokio::spawn(async move {
             let found = lookup_host((name.clone(), 0)).await;
             drop(turn);
@@ -67,7 +68,7 @@ pub async fn lookup(host: &str) -> Result<Vec<IpAddr>, String> {
     found.ok_or_else(|| format!("the address of {host} could not be looked up in time: ask again"))
 }
 
-/// The same of a host that may be named by its address.
+/// Returns the IP addresses of `host`, which may itself be an IP address.
 pub(super) async fn addresses(world: &World, host: &str) -> Result<Vec<IpAddr>, String> {
     match host.parse() {
         Ok(ip) => Ok(vec![ip]),
@@ -75,7 +76,7 @@ pub(super) async fn addresses(world: &World, host: &str) -> Result<Vec<IpAddr>, 
     }
 }
 
-/// The known servers to which a name leads.
+/// Returns the known servers that have the same port as `name` and share an IP address with it.
 async fn leads_to(world: &World, clusters: &[Cluster], name: &ServerAddr) -> Result<BTreeSet<ServerAddr>, String> {
     let own = addresses(world, name.host()).await?;
     if own.is_empty() {
@@ -88,7 +89,7 @@ async fn leads_to(world: &World, clusters: &[Cluster], name: &ServerAddr) -> Res
     Ok(same.map(|(addr, _)| addr).collect())
 }
 
-/// The server that a call reads, and its cluster: by its name, the beginning of that, or another name that leads to it.
+/// Finds a server and its cluster for a read-only call: by exact name, by a prefix of the host name, or through DNS.
 pub(super) async fn server<'a>(
     world: &World,
     clusters: &'a [Cluster],
@@ -103,8 +104,8 @@ pub(super) async fn server<'a>(
     cluster::one_of(clusters, &name, &found)?.ok_or(unknown)
 }
 
-/// The clusters among which the one is that a name means: those alone that have it as a whole one; where none has, all, because
-/// one that does not answer may.
+/// Returns the clusters to search for `name`. If `name` is the full name of some clusters, only those are needed.
+/// Otherwise the complete list is required, because a cluster that does not respond might be the match.
 async fn among(world: &World, name: &str) -> Result<Vec<Cluster>, String> {
     let clusters = world.about(name).await?;
     if clusters.iter().any(|cluster| cluster.named_by(name).is_some()) {
@@ -117,24 +118,25 @@ async fn all_for(world: &World, name: &str) -> Result<Vec<Cluster>, String> {
     world.complete().await.map_err(|missing| format!("no cluster that answers is called {name:?}: {missing}"))
 }
 
-/// The cluster that a call changes, by a whole name: its own, or that of one of its servers.
+/// Finds the cluster for a write call. `name` must be the full name of the cluster or of one of its servers.
 pub(super) async fn exactly(world: &World, name: &str) -> Result<Cluster, String> {
     let name = name.trim();
     if let Some(found) = cluster::named(&world.about(name).await?, name)? {
         return Ok(found.clone());
     }
-    // That list is a moment old: it tells why there is none, and chooses none.
+    // The complete list may be slightly stale, so it only determines the error message and is never used to select a
+    // cluster.
     all_for(world, name).await?;
     Err(format!("{} (a call that changes a cluster needs its full name)", unknown_cluster(name)))
 }
 
-/// orchestrator's message for an unknown cluster. Percona's and bitpoke's operators match its text.
+/// Returns orchestrator's message for an unknown cluster. Percona's and bitpoke's operators match its text.
 fn unknown_cluster(hint: &str) -> String {
     format!("Unable to determine cluster name. clusterHint={hint}")
 }
 
-/// The cluster that a call reads: by a whole name, by a part of the name of one server, or by a name that leads to some of its
-/// servers.
+/// Finds the cluster for a read-only call: by full name, by a substring of exactly one server's address, or by a DNS
+/// name that resolves to the cluster's servers.
 pub(in crate::http) async fn find(world: &World, hint: &str) -> Result<Cluster, String> {
     let hint = hint.trim();
     let clusters = among(world, hint).await?;

@@ -1,25 +1,26 @@
-//! Paths as clients of all ages write them: old names of endpoints mean the new ones, and a slash at the end means nothing.
+//! Normalization of request paths. Old endpoint names such as `start-slave` map to the current ones, and a trailing
+//! slash is ignored.
 
 use axum::http::{Request, Uri, uri::PathAndQuery};
 
-/// Where the API is below the address.
+/// Path prefix of the API.
 pub(in crate::http) const PREFIX: &str = "/api/";
-/// Names that changed otherwise than by one word.
+/// Old and new names of the endpoints whose renaming was more than replacing `slave` with `replica`.
 const RENAMED: [(&str, &str); 3] =
     [("enslave-siblings", "take-siblings"), ("enslave-master", "take-master"), ("relocate-below", "relocate")];
 
-/// The same request, with the path as the routes have it.
+/// Normalizes the path of a request.
 pub(super) fn canonical<B>(request: Request<B>) -> Request<B> {
     renamed(request, canonical_path)
 }
 
-/// The same request with another path.
+/// Rewrites the path of a request with the function `name`, and keeps the query.
 pub(super) fn renamed<B>(mut request: Request<B>, name: impl Fn(&str) -> String) -> Request<B> {
     let uri = request.uri();
     let query = uri.query().map_or_else(String::new, |query| format!("?{query}"));
     let path = format!("{}{query}", name(uri.path()));
     let mut parts = uri.clone().into_parts();
-    // It was a path before.
+    // Parsing should not fail, because the new path is derived from a valid one.
     if let Ok(path) = path.parse::<PathAndQuery>() {
         parts.path_and_query = Some(path);
         if let Ok(uri) = Uri::from_parts(parts) {
@@ -29,12 +30,12 @@ pub(super) fn renamed<B>(mut request: Request<B>, name: impl Fn(&str) -> String)
     request
 }
 
-/// A path as the routes have it.
+/// Returns a path in the form that the routes use.
 pub(in crate::http) fn canonical_path(path: &str) -> String {
     let Some(rest) = path.strip_prefix(PREFIX) else { return path.to_owned() };
     let (name, rest) = rest.split_once('/').unwrap_or((rest, ""));
     let renamed = RENAMED.iter().find(|(old, _)| *old == name).map(|(_, new)| (*new).to_owned());
-    // One word of a name, never a part of another.
+    // Replace only whole words of the endpoint name, never substrings.
     let word = |word: &str| match word {
         "slave" => "replica".to_owned(),
         "slaves" => "replicas".to_owned(),

@@ -1,5 +1,5 @@
-//! Servers that programs use for something, by the name of a pool. Whoever keeps the list submits it anew within the hour; each
-//! cluster's `MysqlRegistration` has the part that is about its own servers.
+//! Pools: named lists of servers that external tools maintain. A pool expires unless it is submitted again within an
+//! hour. Each cluster's `MysqlRegistration` stores the pool members that belong to that cluster.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ use crate::{
     core::id::ServerAddr,
 };
 
-/// How long a list holds.
+/// Lifetime of a submitted pool.
 const POOL: SignedDuration = SignedDuration::from_hours(1);
 
 pub(super) fn routes() -> Table {
@@ -50,7 +50,7 @@ pub(super) fn routes() -> Table {
     )
 }
 
-/// Both forms of a call: about all pools of a cluster, and about one.
+/// Adds both routes of a pool query: one for all pools of a cluster and one for a single pool.
 fn telling<T: JsonSchema>(table: Table, name: &str, about: &str, tell: fn(&Cluster, Option<&str>) -> Value) -> Table {
     table
         .wrapped::<T>(
@@ -85,14 +85,14 @@ fn members(cluster: &Cluster, pool: Option<&str>) -> Value {
     json!(pools(cluster, pool).map(keys).collect::<BTreeMap<_, _>>())
 }
 
-/// The replicas in a pool, or in any, from which something can be read now.
+/// Returns the replicas in `pool`, or in any pool, whose last probe succeeded.
 fn replicas(cluster: &Cluster, pool: Option<&str>) -> Vec<Instance> {
     let listed: Vec<_> = pools(cluster, pool).flat_map(|(_, servers)| servers).collect();
     let found = cluster.servers().filter(|addr| listed.contains(addr)).filter_map(|addr| instance(cluster, addr));
     found.filter(|one| one.is_replica() && one.check.is_last_check_valid).collect()
 }
 
-/// Replaces the list of a pool in all clusters.
+/// Replaces the members of a pool in all clusters.
 async fn submit(State(world): State<World>, Path(pool): Path<String>, Query(asked): Parameters) -> Answer {
     let clusters = world.complete().await?;
     let listed = asked.get("instances").map(String::as_str).unwrap_or_default();

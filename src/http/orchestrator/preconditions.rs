@@ -16,7 +16,7 @@ use crate::core::{
 /// orchestrator's `ReasonableMaintenanceReplicationLagSeconds`.
 const LAG_MAX_S: u64 = 20;
 
-/// Checks `graceful-master-takeover`, and returns the target. `None`: Baton chooses one.
+/// Checks the preconditions of `graceful-master-takeover`. Returns the target, or `None` if Baton is to choose one.
 pub(super) fn graceful(cluster: &Cluster, to: Option<&str>, auto: bool) -> Result<Option<ServerAddr>, String> {
     let primary = only_primary(cluster)?;
     let replicas = direct_replicas(cluster, primary);
@@ -117,7 +117,7 @@ fn no_primary(cluster: &Cluster) -> String {
     format!("Cannot deduce cluster master for {}", cluster.name())
 }
 
-/// The primary, unless it has a co-primary.
+/// Returns the primary. Fails if it has a co-primary.
 fn only_primary(cluster: &Cluster) -> Result<&ServerAddr, String> {
     let primary = cluster.head().ok_or_else(|| no_primary(cluster))?;
     match cluster.picture.topology().co_primary(primary) {
@@ -142,7 +142,8 @@ fn can_take_over(cluster: &Cluster, target: &ServerAddr) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether orchestrator would leave the server behind. `begin-maintenance` alone locks a server instead.
+/// Checks whether the server has a downtime, which lets orchestrator leave it behind in a takeover. `begin-maintenance`
+/// alone does not count, because it locks the server instead.
 fn has_downtime(cluster: &Cluster, addr: &ServerAddr) -> bool {
     let name = addr.to_string();
     let registered = cluster.registered.downtimes.iter().any(|rest| rest.server == name);
@@ -153,7 +154,7 @@ fn is_locked(cluster: &Cluster, addr: &ServerAddr) -> bool {
     cluster.registered.maintenance.iter().any(|rest| rest.server == addr.to_string())
 }
 
-/// The reason why orchestrator could not move `sibling` below `target`.
+/// Returns the reason why orchestrator could not move `sibling` below `target`, if any.
 fn immovable(cluster: &Cluster, sibling: &ServerAddr, target: Option<&ServerAddr>) -> Option<&'static str> {
     let answering = |addr: &ServerAddr| cluster.picture.snapshot.servers.get(addr)?.answering();
     match answering(sibling) {

@@ -1,4 +1,4 @@
-//! What only reads: servers, clusters, trees, problems.
+//! Read-only calls for servers, clusters, topologies and problems.
 
 use axum::{
     Json,
@@ -114,25 +114,25 @@ fn wrong() -> Table {
         .wrapped::<Vec<Entry>>("/replication-analysis/instance/{host}/{port}", about, get(analyses_of))
 }
 
-/// `host` and `port` as one name.
+/// Formats a host and port as `host:port`.
 fn named((host, port): &(String, String)) -> String {
     format!("{host}:{port}")
 }
 
-/// Servers of some clusters, each once.
+/// Returns the servers of the given clusters.
 fn instances<'a>(clusters: impl IntoIterator<Item = &'a Cluster>) -> Vec<Instance> {
     let servers = |cluster: &'a Cluster| cluster.servers().filter_map(|addr| instance(cluster, addr));
     clusters.into_iter().flat_map(servers).collect()
 }
 
-/// Something about every cluster, by name.
+/// Responds with `what` for every cluster, sorted by cluster name.
 async fn all<T: Serialize>(State(world): State<World>, what: fn(&Cluster) -> T) -> Answer {
     let mut clusters = world.complete().await?;
     clusters.sort_by_cached_key(Cluster::name);
     Ok(Json(clusters.iter().map(what).collect::<Vec<_>>()).into_response())
 }
 
-/// Something about the cluster that a hint means.
+/// Responds with `what` for the cluster that `hint` identifies.
 async fn of<T: Serialize>(State(world): State<World>, hint: String, what: fn(&Cluster) -> T) -> Answer {
     Ok(Json(what(&names::find(&world, &hint).await?)).into_response())
 }
@@ -145,7 +145,7 @@ fn primary(cluster: &Cluster) -> Option<Instance> {
     instance(cluster, cluster.head()?)
 }
 
-/// Replicas by which a schema change may judge how far behind all are.
+/// Returns the replicas whose lag an online schema change can monitor: those that respond and are not downtimed.
 fn checked_replicas(cluster: &Cluster) -> Vec<Instance> {
     let mut replicas = members(cluster);
     replicas.retain(|one| one.is_replica() && one.check.is_last_check_valid && !one.check.is_downtimed);
@@ -170,7 +170,8 @@ async fn replicas(State(world): State<World>, Path(server): Path<(String, String
     Ok(Json(replicas.collect::<Vec<_>>()).into_response())
 }
 
-/// Servers of which some name has the text, or whose `server_id` it is; nearest to their primary first.
+/// Responds with the servers whose address, alias, version or cluster name contains `text`, or whose `server_id` equals
+/// it. Servers closest to their primary come first.
 async fn found(State(world): State<World>, text: String) -> Answer {
     let clusters = world.complete().await?;
     let text = text.trim().to_lowercase();
@@ -198,11 +199,11 @@ async fn problems(State(world): State<World>, hint: Option<String>) -> Answer {
     some(world, hint, |check| !check.problems.is_empty() && !check.is_downtimed).await
 }
 
-/// Servers of all clusters or of one, by cluster and distance from its primary.
+/// Responds with the servers that match `holds`, in one cluster or all, sorted by cluster and replication depth.
 async fn some(world: World, hint: Option<String>, holds: fn(&Check) -> bool) -> Answer {
     let mut servers = Vec::new();
     for cluster in &meant(&world, hint.as_deref()).await? {
-        // Most are well: all else is worked out for the others alone.
+        // Most servers do not match, so build the full representation only for those that do.
         let meant = cluster.picture.snapshot.servers.iter().filter(|(addr, state)| holds(&check(cluster, addr, state)));
         servers.extend(meant.filter_map(|(addr, _)| instance(cluster, addr)));
     }
@@ -210,7 +211,7 @@ async fn some(world: World, hint: Option<String>, holds: fn(&Check) -> bool) -> 
     Ok(Json(servers).into_response())
 }
 
-/// The primaries that accept writes, one for each cluster.
+/// Responds with the primary of each cluster, omitting read-only primaries.
 async fn masters(State(world): State<World>) -> Answer {
     let clusters = world.complete().await?;
     let mut masters: Vec<_> = clusters.iter().filter_map(primary).filter(|one| !one.identity.read_only).collect();
@@ -218,8 +219,9 @@ async fn masters(State(world): State<World>) -> Answer {
     Ok(Json(masters).into_response())
 }
 
-/// The known server that a name means, if something answers at its port. The newest look tells: a connection that ends
-/// before it logs in would count against the operator there (`max_connect_errors`), until the server refuses it.
+/// Resolves a name to a known server and succeeds if something responds on the server's port. The result comes from the
+/// last probe. A test connection that closes before logging in would count toward `max_connect_errors`, until MySQL
+/// blocks the operator's host.
 async fn resolve(State(world): State<World>, Path(server): Path<(String, String)>) -> Answer {
     let clusters = world.about(&named(&server)).await?;
     let found = names::server(&world, &clusters, &server).await;
@@ -247,7 +249,7 @@ async fn analyses(State(world): State<World>, hint: Option<String>) -> Answer {
     Ok(done("Analysis", entries))
 }
 
-/// What is wrong with one server.
+/// Responds with the analysis of one server.
 async fn analyses_of(State(world): State<World>, Path(server): Path<(String, String)>) -> Answer {
     let clusters = world.about(&named(&server)).await?;
     let (cluster, addr) = names::server(&world, &clusters, &server).await?;

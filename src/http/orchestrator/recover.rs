@@ -1,4 +1,5 @@
-//! `recover`: what Baton would do about a dead server, done now, also where it would not by itself.
+//! The `recover` call, which starts the recovery of a dead server immediately, even where Baton would not start it
+//! automatically.
 
 use axum::{
     extract::{Path, Query, State},
@@ -20,7 +21,7 @@ use crate::{
     },
 };
 
-/// Longest reason of a failover, in characters.
+/// Maximum length of a failover's reason, in characters.
 const REASON_LEN_MAX: usize = 256;
 
 pub(super) fn routes() -> Table {
@@ -44,7 +45,7 @@ pub(super) fn routes() -> Table {
     table
 }
 
-/// Answers with the server that has the place of the lost one.
+/// Recovers from a server's failure and responds with the server that replaced it.
 async fn recover(
     State(world): State<World>,
     Query(asked): Parameters,
@@ -76,7 +77,7 @@ async fn recover(
     preconditions::stays_in_place(cluster, &addr, &candidates)?;
     let mut wish = forced(cluster, to.as_ref().map(ServerAddr::to_string));
     wish.cause.server = Some(addr.to_string());
-    // Who asks comes first, as the name of a server can be as long as the field.
+    // Put the requester first, so that truncation does not remove it. A server name alone can fill the field.
     let reason = format!("{}: {} of {addr}", acts::asked(), failure.code.name());
     wish.cause.reason = Some(format!("{reason:.REASON_LEN_MAX$}"));
     wish.skip_hooks = lite || asked.get("skipProcesses").is_some_and(|skips| skips == "true");

@@ -1,4 +1,5 @@
-//! Recoveries as `audit-recovery` and the calls that begin one tell them, from the records that Baton keeps.
+//! Conversion of `MysqlFailover` records to orchestrator's recovery format, for `audit-recovery` and the calls that
+//! start a recovery.
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -22,11 +23,11 @@ use crate::{
     core::{analysis::code::Code, id::ServerAddr},
 };
 
-/// Digits of an object's UID in its number, below the second in which it was made: until 2242 all of it fits into the 53 bits
-/// that JSON keeps exact in every program.
+/// Number of hexadecimal digits of an object's UID that form the low bits of its numeric ID. The high bits are the
+/// creation time in seconds. Until the year 2242, the ID fits in the 53 bits that every JSON parser represents exactly.
 const UID_DIGITS: usize = 5;
 
-/// One recovery.
+/// A recovery: a failover, a switchover or a relocation of replicas.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub struct Recovery {
@@ -57,7 +58,7 @@ pub struct Recovery {
     recovery_type: &'static str,
 }
 
-/// One step of a recovery.
+/// One step of a recovery, with its result.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 pub struct Step {
@@ -68,44 +69,44 @@ pub struct Step {
     message: String,
 }
 
-/// A server as a record names it.
+/// Parses a server address from a record.
 pub(super) fn key(server: &str) -> Option<Key> {
     server.parse::<ServerAddr>().ok().as_ref().map(Key::from)
 }
 
-/// The number by which orchestrator's clients name a recovery.
+/// Returns the numeric ID by which orchestrator's clients identify a recovery.
 #[must_use]
 pub fn id(record: &MysqlFailover) -> u64 {
     let made = record.metadata.creation_timestamp.as_ref().map(|time| time.0);
     number(made, record.metadata.uid.as_deref())
 }
 
-/// A number for an object: the later it was made, the greater.
+/// Derives a numeric ID from an object's creation time and UID. Objects created in a later second get higher IDs.
 pub(super) fn number(made: Option<Timestamp>, uid: Option<&str>) -> u64 {
     let second = made.and_then(|made| u64::try_from(made.as_second()).ok()).unwrap_or_default();
     let digits = uid.and_then(|uid| u64::from_str_radix(uid.get(..UID_DIGITS)?, 16).ok());
     (second << (4 * UID_DIGITS)) | digits.unwrap_or_default()
 }
 
-/// The name by which they name it too.
+/// Returns orchestrator's `UID` of a recovery, which is the record's name and not its Kubernetes UID.
 #[must_use]
 pub fn uid(record: &MysqlFailover) -> &str {
     record.metadata.name.as_deref().unwrap_or_default()
 }
 
-/// The server that was lost.
+/// Returns the server that failed or was replaced.
 pub(super) fn lost(record: &MysqlFailover) -> Option<&str> {
-    // A person who forces one need not name it.
+    // Prefer the status, because the spec of a forced failover need not name the server.
     let known = record.status.as_ref().and_then(|status| status.old_primary.as_deref());
     known.or(record.spec.cause.server.as_deref())
 }
 
-/// Whether another server has the place of the lost one.
+/// Checks whether the recovery has promoted a replacement for the failed server.
 fn promoted(record: &MysqlFailover) -> bool {
     phase(record).promoted()
 }
 
-/// Whether it is under way.
+/// Checks whether the recovery is still running.
 pub(super) fn active(record: &MysqlFailover) -> bool {
     !phase(record).finished()
 }
@@ -114,7 +115,7 @@ fn phase(record: &MysqlFailover) -> FailoverPhase {
     record.status.as_ref().and_then(|status| status.phase).unwrap_or_default()
 }
 
-/// A recovery as it is recorded.
+/// Converts a failover record to orchestrator's recovery format.
 #[must_use]
 pub fn recovery(cluster: &Cluster, record: &MysqlFailover) -> Recovery {
     let nothing = MysqlFailoverStatus::default();
@@ -150,7 +151,7 @@ pub fn recovery(cluster: &Cluster, record: &MysqlFailover) -> Recovery {
         acknowledged_at: acknowledged_at(record).map(rfc3339_stamp).unwrap_or_default(),
         acknowledged_by: record.acknowledger().unwrap_or_default().to_owned(),
         acknowledged_comment: comment(record).unwrap_or_default().to_owned(),
-        // A failure is detected and its recovery recorded at the same moment, with one number.
+        // Baton detects a failure and records its recovery at the same moment, so both have the same ID.
         last_detection_id: id,
         related_recovery_id: id,
         kind: if lost_primary { "MasterRecovery" } else { "IntermediateMasterRecovery" },
@@ -158,7 +159,8 @@ pub fn recovery(cluster: &Cluster, record: &MysqlFailover) -> Recovery {
     }
 }
 
-/// What made it necessary. The cluster is named as it was before.
+/// Builds the analysis entry for the failure that caused a recovery. The cluster is named after the failed server,
+/// which for a failover is the name that the cluster had before.
 fn failure(cluster: &Cluster, record: &MysqlFailover, judged: &[Key]) -> Entry {
     let lost = lost(record).unwrap_or_default().to_owned();
     let server = key(&lost).unwrap_or_default();
@@ -166,17 +168,18 @@ fn failure(cluster: &Cluster, record: &MysqlFailover, judged: &[Key]) -> Entry {
     details.cluster_name = lost;
     let cause = &record.spec.cause;
     let what = (analysis_name(&cause.analysis), cause.reason.clone().unwrap_or_default());
-    // Those who could take a primary's place are its replicas.
+    // The candidates for replacing a primary are its replicas.
     let replicas = (record.spec.role == LostRole::Primary).then(|| judged.to_vec());
     Entry::past(server, details, what, record.began().map(stamp).unwrap_or_default(), replicas)
 }
 
-/// What they said who took note of it.
+/// Returns the comment that was given when the recovery was acknowledged.
 pub(super) fn comment(record: &MysqlFailover) -> Option<&str> {
     record.metadata.annotations.as_ref()?.get(ANNOTATION_ACKNOWLEDGED_COMMENT).map(String::as_str)
 }
 
-/// When somebody took note of it: the API server keeps when an annotation was written.
+/// Returns when the recovery was acknowledged. The time comes from `managedFields`, where the API server records when
+/// the annotation was written.
 pub(super) fn acknowledged_at(record: &MysqlFailover) -> Option<Timestamp> {
     record.acknowledger()?;
     let place = format!("/f:metadata/f:annotations/f:{}", ANNOTATION_ACKNOWLEDGED_BY.replace('/', "~1"));
@@ -185,7 +188,7 @@ pub(super) fn acknowledged_at(record: &MysqlFailover) -> Option<Timestamp> {
     entry?.time.as_ref().map(|time| time.0)
 }
 
-/// The steps of a recovery, oldest first.
+/// Returns the steps of a recovery, oldest first.
 #[must_use]
 pub fn steps(record: &MysqlFailover) -> Vec<Step> {
     let steps = record.status.iter().flat_map(|status| &status.steps);
@@ -206,7 +209,7 @@ fn later(began: Timestamp, ms: i64) -> Timestamp {
     Timestamp::from_millisecond(began.as_millisecond().saturating_add(ms)).unwrap_or(began)
 }
 
-/// An analysis by orchestrator's name, where it has one.
+/// Returns orchestrator's name for an analysis code, or the code itself if orchestrator has no equivalent.
 pub(super) fn analysis_name(name: &str) -> String {
     let code = Code::ALL.iter().find(|code| code.name() == name);
     code.and_then(|code| code.row().orchestrator).unwrap_or(name).to_owned()

@@ -1,5 +1,5 @@
-//! Calls of orchestrator that have no meaning here. Each is answered with the reason and, where there is one, with what to do
-//! instead: a program that makes it has to be changed, and whoever does that reads this. Lists of what is not kept are empty.
+//! orchestrator calls that Baton does not support. Each fails with the reason and, if there is one, an alternative, for
+//! the person who has to adapt the calling script. Calls that list data that Baton does not keep return an empty list.
 
 use axum::{Json, response::IntoResponse, routing::get};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ const LEASE: &str = "a Lease decides who leads; raft-yield-hint has another repl
 const GTID: &str = "servers are moved by GTID: relocate does it";
 const METRICS: &str = "metrics are for Prometheus, at /metrics of another port";
 
-/// Names of calls and why they come to nothing.
+/// Calls that always fail, with the reason.
 const REFUSED: &[(&[&str], &str)] = &[
     (
         &["enable-gtid", "disable-gtid"],
@@ -35,7 +35,7 @@ const REFUSED: &[(&[&str], &str)] = &[
     (&["backend-query-metrics-aggregated", "write-buffer-metrics-aggregated"], METRICS),
 ];
 
-/// Names of calls that are answered with an empty list, and why there is nothing in it.
+/// Calls that always return an empty list, with the reason.
 const EMPTY: &[(&[&str], &str)] = &[
     (
         &[

@@ -1,5 +1,5 @@
-//! What people register of a cluster: servers that are left alone for a while, who is wanted as primary, another name. All of it
-//! is in the cluster's `MysqlRegistration`, and is over as soon as it was in orchestrator.
+//! Calls for downtimes, maintenance, promotion rules and cluster aliases. These are stored in the cluster's
+//! `MysqlRegistration` and expire after the same time as in orchestrator.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -29,21 +29,21 @@ use crate::{
     core::id::ServerAddr,
 };
 
-/// How long a server is left alone when nobody says.
+/// Default duration of a downtime or maintenance.
 const REST: SignedDuration = SignedDuration::from_mins(10);
-/// How long a promotion rule holds.
+/// Lifetime of a registered promotion rule.
 const RULE: SignedDuration = SignedDuration::from_hours(1);
-/// Bits of a number that JSON keeps exact in every program.
+/// Width of a generated ID, in bits. It is small enough for every JSON parser to represent exactly.
 const ID_BITS: u32 = 48;
 
 type Server = (String, String);
 
-/// Why a server is left alone.
+/// The two ways to exclude a server from automatic actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Its failures are expected.
+    /// Failures of the server are expected.
     Downtime,
-    /// Somebody works on it, and nobody else is to.
+    /// One owner is working on the server, and no other owner can begin maintenance on it.
     Maintenance,
 }
 
@@ -91,7 +91,7 @@ pub(super) fn routes() -> Table {
         .wrapped::<String>("/set-cluster-alias/{hint}?alias", "Gives a cluster another name", get(alias))
 }
 
-/// A length of time as orchestrator reads it: a number and one of `s`, `m`, `h`, `d` and `w`.
+/// Parses a duration in orchestrator's format: a number followed by `s`, `m`, `h`, `d` or `w`.
 fn length(text: &str) -> Result<SignedDuration, String> {
     let units = [("s", 1), ("m", 60), ("h", 3600), ("d", 86_400), ("w", 604_800)];
     let read = |(unit, seconds)| Some((text.strip_suffix(unit)?.parse::<u32>().ok()?, seconds));
@@ -115,7 +115,8 @@ async fn begin(
     let clusters = world.all().await;
     let (cluster, addr) = cluster::server(&clusters, &server)?;
     let until = after(cluster.seen_at, lasts);
-    // orchestrator-client ends both with a line feed, and who asks by other means is the same owner.
+    // orchestrator-client appends a newline to both values. Trim it, so that the same owner matches when using another
+    // client.
     let [owner, reason] = [owner, reason].map(|text| text.trim().to_owned());
     let entry = Rest::new(addr.to_string(), cluster.seen_at, until, owner, reason);
     let change = move |registered: &mut MysqlRegistrationSpec| {
@@ -148,7 +149,7 @@ async fn end_of(world: &World, cluster: &Cluster, kind: Kind, addr: &ServerAddr)
     Ok(done(format!("{kind:?} of {addr} has ended"), Key::from(addr)))
 }
 
-/// What `maintenance` tells of a server.
+/// An active maintenance of a server, as returned by `maintenance`.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 struct Maintenance {
@@ -161,14 +162,14 @@ struct Maintenance {
     reason: String,
 }
 
-/// A number for something that has none: the same at every replica of the operator.
+/// Derives a numeric ID by hashing. Every operator replica computes the same ID.
 pub(super) fn number(of: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     of.hash(&mut hasher);
     hasher.finish() >> (u64::BITS - ID_BITS)
 }
 
-/// The number by which clients name it.
+/// Returns the numeric ID by which clients identify a maintenance.
 fn id(cluster: &Cluster, rest: &Rest) -> u64 {
     number(&(&cluster.key.namespace, &cluster.key.name, &rest.server, rest.since.0.as_second()))
 }
@@ -223,7 +224,7 @@ async fn candidate(State(world): State<World>, Path((host, port, rule)): Path<(S
     Ok(done("Registered candidate", Key::from(&addr)))
 }
 
-/// What `bulk-promotion-rules` tells of a server.
+/// Promotion rule of a server, as returned by `bulk-promotion-rules`.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 struct Rule {
@@ -234,7 +235,7 @@ struct Rule {
     promotion_rule_expiry: String,
 }
 
-/// The rule of every server, whoever made it.
+/// Responds with the effective promotion rule of every server, whether it was registered or configured.
 async fn rules(State(world): State<World>) -> Answer {
     let clusters = world.complete().await?;
     let rule = |(cluster, addr): (&Cluster, &ServerAddr)| {
@@ -251,7 +252,7 @@ async fn rules(State(world): State<World>) -> Answer {
     Ok(Json(servers.filter_map(rule).collect::<Vec<_>>()).into_response())
 }
 
-/// Gives a cluster another name, or takes it away.
+/// Sets the alias of a cluster, or removes it if the new alias is empty.
 async fn alias(State(world): State<World>, Path(hint): Path<String>, Query(asked): Parameters) -> Answer {
     let cluster = names::exactly(&world, &hint).await?;
     let clusters = world.complete().await?;

@@ -1,5 +1,5 @@
-//! `restart-replica-statements`: what goes around a statement that a replica takes only while it does not replicate.
-//! Baton runs none of it: whoever asks does.
+//! The `restart-replica-statements` call, which wraps a statement that requires stopped replication in the statements
+//! that stop and restart it. Baton only returns the statements; the caller executes them.
 
 use axum::{
     extract::{Path, Query, State},
@@ -36,7 +36,7 @@ async fn statements(
     Ok(done(format!("Statements for {addr}"), around(seen, query)))
 }
 
-/// `query` between what stops the threads that run and what starts them again.
+/// Returns `query` between the statements that stop the running replication threads and those that start them again.
 fn around(seen: &Observation, query: &str) -> Vec<String> {
     let version = seen.identity.version;
     let replica = match version.flavor {

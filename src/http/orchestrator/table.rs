@@ -1,5 +1,5 @@
-//! The calls of the API, each with what it is for and what it answers. The router is made from this table, and so is the
-//! [description](crate::http::description) of the API: neither has a call that the other has not.
+//! The route table of the API, with a summary and response type for each call. Both the router and the OpenAPI
+//! [description](crate::http::description) are built from it, so they always have the same calls.
 
 use axum::{Router, http::Method, routing::MethodRouter};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -7,34 +7,34 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use super::{World, done, paths::PREFIX};
 use crate::http::access::rules;
 
-/// A type as a schema.
+/// Function that generates the JSON schema of a type.
 type Shape = fn(&mut SchemaGenerator) -> Schema;
 
-/// What comes back when all is well.
+/// Format of a call's successful response.
 #[derive(Debug, Clone, Copy)]
 pub enum Answer {
-    /// The thing itself.
+    /// The value itself, without an envelope.
     Plain(Shape),
-    /// The same as the details of an envelope.
+    /// The value in the `Details` field of an envelope.
     Wrapped(Shape),
-    /// Nothing: it has no meaning here, and says why.
+    /// The call is unsupported and always fails with an explanation.
     Refused,
 }
 
-/// One call.
+/// Description of one API call.
 #[derive(Debug, Clone)]
 pub struct Call {
-    /// Below `/api`, with the names of parameters in braces.
+    /// Path below `/api`, with parameter names in braces.
     pub path: String,
-    /// Names of what may come after the question mark.
+    /// Names of the query parameters.
     pub asked: Vec<String>,
-    /// What it is for.
+    /// One-line summary.
     pub about: String,
-    /// What it answers.
+    /// Response format.
     pub answer: Answer,
 }
 
-/// Some calls.
+/// A set of routes and their descriptions.
 #[derive(Debug, Default)]
 pub(super) struct Table {
     pub(super) router: Router<World>,
@@ -42,17 +42,18 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// A call that answers with a `T`. What `path` has after a question mark are names of parameters, with `&` between them.
+    /// Adds a call that responds with a `T`. After a `?`, `path` may list the names of query parameters, separated by
+    /// `&`.
     pub(super) fn plain<T: JsonSchema>(self, path: &str, about: &str, handler: MethodRouter<World>) -> Self {
         self.call(path, about, Answer::Plain(SchemaGenerator::subschema_for::<T>), handler)
     }
 
-    /// A call that answers with a `T` in an envelope.
+    /// Adds a call that responds with a `T` in an envelope.
     pub(super) fn wrapped<T: JsonSchema>(self, path: &str, about: &str, handler: MethodRouter<World>) -> Self {
         self.call(path, about, Answer::Wrapped(SchemaGenerator::subschema_for::<T>), handler)
     }
 
-    /// A call that comes to nothing.
+    /// Adds an unsupported call.
     pub(super) fn refused(self, path: &str, about: &str, handler: MethodRouter<World>) -> Self {
         self.call(path, about, Answer::Refused, handler)
     }
@@ -61,14 +62,15 @@ impl Table {
         let (path, asked) = path.split_once('?').unwrap_or((path, ""));
         let asked = asked.split('&').filter(|name| !name.is_empty()).map(str::to_owned).collect();
         let changes = rules::changes(&Method::GET, &format!("{}{path}", PREFIX.trim_end_matches('/')));
-        // HEAD asks whether something is there: nobody expects that it does anything.
+        // axum would run the GET handler for a HEAD request. Clients expect HEAD to have no side effects, so write
+        // calls get a HEAD handler that does nothing.
         let safe = !changes || matches!(answer, Answer::Refused);
         let handler = if safe { handler } else { handler.head(async || done("", ())) };
         self.calls.push(Call { path: path.to_owned(), asked, about: about.to_owned(), answer });
         Self { router: self.router.route(path, handler), ..self }
     }
 
-    /// These calls and others.
+    /// Adds the calls of `other`.
     pub(super) fn merge(mut self, other: Self) -> Self {
         self.calls.extend(other.calls);
         Self { router: self.router.merge(other.router), ..self }

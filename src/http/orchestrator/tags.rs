@@ -1,4 +1,4 @@
-//! Words that people and programs tie to servers, kept in the cluster's `MysqlRegistration`.
+//! Calls for server tags, which are stored in the cluster's `MysqlRegistration`.
 
 use axum::{
     Json,
@@ -19,10 +19,10 @@ use crate::{
 };
 
 type Server = (String, String);
-/// How a server is found by what a call names.
+/// Function that finds a server and its cluster by the host and port in a request.
 type Find = for<'a> fn(&'a [Cluster], &Server) -> Result<(&'a Cluster, ServerAddr), String>;
 
-/// Which servers are meant: `name`, `name=value`, and either after `~`, which turns it round.
+/// A tag selector: `name` or `name=value`. A leading `~` negates it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Meant {
     name: String,
@@ -40,7 +40,7 @@ impl Meant {
         Ok(Self { name: name.to_owned(), value, not })
     }
 
-    /// One tag, without `~`.
+    /// Parses a single tag. Negation with `~` is an error.
     fn single(text: Option<&String>) -> Result<Self, String> {
         let one = Self::parse(text.ok_or("tag is missing")?)?;
         if one.not { Err("~ is for tagged alone".to_owned()) } else { Ok(one) }
@@ -108,7 +108,7 @@ pub(super) fn routes() -> Table {
         )
 }
 
-/// The tags of a server by name.
+/// Returns the tags of a server, sorted by name.
 fn of<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Vec<&'a Tag> {
     let server = addr.to_string();
     let mut tags: Vec<_> = cluster.registered.tags.iter().filter(|tag| tag.server == server).collect();
@@ -116,7 +116,7 @@ fn of<'a>(cluster: &'a Cluster, addr: &ServerAddr) -> Vec<&'a Tag> {
     tags
 }
 
-/// The same as people write them.
+/// Returns the tags of a server, formatted as `name` or `name=value`.
 pub(super) fn texts(cluster: &Cluster, addr: &ServerAddr) -> Vec<String> {
     let text = |tag: &Tag| if tag.value.is_empty() { tag.name.clone() } else { format!("{}={}", tag.name, tag.value) };
     of(cluster, addr).into_iter().map(text).collect()
@@ -151,7 +151,7 @@ async fn tag(State(world): State<World>, server: Server, text: Option<String>) -
     Ok(done(format!("{addr} is tagged"), Key::from(&addr)))
 }
 
-/// The clusters that a call is about, and the server where it is about one alone.
+/// Returns the clusters to search, and the server's address if the call names a server.
 async fn about(
     world: &World,
     server: Option<Server>,
@@ -163,7 +163,7 @@ async fn about(
     Ok((clusters, Some(addr)))
 }
 
-/// Takes a tag from one server or from all that have it, and tells which they were.
+/// Removes a tag from one server or from all servers, and responds with the servers that had it.
 async fn untag(State(world): State<World>, server: Option<Server>, Query(asked): Parameters) -> Answer {
     let meant = Meant::single(asked.get("tag"))?;
     let (clusters, only) = about(&world, server, cluster::server).await?;
@@ -186,7 +186,7 @@ async fn untag(State(world): State<World>, server: Option<Server>, Query(asked):
     Ok(done(format!("{} removed from {} servers", meant.name, untagged.len()), untagged))
 }
 
-/// The servers of which everything holds that is listed.
+/// Responds with the servers that match all of the listed tag selectors.
 async fn tagged(State(world): State<World>, server: Option<Server>, Query(asked): Parameters) -> Answer {
     let meant =
         asked.get("tag").ok_or("tag is missing")?.split(',').map(Meant::parse).collect::<Result<Vec<_>, _>>()?;

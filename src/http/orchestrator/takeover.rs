@@ -33,7 +33,7 @@ impl Call {
         }
     }
 
-    /// Summary of the call, with or without a target in its path.
+    /// Returns the summary of the call, with or without a target in its path.
     fn about(self, target: bool) -> &'static str {
         match (self, target) {
             (Self::Graceful | Self::GracefulAuto, true) => "Switches over from a healthy primary to a direct replica",
@@ -47,7 +47,7 @@ impl Call {
     }
 }
 
-/// Each call names the cluster by a hint or by a server, and may name a target.
+/// Builds the routes. Each call identifies the cluster by a hint or by a server, and may name a target.
 pub(super) fn routes() -> Table {
     let pair = |host: &str, port: &str| format!("{host}:{port}");
     let mut table = Table::default();
@@ -87,7 +87,7 @@ pub(super) fn routes() -> Table {
 /// Replaces the primary, and responds with the recovery.
 async fn replace(State(world): State<World>, call: Call, hint: String, to: Option<String>) -> Answer {
     let cluster = names::exactly(&world, &hint).await?;
-    // No resource records this refusal.
+    // Log the refusal, because no resource will record it.
     let request = request(&cluster, call, to.as_deref()).inspect_err(|reason| {
         tracing::info!(cluster = %cluster.key, call = call.name(), by = requested_by(), reason, "API call refused");
     })?;
@@ -99,7 +99,7 @@ async fn replace(State(world): State<World>, call: Call, hint: String, to: Optio
     Ok(done(message, record.map(|record| recovery::recovery(&cluster, &record))))
 }
 
-/// The resource to create for a call, or orchestrator's refusal.
+/// Returns the resource to create for a call, or the error with which orchestrator would refuse it.
 fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<Wish, String> {
     let failover = |candidate| Wish::Failover(Box::new(forced(cluster, candidate)));
     match (call, to) {

@@ -1,4 +1,4 @@
-//! The API asked over its routes, as clients ask it.
+//! Tests that send HTTP requests to the API's router, backed by fake clusters.
 
 use std::sync::Mutex;
 
@@ -37,10 +37,11 @@ mod registered;
 mod shapes;
 mod takeovers;
 
-/// Who asks for all of it.
+/// Author that the fake backend records for changes.
 const ANN: &str = "ann at 10.0.0.1";
 
-/// Clusters, what was wanted of them, who had Baton act by itself or not, and switchovers.
+/// Fake backend. Holds the clusters, a log of requested actions, the audit entries of the global recovery switch, and
+/// the switchovers.
 pub(in crate::http) struct Known(Mutex<Vec<Cluster>>, Mutex<Vec<String>>, Mutex<Deeds>, Mutex<Switchovers>);
 
 impl Known {
@@ -48,17 +49,17 @@ impl Known {
         Arc::new(Self(Mutex::new(clusters), Mutex::default(), Mutex::default(), Mutex::default()))
     }
 
-    /// The shop, and nothing wanted yet.
+    /// Creates a backend with only the cluster `shop`.
     pub(in crate::http) fn shop() -> Arc<Self> {
         Self::new(vec![shop()])
     }
 
-    /// What was wanted since this was asked.
+    /// Returns and clears the log of requested actions.
     pub(in crate::http) fn wishes(&self) -> Vec<String> {
         std::mem::take(&mut *self.1.lock().unwrap())
     }
 
-    /// The paths of all calls, and the same with something that is there in the place of each parameter.
+    /// Returns the route pattern of every call, paired with a URL whose parameters are filled in with test values.
     pub(in crate::http) fn paths() -> Vec<(String, String)> {
         let fill = |word: &str| match word {
             "{hint}" => "shop".to_owned(),
@@ -88,7 +89,7 @@ impl Known {
     }
 }
 
-/// One without servers does not answer.
+/// Checks whether a fake cluster responds. A cluster without servers simulates an unresponsive one.
 fn answers(cluster: &&Cluster) -> bool {
     cluster.servers().next().is_some()
 }
@@ -103,7 +104,7 @@ impl Clusters for Known {
         async move { if complete { Ok(self.all().await) } else { Err("one is missing".to_owned()) } }.boxed()
     }
 
-    /// Somebody has moved a server at noon.
+    /// Returns one failed relocation that was requested at noon.
     fn operations(&self, key: &ClusterKey) -> Operations {
         let object = json!({
             "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlOperation",
@@ -136,7 +137,7 @@ impl Clusters for Known {
         async { Ok(()) }.boxed()
     }
 
-    /// Nobody hands over to `r3`.
+    /// Logs the request. A switchover to `r3` is always refused.
     fn ask(&self, _: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked> {
         let operates = matches!(wish, Wish::Operation(_));
         self.1.lock().unwrap().push(format!("{wish:?}"));
@@ -150,13 +151,14 @@ impl Clusters for Known {
         async move { Ok(Some(record).filter(|_| !operates)) }.boxed()
     }
 
-    /// Only operations on `idle` have nothing to do.
+    /// Logs the operation. Only operations on the server `idle` have nothing to do.
     fn operate<'a>(&'a self, key: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
         let changed = spec.server != "idle:3306";
         async move { self.ask(key, Wish::Operation(Box::new(spec))).await.map(|_| changed) }.boxed()
     }
 
-    /// As the operator does, but for rules: they are honoured by the policy.
+    /// Updates the registration as the operator does. Only downtimes and maintenance are copied into the policy;
+    /// promotion rules are not.
     fn register(&self, key: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>> {
         let changed = self.change(key, |cluster| {
             let registered = cluster.registered.changed(cluster.seen_at, ANN, change)?;
@@ -220,7 +222,8 @@ fn cluster(name: &str, seen: &mut snapshot::Cluster) -> Cluster {
     }
 }
 
-/// `p` with `r1`, which leads `r2`, and `r3`, which is dead.
+/// Builds the cluster `shop`: the primary `p` has the replicas `r1` and `r3`, `r2` replicates from `r1`, and `r3` is
+/// dead.
 fn shop() -> Cluster {
     let mut seen = snapshot::Cluster::primary_and_replicas(1);
     for (replica, source) in [("r2", "r1"), ("r3", "p")] {
@@ -248,7 +251,7 @@ pub(in crate::http) async fn ask_at(known: &Arc<Known>, path: &str) -> (u16, Val
     (status, serde_json::from_slice(&body).unwrap_or_else(|_| panic!("{path}: no JSON: {body:?}")))
 }
 
-/// `host:port` of what was answered.
+/// Returns the `host:port` of each server in a response.
 fn keys(servers: &Value) -> Vec<String> {
     let key = |one: &Value| format!("{}:{}", one["Key"]["Hostname"].as_str().unwrap(), one["Key"]["Port"]);
     servers.as_array().unwrap().iter().map(key).collect()
@@ -337,7 +340,7 @@ async fn what_is_wrong_has_its_old_name() {
     );
 }
 
-/// The client gives up only after eleven seconds on anything else.
+/// `orchestrator-client` takes eleven seconds to give up on a response that is not JSON.
 #[tokio::test]
 async fn whatever_is_asked_is_answered_with_json() {
     for path in ["/api/no-such-thing", "/api/instance/p", "/", "/api/instance/p/none", "/api/audit-recovery/new"] {

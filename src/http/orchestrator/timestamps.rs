@@ -23,7 +23,7 @@ pub enum Timestamps {
 }
 
 tokio::task_local! {
-    /// The format for the request that this task answers.
+    /// Timestamp format for the request that this task handles.
     static FORMAT: Timestamps;
 }
 

@@ -1,22 +1,23 @@
-//! The texts of `topology`, `topology-tabulated` and `topology-tags`: people read them, and programs take them apart.
+//! The text output of `topology`, `topology-tabulated` and `topology-tags`. Scripts parse this text, so it must match
+//! orchestrator's format.
 
 use std::collections::BTreeSet;
 
 use super::{cluster::Cluster, fields::Instance, instance::instance, tags};
 use crate::core::id::ServerAddr;
 
-/// A replica that is further behind, or further from its delay, lags, in seconds; orchestrator's
-/// `ReasonableMaintenanceReplicationLagSeconds`.
+/// A replica has the status `lag` if its lag differs from its configured delay by more than this many seconds. Matches
+/// orchestrator's `ReasonableMaintenanceReplicationLagSeconds`.
 const LAG_MAX_S: u64 = 20;
 
-/// Which of the three texts.
+/// Output format of the topology.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Layout {
-    /// A line for each server, its state in brackets.
+    /// One line per server, with its state in brackets.
     Plain,
-    /// The same in columns.
+    /// One line per server, in aligned columns.
     Tabulated,
-    /// The first with the tags of each server.
+    /// The plain format, followed by each server's tags.
     Tags,
 }
 
@@ -27,7 +28,7 @@ struct Node {
     tags: Vec<String>,
 }
 
-/// The cluster as text, without a line break at the end.
+/// Renders the topology of a cluster, without a trailing newline.
 #[must_use]
 pub fn text(cluster: &Cluster, layout: Layout) -> String {
     let nodes = nodes(cluster);
@@ -37,8 +38,8 @@ pub fn text(cluster: &Cluster, layout: Layout) -> String {
     }
 }
 
-/// Every server once, each after its source; heads of trees by host and port. Two that replicate from each other are both
-/// below nobody's head.
+/// Lists every server once, each after its source. The primary's tree comes first, then the other trees by host and
+/// port. Two co-primaries are both placed at depth 1, with no root above them.
 fn nodes(cluster: &Cluster) -> Vec<Node> {
     let mut nodes = Vec::new();
     let mut seen = BTreeSet::new();
@@ -46,7 +47,7 @@ fn nodes(cluster: &Cluster) -> Vec<Node> {
     let head = cluster.head();
     let pair = head.and_then(|addr| cluster.picture.topology().co_primary(addr));
     let alone = members.iter().filter(|(_, member)| member.sources.is_empty()).map(|(addr, _)| addr);
-    // A ring has no head: whoever is left comes last.
+    // A replication ring has no root, so any servers that remain come last.
     let heads = head.into_iter().chain(pair).chain(alone).chain(members.keys());
     for addr in heads {
         walk(cluster, addr, usize::from(pair.is_some()), &mut seen, &mut nodes);
@@ -64,7 +65,7 @@ fn walk(cluster: &Cluster, addr: &ServerAddr, depth: usize, seen: &mut BTreeSet<
 }
 
 impl Node {
-    /// The server with its place in the tree.
+    /// Returns the server's name, with the indentation and marker for its position in the tree.
     fn name(&self) -> String {
         let well =
             self.instance.replicates() && self.instance.check.is_last_check_valid && self.instance.recently_checked();
@@ -80,7 +81,7 @@ impl Node {
         format!("{indent}{mark}{}:{}{alias}", identity.key.hostname, identity.key.port)
     }
 
-    /// Lag, status, version, whether it accepts writes, format of its binary log.
+    /// Returns the lag, status, version, `ro` or `rw`, and binary log format.
     fn state(&self) -> [String; 5] {
         let instance = &self.instance;
         let (valid, recent) = (instance.check.is_last_check_valid, instance.recently_checked());
@@ -117,7 +118,8 @@ fn plain(nodes: &[Node], tags: bool) -> String {
     nodes.iter().zip(&names).map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// Columns as wide as their widest cell, the lag to the right, all others to the left.
+/// Renders the nodes in columns as wide as their widest cell. The lag is right-aligned and all other columns are
+/// left-aligned.
 fn tabulated(nodes: &[Node]) -> String {
     let row = |node: &Node| {
         let marks = node.instance.marks().join(",");

@@ -1,5 +1,5 @@
-//! What people have done: first the plan, then the deed. Each becomes a resource or the patch that `kubectl baton` makes, so
-//! that it is checked, carried out and recorded as any other.
+//! Actions on the web page. Each has two requests: one shows the plan and one executes it. An action creates the same
+//! resource or patch as `kubectl baton`, so the operator checks, executes and records it like any other.
 
 use std::time::Duration;
 
@@ -38,18 +38,18 @@ use crate::{
     words::{gitops, record},
 };
 
-/// Longest request.
+/// Maximum size of a request body, in bytes.
 const ASKED_LEN_MAX: usize = 4096;
-/// How long it may take to arrive.
+/// Timeout for receiving a request body.
 const ARRIVAL: Duration = Duration::from_secs(10);
-/// Longest text about who wants something, in characters: as the owner of a maintenance can be.
+/// Maximum length of the requester text, in characters. This is the limit of a maintenance's `owner` field.
 const WHO_LEN_MAX: usize = 128;
-/// Longest maintenance that can be asked for here: four weeks.
+/// Maximum maintenance duration that the page accepts, in minutes (four weeks).
 const MINUTES_MAX: i64 = 40_320;
 
-/// Longest wait for the checks of a switchover.
+/// Timeout for the checks of a switchover.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// What is told of a wish that is a change of some object.
+/// Success message for an action that only updates an existing resource.
 const WRITTEN: &str = "it is written down; the operator acts by it from now on";
 
 pub(super) fn routes() -> Router<World> {
@@ -61,7 +61,8 @@ pub(super) fn routes() -> Router<World> {
         .layer(middleware::from_fn(arrive))
 }
 
-/// Waits for all of a request, and not for somebody who says that there is more and does not send it.
+/// Reads the whole request body, with a size limit and a timeout, so that a client cannot stall a handler by
+/// withholding part of the body.
 async fn arrive(request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     match timeout(ARRIVAL, to_bytes(body, ASKED_LEN_MAX)).await {
@@ -74,16 +75,17 @@ async fn arrive(request: Request, next: Next) -> Response {
     }
 }
 
-/// Who wants it and from where, as the resources say. Where nobody is known, only this machine can ask.
+/// Returns the requester text to record in resources: the user and address. Without authentication the address is
+/// omitted, because only local clients can connect.
 fn by() -> String {
     let Some(Caller { name: Some(user), from, .. }) = caller::current() else { return "web page".to_owned() };
     let place = format!(" at {from} on the web page");
-    // Nothing is refused because a name is long.
+    // Truncate a long user name, so that it cannot make the request fail validation.
     let room = WHO_LEN_MAX.saturating_sub(place.chars().count());
     format!("{user:.room$}{place}")
 }
 
-/// What it came to.
+/// Template for the result of an action.
 #[derive(Template)]
 #[template(path = "result.html")]
 struct Outcome {
@@ -173,7 +175,7 @@ async fn planned<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -> P
     }
 }
 
-/// The plan of a switchover with everything that the leader checks.
+/// Builds the plan of a switchover, with the results of the leader's dry-run checks.
 async fn switchover<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -> Plan<'a> {
     let title = format!("Switch {} over", cluster.key.name);
     let checked = timeout(PATIENCE, world.source.check(&cluster.key, handover(cluster, asked, true))).await;
@@ -190,7 +192,7 @@ async fn switchover<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -
     Plan { choose: "to", choices: choices.unwrap_or_default(), checks, ..plan }
 }
 
-/// A text of a resource, where there is one.
+/// Trims a form value, and returns `None` if it is empty.
 fn wished(text: &str) -> Option<String> {
     Some(text.trim().to_owned()).filter(|text| !text.is_empty())
 }
@@ -220,7 +222,7 @@ async fn act(
     answer(&Outcome { done: done.is_ok(), what: done.unwrap_or_else(|reason| reason) })
 }
 
-/// Has it done: what it came to, or why it came to nothing.
+/// Executes an action and returns a message that describes the result or the failure.
 async fn done(world: &World, cluster: &Cluster, asked: &Asked) -> Result<String, String> {
     let change = match asked.act {
         Act::Switchover | Act::Failover | Act::Move | Act::Operate(_) => {
@@ -243,11 +245,12 @@ async fn done(world: &World, cluster: &Cluster, asked: &Asked) -> Result<String,
         }
     };
     let known = |status: &MysqlClusterStatus| status.servers.iter().any(|server| server.address == asked.server);
-    // One that is misspelt would not rest.
+    // Reject an unknown server. A misspelled name would otherwise be accepted and protect no server.
     if asked.act == Act::Maintain && !cluster.object.status.as_ref().is_some_and(known) {
         return Err(format!("{} is no server of {}", asked.server, cluster.key.name));
     }
-    // First, so that it is not left alone for another reason when all else is done.
+    // End the server's registered downtime and maintenance first, so that neither still applies once the
+    // `spec.maintenance` entry is removed.
     if asked.act == Act::Serve {
         let servers = vec![asked.server.clone()];
         let end = move |registered: &mut MysqlRegistrationSpec| {
@@ -260,7 +263,7 @@ async fn done(world: &World, cluster: &Cluster, asked: &Asked) -> Result<String,
     Ok(WRITTEN.to_owned())
 }
 
-/// What pausing all clusters means, or the end of that.
+/// Responds with the plan for pausing or resuming all clusters.
 async fn plan_all(Json(asked): Json<Asked>) -> Response {
     let plan = |title: &str, says: &str, button| {
         let plan = Plan::new(&asked, title.to_owned(), &[says.to_owned()], button);

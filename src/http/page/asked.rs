@@ -1,10 +1,10 @@
-//! What people can ask for on a page, as its script sends it.
+//! Action requests, in the format that the page's script sends.
 
 use serde::Deserialize;
 
 use super::operations::{self, Offer};
 
-/// What can be done.
+/// An action that the page offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Act {
@@ -17,7 +17,7 @@ pub(super) enum Act {
     Pause,
     Resume,
     Acknowledge,
-    /// Something else with the replication of a server, by the name of the operation.
+    /// Another operation on a server, identified by its `MysqlOperation` action name.
     #[serde(untagged, deserialize_with = "operations::named")]
     Operate(&'static Offer),
 }
@@ -30,7 +30,7 @@ impl Act {
         }
     }
 
-    /// The field of a cluster's `spec` that it changes, if it does.
+    /// Returns the field of the `MysqlCluster` spec that the action changes, if any.
     pub(super) fn field(self) -> Option<&'static str> {
         match self {
             Self::Maintain | Self::Serve => Some("maintenance"),
@@ -40,14 +40,14 @@ impl Act {
     }
 }
 
-/// What the fields of a dialog say; what is not asked for is empty.
+/// Form values of an action's dialog. Fields that the dialog does not have are empty.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Asked {
     pub(super) act: Act,
-    /// The server that it is done to, or that becomes the primary.
+    /// Server to act on, or the new primary for a switchover or failover.
     #[serde(default)]
     pub(super) server: String,
-    /// Where it is to replicate from.
+    /// New replication source.
     #[serde(default)]
     pub(super) source: String,
     #[serde(default)]

@@ -1,4 +1,5 @@
-//! Who had what done, and from where: the entries of orchestrator's `audit`.
+//! The audit page, which shows who requested each change and from which address. It has the same entries as the API's
+//! `audit` call.
 
 use std::cmp::Reverse;
 
@@ -13,16 +14,16 @@ use crate::{
     },
 };
 
-/// Entries that the page of all tells.
+/// Number of entries per page on the audit page.
 const ALL_MAX: usize = 200;
-/// Entries on the page of one cluster; the others are on that of all.
+/// Number of entries on a cluster's page. Older entries are on the audit page.
 const OWN_MAX: usize = 25;
-/// What it was done to, where that is no single cluster.
+/// Label for a change that applies to all clusters.
 const EVERYWHERE: &str = "all clusters";
 
-/// Something that was done.
+/// One row of the audit table.
 struct Entry<'a> {
-    /// `None`: to all.
+    /// Affected cluster, or `None` for all clusters.
     cluster: Option<&'a Cluster>,
     at: String,
     what: String,
@@ -34,9 +35,9 @@ struct Entry<'a> {
 #[template(path = "audit.html")]
 struct Audit<'a> {
     entries: Vec<Entry<'a>>,
-    /// The way to older ones, as HTML.
+    /// HTML link to older entries.
     older: String,
-    /// The only cluster that it is about.
+    /// Cluster whose page contains the table, or `None` on the audit page.
     of: Option<&'a Cluster>,
 }
 
@@ -60,7 +61,7 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// Whether it has `text`, which is in lower case, in any of its columns.
+    /// Checks whether any column contains `text`, which must be lowercase.
     fn tells(&self, text: &str) -> bool {
         let place = self.cluster.map_or_else(|| EVERYWHERE.to_owned(), |cluster| cluster.key.to_string());
         let columns: [&str; 5] = [&place, &self.at, &self.what, &self.server, &self.said];
@@ -68,7 +69,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// All that was done, as far as it has in it what is asked for.
+/// Renders the audit page, filtered by the search text.
 pub(super) fn page(scene: &Scene, asked: &Search) -> Page {
     let query = asked.q.trim();
     let everywhere = scene.switched.iter().rev().map(|deed| (None, of_deed(EVERYWHERE, deed)));
@@ -79,12 +80,13 @@ pub(super) fn page(scene: &Scene, asked: &Search) -> Page {
         let own = of_cluster(&cluster.key, changes, &cluster.records, &cluster.switchovers, &operations);
         found.extend(own.into_iter().map(|entry| (Some(cluster), entry)));
     }
-    // Others may have the name of that cluster in theirs.
+    // If the query is exactly a cluster's `namespace/name`, show only that cluster. A text search would also match
+    // clusters with longer names.
     let only = scene.clusters.iter().find(|cluster| cluster.key.to_string() == query);
     let text = if only.is_some() { String::new() } else { query.to_ascii_lowercase() };
     found.retain(|(cluster, _)| only.is_none_or(|only| cluster.is_some_and(|cluster| cluster.key == only.key)));
     found.retain(|one| text.is_empty() || Entry::new(one).tells(&text));
-    // Those of one second stay in their order.
+    // The sort is stable, so entries of the same second keep their order.
     found.sort_by_key(|(_, (at, _))| Reverse(*at));
     let older = text::older("", query, asked.skip.saturating_add(ALL_MAX), found.len());
     let entries = found.iter().skip(asked.skip).take(ALL_MAX).map(Entry::new).collect();
@@ -93,7 +95,8 @@ pub(super) fn page(scene: &Scene, asked: &Search) -> Page {
     Page { title: "Audit".to_owned(), parts, rows: Vec::new() }
 }
 
-/// What was changed of one cluster: its pause, maintenance, rules, tags and names. What else was done is in its history.
+/// Renders a cluster's recent changes to its pause, maintenance, promotion rules, tags and alias. Failovers,
+/// switchovers and operations are in the history instead.
 pub(super) fn changes(cluster: &Cluster) -> Part {
     let name = cluster.key.to_string();
     let found = cluster.registered.changes.iter().rev().map(|deed| (Some(cluster), unverified(of_deed(&name, deed))));

@@ -1,4 +1,5 @@
-//! One cluster: what is wrong, what would happen if the primary died, who replicates from whom, and what happened before.
+//! The page of one cluster: its problems, what would happen if the primary failed, its replication topology and its
+//! history.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -22,7 +23,7 @@ use crate::{
     },
 };
 
-/// Entries of the past that are told here; the others are in the history.
+/// Number of history entries on this page. Older entries are on the history page.
 const PAST_MAX: usize = 25;
 
 #[derive(Template)]
@@ -31,13 +32,13 @@ struct Head<'a> {
     cluster: &'a Cluster,
     state: State,
     since: String,
-    /// The recovery that is under way.
+    /// Name of the running recovery, if any.
     recovery: Option<&'a str>,
     status: &'a MysqlClusterStatus,
     paused: bool,
 }
 
-/// One thing that is wrong.
+/// One problem (analysis), prepared for display.
 pub(super) struct Wrong<'a> {
     pub(super) analysis: &'a AnalysisStatus,
     pub(super) level: Level,
@@ -52,10 +53,10 @@ struct Wrongs<'a> {
     kept_out: Vec<Kept<'a>>,
 }
 
-/// A server in quarantine.
+/// A quarantined server.
 struct Kept<'a> {
     why: String,
-    /// What becomes of its transactions and of its data.
+    /// Progress of exporting the server's errant transactions and of rebuilding the server.
     goes_on: Vec<String>,
     instructions: &'a [String],
 }
@@ -68,15 +69,15 @@ struct Failover<'a> {
     candidates: &'a [CandidateRecord],
 }
 
-/// Something that holds Baton back.
+/// A condition that blocks automatic actions.
 struct Hold<'a> {
-    /// One sentence, as HTML. It names the command, too: there are no buttons without a script.
+    /// One sentence, as HTML. It includes the command that clears the condition, because buttons need JavaScript.
     line: String,
-    /// The recovery to take note of, where that lifts it.
+    /// Recovery to acknowledge, if that clears the condition.
     record: Option<&'a str>,
 }
 
-/// A server in its place.
+/// A server and its position in the topology tree.
 struct Server<'a> {
     node: tree::Node<'a>,
     numbers: Numbers,
@@ -92,7 +93,7 @@ struct Servers<'a> {
     servers: Vec<Server<'a>>,
 }
 
-/// One of the conditions of the resource.
+/// A status condition of the `MysqlCluster`.
 struct Condition<'a> {
     kind: &'a str,
     status: &'a str,
@@ -107,16 +108,16 @@ struct Conditions<'a> {
     conditions: Vec<Condition<'a>>,
 }
 
-/// What was done, in a table.
+/// Template for the history table.
 #[derive(Template)]
 #[template(path = "past.html")]
 pub(super) struct Past<'a> {
-    /// With the clusters that they are of.
+    /// History entries, each with its cluster.
     pub(super) entries: Vec<(&'a Cluster, Entry)>,
     pub(super) now: Timestamp,
-    /// On a page of its own: the only cluster that is meant there; empty: each.
+    /// On the history page, the cluster filter, which is empty for all clusters. `None` on a cluster's page.
     pub(super) all: Option<&'a str>,
-    /// The way to what is older, as HTML.
+    /// HTML link to older entries.
     pub(super) older: String,
 }
 
@@ -161,7 +162,7 @@ pub(super) fn page(found: &Cluster, scene: &Scene) -> Page {
     Page { title, parts, rows: Vec::new() }
 }
 
-/// Failovers, switchovers and operations of a cluster, newest first.
+/// Returns the failovers, switchovers and operations of a cluster, newest first.
 pub(super) fn entries(found: &Cluster, scene: &Scene) -> Vec<Entry> {
     let mut entries = history::entries(&found.records, &found.switchovers);
     entries.extend(scene.operations.get(&found.key).into_iter().flat_map(|all| all.iter()).map(operation));
@@ -169,7 +170,7 @@ pub(super) fn entries(found: &Cluster, scene: &Scene) -> Vec<Entry> {
     entries
 }
 
-/// Who asked for it is told after the reason, as of a forced failover.
+/// Converts an operation to a history entry. The requester follows the reason in parentheses, as for a forced failover.
 fn operation(asked: &MysqlOperation) -> Entry {
     let (spec, status) = (&asked.spec, asked.status.clone().unwrap_or_default());
     let below = spec.source.as_ref().map(|source| format!(" below {source}")).unwrap_or_default();
@@ -193,7 +194,7 @@ fn operation(asked: &MysqlOperation) -> Entry {
     }
 }
 
-/// What is wrong, with what to do about it.
+/// Prepares analyses for display, each with advice on what to do.
 pub(super) fn wrong(analyses: &[AnalysisStatus], now: Timestamp) -> Vec<Wrong<'_>> {
     analyses.iter().map(|analysis| Wrong::of(analysis, now)).collect()
 }
@@ -218,7 +219,8 @@ fn wrongs(status: &MysqlClusterStatus, now: Timestamp) -> Wrongs<'_> {
     Wrongs { wrong: wrong(&status.analyses, now), kept_out: kept.collect() }
 }
 
-/// What keeps Baton from acting by itself if the cluster is `paused` or not, also by what is registered.
+/// Lists what would block automatic actions if `spec.paused` were `paused`. Includes the downtimes and maintenance in
+/// the `MysqlRegistration`.
 pub(super) fn holds(found: &Cluster, paused: bool, now: Timestamp) -> Vec<String> {
     let mut object = MysqlCluster::clone(&found.object);
     object.spec.paused = paused;

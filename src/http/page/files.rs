@@ -1,4 +1,5 @@
-//! Style and script: compiled in, so that a page never asks anybody else, and fetched again only when they changed.
+//! The page's stylesheet, script and icon. They are compiled into the binary, so the page loads nothing from third
+//! parties. Browsers download them again only when they have changed.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -33,10 +34,10 @@ pub(super) fn routes() -> Router {
 fn serve(file: &File, headers: &HeaderMap) -> Response {
     let mut hasher = DefaultHasher::new();
     file.text.hash(&mut hasher);
-    // A weak one: it is the same text, packed or not.
+    // The ETag is weak because it covers both the compressed and the uncompressed response.
     let tag = format!("W/\"{:016x}\"", hasher.finish());
     let known = headers.get(IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == tag.as_bytes());
-    // Asked for every time: after an update nobody shall see new pages in an old style.
+    // `no-cache` makes the browser revalidate on every load, so that new pages never use old files after an upgrade.
     let head = [(ETAG, tag), (CACHE_CONTROL, "no-cache".to_owned()), (CONTENT_TYPE, file.kind.to_owned())];
     if known { (StatusCode::NOT_MODIFIED, head).into_response() } else { (head, file.text).into_response() }
 }

@@ -1,4 +1,4 @@
-//! What is told of all clusters together: what is wrong now, what happened, and who answers.
+//! The pages that cover all clusters: current problems, history and operator status.
 
 use askama::Template;
 
@@ -9,13 +9,13 @@ use super::{
 };
 use crate::http::orchestrator::meta::Node;
 
-/// Entries of the past that one page tells.
+/// Number of history entries per page.
 const PAST_MAX: usize = 200;
 
 #[derive(Template)]
 #[template(path = "analyses.html")]
 struct Analyses<'a> {
-    /// The most urgent first, each with its cluster.
+    /// Problems with their clusters, most urgent first.
     wrong: Vec<(&'a Cluster, Wrong<'a>)>,
 }
 
@@ -46,11 +46,11 @@ pub(super) fn history<'a>(scene: &'a Scene, asked: &Search) -> Page {
 #[template(path = "operator.html")]
 struct Operator<'a> {
     node: &'a Node,
-    /// Baton acts by itself, unless a cluster is paused itself.
+    /// Whether automatic recoveries are enabled globally. Individual clusters may still be paused.
     acts: bool,
     clusters: usize,
     servers: usize,
-    /// Clusters that this replica does not look at.
+    /// Clusters that this operator replica is not probing.
     blind: Vec<&'a Cluster>,
 }
 

@@ -1,5 +1,5 @@
-//! Pages that follow what happens: while somebody watches, all clusters are looked at twice a second, once for everybody, and
-//! each browser is told the parts of its page that changed.
+//! Live page updates through server-sent events. While any browser is connected, one task reads the state of all
+//! clusters twice a second. Each browser then receives the parts of its page that changed.
 
 use std::{
     collections::BTreeMap,
@@ -30,19 +30,20 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Cluster, Clusters, Page, Place, Scene, Search, Source, World, overview};
 
-/// How often those who watch are told what changed.
+/// Interval between live updates.
 const PACE: Duration = Duration::from_millis(500);
-/// Browsers that may watch at the same time; others read, and ask again.
+/// Maximum number of concurrent event streams. Further browsers can still load pages, and retry the stream later.
 const STREAMS_MAX: usize = 100;
-/// How long one connection lasts: a user who was removed sees nothing new after that.
+/// Lifetime of an event stream. The browser must then reconnect and authenticate again, so a removed user stops
+/// receiving updates.
 const STREAM: Duration = Duration::from_secs(60);
-/// How often something is said on a connection, so that nothing in between takes it for dead.
+/// Interval between keep-alive messages, which prevent proxies from closing an idle stream.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// The clusters at one moment, for everybody who watches.
+/// State of all clusters at one point in time, shared by all event streams.
 struct Seen {
     scene: Scene,
-    /// The page that most people have open.
+    /// The unfiltered overview page. It is rendered only once, because most browsers show it.
     overview: OnceLock<Page>,
 }
 
@@ -57,10 +58,10 @@ impl Seen {
     }
 }
 
-/// Where pages and streams get their clusters.
+/// Shared state of the page handlers and event streams.
 pub(super) struct Live {
     pub(super) source: Arc<dyn Source>,
-    /// The same clusters as orchestrator's API has them.
+    /// Backend of the orchestrator API, for the same clusters.
     pub(super) clusters: Arc<dyn Clusters>,
     seen: watch::Sender<Option<Arc<Seen>>>,
     streams: Arc<Semaphore>,
@@ -68,7 +69,8 @@ pub(super) struct Live {
 }
 
 impl Live {
-    /// Streams end with `stop`: nobody shall wait for them.
+    /// Creates the state and spawns the update task. Event streams end when `stop` is canceled, so that they do not
+    /// delay shutdown.
     pub(super) fn start(source: Arc<dyn Source>, clusters: Arc<dyn Clusters>, stop: CancellationToken) -> Arc<Self> {
         let streams = Arc::new(Semaphore::new(STREAMS_MAX));
         let live = Arc::new(Self { source, clusters, seen: watch::Sender::new(None), streams, stop });
@@ -86,14 +88,15 @@ impl Live {
         Scene { clusters, operations, switched, acts, node: self.source.node(), now: Timestamp::now() }
     }
 
-    /// What a page is made from: one cluster, where it is about one.
+    /// Collects the data for a page. For a page about one cluster, loads only that cluster.
     pub(super) async fn scene(&self, place: &Place) -> Scene {
         let Some(key) = place.key() else { return self.all().await };
         self.with(self.source.one(key.clone()).await.into_iter().collect())
     }
 }
 
-/// Looks while somebody watches, as long as there are pages.
+/// Periodically publishes the state of all clusters while any event stream is open. Ends when the shared state is
+/// dropped.
 async fn look(live: Weak<Live>) {
     loop {
         tokio::time::sleep(PACE).await;
@@ -107,7 +110,7 @@ async fn look(live: Weak<Live>) {
     }
 }
 
-/// What tells one state of a page from another.
+/// Returns a checksum of a page's content, for detecting changes.
 pub(super) fn sum(page: &Page) -> String {
     let mut hasher = DefaultHasher::new();
     for part in page.all() {
@@ -120,7 +123,7 @@ pub(super) fn routes() -> Router<World> {
     Router::new().route("/web/events", get(watch_page))
 }
 
-/// Which page a browser shows, and in which state.
+/// Query parameters of an event stream: the page that the browser shows and the checksum of its content.
 #[derive(Debug, Deserialize)]
 struct Watched {
     page: String,
@@ -128,22 +131,22 @@ struct Watched {
     sum: String,
 }
 
-/// What changed on a page.
+/// Payload of an update event.
 #[derive(Serialize)]
 struct News<'a> {
     title: &'a str,
-    /// Each replaces the element with its id.
+    /// HTML of the changed parts. Each replaces the element that has the same ID.
     parts: Vec<&'a str>,
-    /// The rows that there are now, in order; none: as before.
+    /// IDs of all current rows, in order, or `None` if the list of rows is unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     rows: Option<Vec<&'a str>>,
 }
 
-/// One browser.
+/// State of one browser's event stream.
 struct Watcher {
     place: Place,
     seen: watch::Receiver<Option<Arc<Seen>>>,
-    /// The state that it said it shows; a browser that comes back says that too.
+    /// Checksum of the content that the browser shows. A reconnecting browser sends it as `Last-Event-ID`.
     sum: String,
     told: Option<Page>,
     _permit: OwnedSemaphorePermit,
@@ -168,7 +171,8 @@ async fn watch_page(
         let event = watcher.next().await?;
         Some((Ok::<_, Infallible>(event), watcher))
     });
-    // The first word: who is cut comes back at once, and shows who it is again.
+    // The first event sets a short retry delay, so that the browser reconnects and authenticates again as soon as the
+    // stream ends.
     let back = stream::once(async { Ok(Event::default().retry(PACE)) });
     let stop = world.stop.clone();
     let events = back.chain(events).take_until(async move { timeout(STREAM, stop.cancelled()).await });
@@ -176,7 +180,7 @@ async fn watch_page(
 }
 
 impl Watcher {
-    /// Waits until the page is another one; `None`: there will be none any more.
+    /// Waits until the page changes and returns the update event. Returns `None` if no more updates will come.
     async fn next(&mut self) -> Option<Event> {
         loop {
             self.seen.changed().await.ok()?;
@@ -193,7 +197,7 @@ impl Watcher {
     }
 }
 
-/// What `now` says and `before` did not; all of it, where that is not known.
+/// Returns the parts of `now` that differ from `before`, or all parts if `before` is unknown.
 fn news<'a>(before: Option<&Page>, now: &'a Page) -> News<'a> {
     let known = before.into_iter().flat_map(Page::all).map(|part| (part.id.as_str(), &*part.html));
     let known: BTreeMap<&str, &str> = known.collect();

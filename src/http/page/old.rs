@@ -1,15 +1,16 @@
-//! Addresses that orchestrator's pages had: each leads to the page that tells the same, so that bookmarks and links in old
-//! notifications go on. What was about its agents has no such page.
+//! Redirects from the URLs of orchestrator's web interface to the equivalent pages, so that bookmarks and links in old
+//! notifications keep working. orchestrator's agent pages have no equivalent.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::{Cluster, Search, World, up};
 use crate::{core::id::ClusterKey, http::orchestrator::names::find};
 
-/// What has to be encoded behind a question mark.
+/// Characters to percent-encode in a query string.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'/').remove(b':');
 
-/// The way from the page at `path` to the one that tells the same now; `None`: there is none.
+/// Returns the relative URL of the page that replaces orchestrator's page at `path`, or `None` if there is no
+/// equivalent.
 pub(super) async fn way(world: &World, path: &str, asked: &Search) -> Option<String> {
     let decoded = percent_decode_str(path.strip_prefix("/web/")?).decode_utf8_lossy();
     let words: Vec<_> = decoded.trim_end_matches('/').split('/').collect();
@@ -31,12 +32,12 @@ pub(super) async fn way(world: &World, path: &str, asked: &Search) -> Option<Str
     Some(format!("{}{page}", up(path)))
 }
 
-/// A page with what has `text` in it.
+/// Returns the URL of `page` with a search for `text`.
 fn found(page: &str, text: &str) -> String {
     format!("{page}?q={}", utf8_percent_encode(text, ENCODED))
 }
 
-/// The cluster that orchestrator had by this name: that of its primary, of another server, or an alias.
+/// Finds a cluster by its orchestrator name: the address of its primary or of another server, or an alias.
 async fn meant(world: &World, name: &str) -> Option<ClusterKey> {
     find(&world.clusters, name).await.ok().map(|cluster| cluster.key)
 }
@@ -51,7 +52,7 @@ async fn history(world: &World, name: &str) -> String {
     key.map_or_else(|| "history".to_owned(), |key| found("history", &key.to_string()))
 }
 
-/// The recovery that the API names so.
+/// Returns the URL of the recovery with the API name `uid`, or of the history page if there is no such recovery.
 async fn recovery(world: &World, uid: &str) -> String {
     let clusters = world.source.all().await;
     let has = |cluster: &&Cluster| cluster.records.iter().any(|record| record.metadata.name.as_deref() == Some(uid));

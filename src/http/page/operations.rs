@@ -1,4 +1,4 @@
-//! What can be done to the replication of one server: a table, of which its menu and the dialogs are made.
+//! The table of operations on a single server, from which the server's menu and the dialogs are built.
 
 use serde::{Deserialize, Deserializer, de::Error};
 
@@ -10,15 +10,15 @@ use crate::{
     },
 };
 
-/// An operation as people are offered it.
+/// An operation as the page presents it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Offer {
     pub(super) action: Action,
-    /// On its buttons.
+    /// Button label.
     pub(super) button: &'static str,
-    /// What becomes of the server.
+    /// Description of the effect on the server.
     pub(super) says: &'static str,
-    /// It cannot be taken back.
+    /// Whether the operation is irreversible.
     pub(super) grave: bool,
 }
 
@@ -30,7 +30,7 @@ const fn grave(action: Action, button: &'static str, says: &'static str) -> Offe
     Offer { action, button, says, grave: true }
 }
 
-/// In the order of the menu.
+/// All offered operations, in menu order.
 static OFFERS: [Offer; 9] = [
     offer(Action::StartReplica, "Start replication", "Its replication threads run again."),
     offer(Action::StopReplica, "Stop replication", "Its threads stop, and it keeps its source."),
@@ -62,12 +62,12 @@ static OFFERS: [Offer; 9] = [
 ];
 
 impl Offer {
-    /// As the page's script names it.
+    /// Returns the name by which the page's script identifies the operation.
     pub(super) fn name(&self) -> String {
         format!("{:?}", self.action)
     }
 
-    /// Whether there is something of it to do to a server, by what was seen last.
+    /// Checks whether the operation applies to a server, according to the last probe.
     fn fits(&self, role: &str, state: &ServerState) -> bool {
         let Some(seen) = state.answering() else { return false };
         let (channels, writable, primary) = (&seen.channels, seen.settings.writable(), role == "Primary");
@@ -89,12 +89,12 @@ impl Offer {
     }
 }
 
-/// What the menu of a server offers.
+/// Returns the operations for a server's menu.
 pub(super) fn offers(role: &str, state: &ServerState) -> Vec<&'static Offer> {
     OFFERS.iter().filter(|offer| offer.fits(role, state)).collect()
 }
 
-/// Reads the name of an operation that is offered.
+/// Deserializes an action name. Fails if the page does not offer that operation.
 pub(super) fn named<'de, D: Deserializer<'de>>(name: D) -> Result<&'static Offer, D::Error> {
     let action = Action::deserialize(name)?;
     OFFERS.iter().find(|offer| offer.action == action).ok_or_else(|| D::Error::custom("it is not offered here"))

@@ -1,4 +1,4 @@
-//! All clusters on one page, the most urgent first, and those that somebody looks for.
+//! The overview page: a searchable list of all clusters, most urgent first.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -16,7 +16,7 @@ struct Summary<'a> {
     query: &'a str,
     all: usize,
     shown: usize,
-    /// How many of them are how urgent.
+    /// Number of listed clusters at each urgency level.
     counts: Vec<(Level, usize)>,
 }
 
@@ -32,11 +32,11 @@ struct Row<'a> {
     lag: String,
     ready: String,
     last: String,
-    /// Servers by which it was found.
+    /// Servers that matched the search.
     found: Vec<&'a str>,
 }
 
-/// All clusters that have `query` in their names, or in those of their servers.
+/// Renders the list of clusters whose own name or a server's name contains `query`.
 pub(super) fn page(scene: &Scene, query: &str) -> Page {
     let (asked, query) = (query.trim(), query.trim().to_ascii_lowercase());
     let found = scene.clusters.iter().filter_map(|cluster| Some((State::of(cluster), cluster, find(cluster, &query)?)));
@@ -53,7 +53,8 @@ pub(super) fn page(scene: &Scene, query: &str) -> Page {
     Page { title, parts, rows }
 }
 
-/// By which servers a cluster answers to `query`, in lower case; none: by its own name, or nothing is looked for.
+/// Matches a cluster against the lowercase `query` and returns the matching servers. The list is empty if the cluster's
+/// own name matches or the query is empty. Returns `None` if nothing matches.
 fn find<'a>(cluster: &'a Cluster, query: &str) -> Option<Vec<&'a str>> {
     let status = cluster.object.status.as_ref();
     let texts = status.into_iter().flat_map(|status| [status.cluster_name.as_deref(), status.domain.as_deref()]);

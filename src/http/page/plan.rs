@@ -1,4 +1,4 @@
-//! What would be done and whether it can be: shown before anybody is asked whether it is meant.
+//! The confirmation dialog of an action, which shows what the action would do and whether its checks pass.
 
 use std::time::Duration;
 
@@ -28,44 +28,44 @@ use crate::{
     },
 };
 
-/// What is told where no picture of a cluster is to be had.
+/// Check result for a cluster whose state this operator replica does not have.
 const BLIND: &str = "this replica of the operator does not look at the cluster";
-/// Longest wait for servers to be looked at. What the operator refuses it refuses sooner.
+/// Maximum wait for new probe results before a check fails. The operator itself refuses a request sooner than this.
 const LOOKS: Duration = Duration::from_secs(6);
-/// Time between two looks at what the operator sees.
+/// Interval between reads of the cluster state while a check is undecided.
 const PACE: Duration = Duration::from_millis(250);
 
-/// Whether somebody has to say why.
+/// Whether the dialog requires a reason, accepts an optional one, or has no such field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
     Needed,
     Wished,
-    /// It is written down nowhere.
+    /// The dialog has no reason field, because the reason would not be stored.
     Unasked,
 }
 
-/// A server to choose from.
+/// A server in a selection list.
 pub(super) struct Choice<'a> {
     pub(super) server: &'a str,
     pub(super) chosen: bool,
 }
 
-/// What a dialog shows before something is done.
+/// Template for the confirmation dialog.
 #[derive(Template)]
 #[template(path = "plan.html")]
 pub(super) struct Plan<'a> {
     pub(super) asked: &'a Asked,
     pub(super) title: String,
-    /// Sentences, as HTML.
+    /// Explanatory sentences, as HTML.
     pub(super) says: Vec<String>,
     pub(super) checks: Vec<CheckStatus>,
-    /// What to choose a server for, and from which.
+    /// Purpose of the server selection: `to` for a new primary, `below` for a new source, or empty for no selection.
     pub(super) choose: &'static str,
     pub(super) choices: Vec<Choice<'a>>,
     pub(super) reason: Reason,
     pub(super) minutes: bool,
     pub(super) button: &'static str,
-    /// It cannot be taken back.
+    /// Whether the button is styled as dangerous, for example because the action is irreversible.
     pub(super) grave: bool,
 }
 
@@ -87,7 +87,8 @@ impl<'a> Plan<'a> {
 
     fn possible(&self) -> bool {
         match self.asked.act {
-            // For emergencies: whoever leads may see more than this replica of the operator does.
+            // Always allow a forced failover. It is an emergency action, and the leader may know more than this
+            // operator replica.
             Act::Failover => true,
             Act::Move if self.asked.source.is_empty() => false,
             _ => self.checks.iter().all(|check| check.passed),
@@ -103,7 +104,7 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// The servers but `without`.
+/// Returns all servers except `without` as choices.
 pub(super) fn choices<'a>(status: &'a MysqlClusterStatus, without: Option<&str>, chosen: &str) -> Vec<Choice<'a>> {
     let others = status.servers.iter().filter(|server| Some(server.address.as_str()) != without);
     let choice = |server: &'a ServerStatus| Choice {
@@ -113,7 +114,7 @@ pub(super) fn choices<'a>(status: &'a MysqlClusterStatus, without: Option<&str>,
     others.map(choice).collect()
 }
 
-/// What forcing a failover means now.
+/// Describes what a forced failover would do in the cluster's current state.
 pub(super) fn forced(cluster: &Cluster, primary: &str, to: &str) -> Vec<String> {
     let writable = condition(&cluster.object, "Writable").is_some_and(|found| found.status == "True");
     let state = match writable {
@@ -129,13 +130,14 @@ pub(super) fn forced(cluster: &Cluster, primary: &str, to: &str) -> Vec<String> 
     [Some(state), Some(plan), ready].into_iter().flatten().collect()
 }
 
-/// One thing that was checked; `objection`: why it does not hold.
+/// Builds a check result. `objection` is the reason why the check failed, and `fine` is the detail to show if it
+/// passed.
 pub(super) fn check(name: &str, objection: Option<String>, fine: &str) -> CheckStatus {
     let passed = objection.is_none();
     CheckStatus { name: name.to_owned(), passed, detail: objection.unwrap_or_else(|| fine.to_owned()) }
 }
 
-/// What keeps the operator from beginning any failover now, as far as this replica of it knows.
+/// Returns the reason why the operator cannot start a failover or operation now, as far as this replica knows.
 fn busy(world: &World, Picture { history, view, .. }: &Picture) -> Option<&'static str> {
     let recovers = history.unfinished.is_some() || view.as_ref().is_some_and(|view| view.recovering.is_some());
     match world.source.node().leader {
@@ -144,15 +146,16 @@ fn busy(world: &World, Picture { history, view, .. }: &Picture) -> Option<&'stat
     }
 }
 
-/// What the operator would say to a wish, with what would be done or why not.
+/// The operator's predicted response to a request, with a description of the action or the reason against it.
 enum Reply {
     Yes(String),
     No(String),
-    /// Not by what is seen now.
+    /// The current probe results do not allow the action, but later ones might.
     NotYet(String),
 }
 
-/// Whether the operator would do something. It looks again for seconds before it refuses: so does this.
+/// Predicts whether the operator would accept a request. Like the operator, it waits a few seconds for new probe
+/// results before it reports a refusal.
 async fn judged(
     world: &World,
     cluster: &Cluster,
@@ -178,7 +181,7 @@ async fn judged(
     }
 }
 
-/// Whether the operator would begin this failover.
+/// Checks whether the operator would start this failover.
 pub(super) async fn begins(world: &World, cluster: &Cluster, wish: &MysqlFailoverSpec) -> CheckStatus {
     let read = |text: &Option<String>| text.as_deref().map(str::parse::<ServerAddr>).transpose();
     let (server, candidate) = match (read(&wish.cause.server), read(&wish.candidate)) {
@@ -208,7 +211,7 @@ pub(super) async fn begins(world: &World, cluster: &Cluster, wish: &MysqlFailove
     judged(world, cluster, "failover", judge).await
 }
 
-/// Whether the operator would do this to the replication of a server, and what comes first.
+/// Checks whether the operator would start this operation, and reports its first steps.
 pub(super) async fn operates(world: &World, cluster: &Cluster, wish: &MysqlOperationSpec) -> CheckStatus {
     let (server, task) = match wanted(wish) {
         Ok(wanted) => wanted,

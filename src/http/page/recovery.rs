@@ -1,4 +1,5 @@
-//! One failover or switchover as a time line: what was seen, what was done, who could have become the primary, and the hooks.
+//! The page of one failover or switchover: a timeline of observations and steps, the promotion candidates, and the hook
+//! results.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -15,7 +16,7 @@ use crate::{
     },
 };
 
-/// How wide the time line is, in its own units.
+/// Width of the timeline, in drawing units.
 const WIDTH: i64 = 1000;
 
 #[derive(Template)]
@@ -29,12 +30,12 @@ struct Head<'a> {
     ago: String,
     epoch: i64,
     noted: String,
-    /// Whether anybody can take note of it.
+    /// Whether the recovery can still be acknowledged.
     open: bool,
     left_behind: &'a [String],
 }
 
-/// Something that happened, with its place on the line.
+/// An event and its position on the timeline.
 struct Event {
     moment: Moment,
     from: i64,
@@ -107,7 +108,7 @@ pub(super) fn page(cluster: &Cluster, name: &str, now: Timestamp) -> Option<Page
     Some(Page { title: name.to_owned(), parts, rows: Vec::new() })
 }
 
-/// Each event with its part of the whole, so that one sees where the time went.
+/// Scales each event to its share of the total duration, to show where the time was spent.
 fn line(found: &MysqlFailover) -> Line {
     let moments = moments(found);
     let first_ms = moments.iter().map(|moment| moment.at_ms).min().unwrap_or_default();
@@ -115,7 +116,7 @@ fn line(found: &MysqlFailover) -> Line {
     let whole_ms = last_ms.saturating_sub(first_ms).max(1);
     let scaled = |ms: i64| ms.saturating_mul(WIDTH) / whole_ms;
     let event = |moment: Moment| {
-        // Whatever happened is to be seen, however short it was.
+        // A minimum width keeps very short events visible.
         let width = scaled(moment.took_ms).max(4);
         Event { from: scaled(moment.at_ms.saturating_sub(first_ms)).min(WIDTH - width), width, moment }
     };

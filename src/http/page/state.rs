@@ -1,4 +1,4 @@
-//! The one thing to know of a cluster first: what is wrong, since when, and what Baton does about it.
+//! The status summary of a cluster: its main problem, when that began, and what Baton is doing about it.
 
 use jiff::Timestamp;
 
@@ -12,25 +12,25 @@ use crate::{
     },
 };
 
-/// How urgent it is to look at a cluster; the most urgent first.
+/// Urgency of a cluster's state, most urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Level {
     /// Clients cannot write, or may be writing to the wrong server.
     Critical,
-    /// Something is broken; clients can write.
+    /// Something is broken, but clients can write.
     Major,
-    /// Nothing is broken yet: the next failure will be worse for it.
+    /// Nothing is broken yet, but the next failure will have a greater impact.
     Warning,
-    /// Nobody looks at it.
+    /// The state is unknown, for example because no operator is probing the cluster.
     Unknown,
-    /// All is well, but the owner wants no automatic failover.
+    /// The cluster is healthy, but the user has disabled automatic failover.
     Held,
-    /// All is well.
+    /// The cluster is healthy.
     Well,
 }
 
 impl Level {
-    /// For people; a class of the style too.
+    /// Returns the level's label, which is also its CSS class.
     pub(super) fn word(self) -> &'static str {
         match self {
             Self::Critical => "critical",
@@ -42,7 +42,7 @@ impl Level {
         }
     }
 
-    /// For those who do not see colours, or not at a glance.
+    /// Returns the level's symbol, so that the level is recognizable without color.
     pub(super) fn mark(self) -> &'static str {
         match self {
             Self::Critical => "\u{2716}",
@@ -54,7 +54,7 @@ impl Level {
         }
     }
 
-    /// Of an analysis by its code.
+    /// Returns the level of an analysis code.
     pub(super) fn of(code: &str) -> Self {
         match Code::ALL.iter().find(|known| known.name() == code).map(|known| known.row().severity) {
             Some(Severity::Critical) => Self::Critical,
@@ -64,18 +64,18 @@ impl Level {
     }
 }
 
-/// How a cluster is now.
+/// Status summary of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct State {
     pub(super) level: Level,
-    /// What is wrong, in a word or two.
+    /// Short name of the problem.
     pub(super) what: String,
     pub(super) since: Option<Timestamp>,
-    /// What Baton does about it, or why it is so.
+    /// Baton's response to the problem, or an explanation of the state.
     pub(super) doing: String,
 }
 
-/// The recovery that is under way, if one is.
+/// Returns the running recovery, if any.
 pub(super) fn under_way(cluster: &Cluster) -> Option<&MysqlFailover> {
     cluster.records.iter().find(|found| record::phase(found).is_some_and(|phase| !phase.finished()))
 }
@@ -133,7 +133,8 @@ impl State {
     }
 }
 
-/// Whether Baton fails over, or what it sees.
+/// Describes whether Baton would fail over, if the analysis calls for a failover. Otherwise returns the analysis's
+/// server and message.
 fn doing(cluster: &Cluster, first: &AnalysisStatus) -> String {
     let replaces = Code::ALL.iter().any(|code| code.name() == first.code && code.row().act == Act::Failover);
     let verdict = verdict(&cluster.object).filter(|_| replaces);

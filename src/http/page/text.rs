@@ -1,4 +1,4 @@
-//! Small things that all pages say the same way.
+//! Formatting helpers that all pages share.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -13,7 +13,7 @@ use crate::{
     words::times,
 };
 
-/// A sentence of which the commands, between backticks, are to be seen as such.
+/// Template that renders the spans between backticks as `<code>`.
 #[derive(Template)]
 #[template(
     source = "{% for piece in pieces %}{% if piece.0 %}<code>{{ piece.1 }}</code>{% else %}{{ piece.1 }}{% endif %}{% endfor %}",
@@ -23,7 +23,7 @@ struct Said<'a> {
     pieces: Vec<(bool, &'a str)>,
 }
 
-/// The text as HTML.
+/// Converts text to escaped HTML, with the spans between backticks as `<code>`.
 pub(super) fn said(text: &str) -> String {
     let pieces = text.split('`').enumerate().map(|(index, piece)| (index % 2 == 1, piece)).collect();
     Said { pieces }.render().unwrap_or_default()
@@ -41,36 +41,36 @@ struct Older<'a> {
     left: usize,
 }
 
-/// Leads to those of `all` entries of a list that are older than the first `told`, as HTML; empty: there are none. `page`: where
-/// the list is, as seen from this page; `only`: what is looked for in it.
+/// Renders an HTML link to the entries after the first `told` of a list that has `all` entries. Returns an empty string
+/// if no entries remain. `page` is the list's relative URL, and `only` is its search text.
 pub(super) fn older(page: &str, only: &str, told: usize, all: usize) -> String {
     Older { page, only, told, left: all.saturating_sub(told) }.render().unwrap_or_default()
 }
 
-/// A moment on the clock of people.
+/// Formats a timestamp in UTC.
 pub(super) fn at(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
-/// How long ago; empty: it is not known.
+/// Formats the time since `then`. Returns an empty string if `then` is unknown.
 pub(super) fn ago(then: Option<Timestamp>, now: Timestamp) -> String {
     then.map(|then| times::age(then, now)).unwrap_or_default()
 }
 
-/// What changes all the time about a server, as texts.
+/// Frequently changing values of a server, formatted for display.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Numbers {
-    /// Seconds behind its source.
+    /// Replication lag, in seconds.
     pub(super) lag: String,
-    /// Transactions that the primary has and it has not.
+    /// Number of transactions that the primary has and this server lacks.
     pub(super) missing: String,
-    /// Its part in semi-synchronous replication.
+    /// Semi-sync role.
     pub(super) semi_sync: String,
-    /// Why it does not replicate, in the server's words.
+    /// Reason why the server is not replicating, including MySQL's error message.
     pub(super) trouble: String,
 }
 
-/// What keeps a channel from replicating; `None`: it does.
+/// Returns the reason why a channel is not replicating, or `None` if it is replicating.
 fn trouble(channel: &Channel) -> Option<String> {
     let told = |what: &str, error: &Option<ThreadError>| match error {
         Some(error) => format!("{what}: error {}: {}", error.code, error.message),
@@ -85,7 +85,7 @@ fn trouble(channel: &Channel) -> Option<String> {
 }
 
 impl Numbers {
-    /// Empty texts: nothing is known now.
+    /// Formats the values of a server. All of them are empty if the server is not responding.
     pub(super) fn of(picture: &Picture, address: &str) -> Self {
         let found = address.parse::<ServerAddr>().ok().and_then(|addr| {
             let own = picture.snapshot.servers.get(&addr)?.answering()?;

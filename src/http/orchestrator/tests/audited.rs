@@ -1,11 +1,11 @@
-//! Whatever people have changed is in the audit, with who wanted it.
+//! Tests that every change appears in the audit log with its author.
 
 use std::collections::BTreeSet;
 
 use super::*;
 use crate::api::MysqlSwitchoverSpec;
 
-/// The shop, of which something of each kind is registered that can be taken back, and whose recovery nobody took note of.
+/// Builds the cluster `shop` with one removable registration of each kind and an unacknowledged recovery.
 fn registered() -> Arc<Known> {
     let (mut shop, until) = (shop(), "2999-01-01T00:00:00Z");
     let rests = json!([{ "server": "r1:3306", "since": "2026-01-01T00:00:00Z", "until": until, "reason": "disk", "owner": "1" }]);
@@ -20,7 +20,7 @@ fn registered() -> Arc<Known> {
     Known::new(vec![shop])
 }
 
-/// A switchover, made in the newest second of all.
+/// Builds a switchover that is newer than the cluster's other resources.
 fn switchover(spec: &Value, status: &Value) -> Switchovers {
     let object = json!({
         "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
@@ -30,7 +30,7 @@ fn switchover(spec: &Value, status: &Value) -> Switchovers {
     Arc::new(vec![serde_json::from_value(object).unwrap()])
 }
 
-/// One that came to nothing at its checks.
+/// Builds a switchover that its checks refused.
 pub(super) fn refused(spec: &MysqlSwitchoverSpec) -> Switchovers {
     let status = json!({ "phase": "Refused", "from": "p:3306", "message": "r3:3306 does not answer" });
     switchover(&serde_json::to_value(spec).unwrap(), &status)
@@ -42,11 +42,12 @@ async fn audit(known: &Arc<Known>, path: &str) -> Vec<Value> {
     told.as_array().unwrap().clone()
 }
 
-/// Also of a call that somebody adds.
+/// Iterates over the route table, so that calls added later are covered too.
 #[tokio::test]
 async fn no_call_changes_anything_without_an_entry() {
     let before = audit(&registered(), "audit").await.len();
-    // Those are resources, which are told themselves, as other tests show; and who leads is the Lease's business.
+    // Skip requests that create a resource, whose audit entries other tests cover, and leadership changes, which the
+    // Lease records.
     let elsewhere = |wish: &String| {
         let resource = ["Operation(", "Switchover(", "Failover("].iter().any(|kind| wish.starts_with(kind));
         resource || wish.ends_with(" leads")
@@ -121,12 +122,12 @@ async fn a_refused_switchover_is_told_with_who_wanted_it_and_why_not() {
 
 #[tokio::test]
 async fn a_switchover_is_told_once_with_who_asked_for_it() {
-    // Its record says so, or the switchover, where an earlier version made the record.
+    // The requester is in the failover record, or only in the switchover if an earlier Baton version wrote the record.
     for (of_record, of_switchover) in [(Some(ANN), None), (None, Some(ANN))] {
         let mut shop = shop();
         let record = &mut Arc::make_mut(&mut shop.records)[0];
         record.spec.cause.analysis = "Switchover".to_owned();
-        // Whose name is in the reason need not be who asked.
+        // A name in the reason does not identify the requester, so the entry must still state the requester.
         record.spec.cause.reason = Some(format!("new disk for {ANN}"));
         let carried = json!({
             "name": "asked", "uid": "0000000c-1111", "to": "p:3306", "maxWriteBlockMs": 3000, "requestedBy": of_record,

@@ -1,11 +1,11 @@
-//! Servers that are called otherwise than Baton knows them.
+//! Tests for finding servers by DNS names other than those that Baton knows.
 
 use std::time::{Duration, Instant};
 
 use super::*;
 use crate::http::orchestrator::names::{lookup, recall, remember};
 
-/// What a name server would tell; that of `slow.example` does not answer.
+/// Fake DNS. The lookup of `slow.example` times out.
 pub(super) fn addresses(host: &str) -> Result<Vec<IpAddr>, String> {
     let ips: &[&str] = match host {
         "p" | "writer.example" => &["192.0.2.2", "192.0.2.1"],
@@ -62,7 +62,7 @@ async fn a_name_that_leads_to_several_clusters_means_none_of_them() {
     assert_eq!(keys(&told(&known, "cluster/writer.example").await).len(), 4, "the shop alone");
 }
 
-/// It may lead elsewhere a moment later.
+/// A DNS name could resolve to a different server a moment later.
 #[tokio::test]
 async fn a_call_that_changes_a_server_takes_no_other_name_for_it() {
     let known = Known::shop();
@@ -99,7 +99,7 @@ async fn names_are_looked_up_as_this_machine_does_it() {
     assert_eq!(lookup("no\0name").await, Ok(Vec::new()));
 }
 
-/// A call may be about thousands of servers.
+/// DNS results are cached because one call may need the addresses of thousands of servers.
 #[tokio::test]
 async fn a_name_is_not_looked_up_again_at_once() {
     let (now, ips) = (Instant::now(), addresses("far.example").unwrap());

@@ -1,9 +1,10 @@
-//! What `orchestrator-client` 3.2.6 picks from answers and prints, command by command. Its script is not here:
-//! `tests/operator/client.rs` types the commands into the real one.
+//! Checks the response fields that each command of `orchestrator-client` 3.2.6 extracts and prints. These tests do not
+//! run the client's script; `tests/operator/client.rs` does.
 
 use super::*;
 
-/// The command, what it asks, what it picks, and what it prints. Later ones see what earlier ones changed.
+/// One case per line: the command, its API path, the field that it extracts, and its output. Later cases see the
+/// changes of earlier ones.
 const COMMANDS: &str = "
 discover | discover/r1/3306 | Details.Key | r1:3306
 async-discover | async-discover/r1/3306 | Details.Key | r1:3306
@@ -63,7 +64,7 @@ raft-elect-leader | raft-yield-hint/baton-1 | Details | baton-1
 raft-health | raft-health | | healthy
 ";
 
-/// What is at a place, as the client prints it: servers as `host:port`.
+/// Extracts the field at `place` and formats it as the client does, with servers as `host:port`.
 fn printed(told: &Value, place: &str) -> String {
     let mut found = vec![told];
     for word in place.split('.').filter(|word| !word.is_empty()) {

@@ -1,4 +1,4 @@
-//! The tree's text, word by word.
+//! Tests for each token in the text output of `topology`.
 
 use super::*;
 use crate::{
@@ -11,7 +11,7 @@ fn replica(seen: &mut snapshot::Cluster) -> &mut Observation {
     &mut seen.server("r1").observation
 }
 
-/// `p`, and `r1`, which follows it, after something happened.
+/// Builds a cluster with the primary `p` and its replica `r1`, then applies `happened`.
 fn after(happened: fn(&mut snapshot::Cluster)) -> Cluster {
     let mut seen = snapshot::Cluster::primary_and_replicas(1);
     seen.look();
@@ -19,12 +19,13 @@ fn after(happened: fn(&mut snapshot::Cluster)) -> Cluster {
     cluster("shop", &mut seen)
 }
 
-/// The line of `r1`.
+/// Returns the topology line of `r1`.
 fn line(cluster: &Cluster) -> String {
     text(cluster, Layout::Plain).lines().find(|line| line.contains("r1:")).unwrap().to_owned()
 }
 
-/// Both sides are enabled on the replica; `active`: they work.
+/// Enables semi-sync on the replica, both as a source and as a replica. `active` sets whether the two roles are
+/// operational.
 fn semi_sync(seen: &mut snapshot::Cluster, active: bool) {
     seen.semi_sync(1);
     let mut source = seen.server("p").observation.semi_sync.source.clone();

@@ -1,10 +1,10 @@
-//! Every path of orchestrator 3.2.6, and what Percona added: it is answered here, or says why not. None is forgotten.
-//! Calls that need a particular topology are in `takeovers` and `operators`.
+//! Checks that every path of orchestrator 3.2.6, and those that Percona added, either works or explains why it is
+//! unsupported. Calls that need a particular topology are tested in `takeovers` and `operators`.
 
 use super::*;
 
-/// Below `/api`, with the servers and clusters of [`shop`] in them; variants of one path apart by spaces. What follows `!` comes
-/// to nothing here, always.
+/// Paths below `/api`, separated by whitespace, that use the server and cluster names of [`shop`]. A leading `!` marks
+/// an unsupported call.
 const ENDPOINTS: &str = "
 relocate/r2/3306/p/3306 relocate-below/r2/3306/p/3306 relocate-replicas/p/3306/r1/3306?pattern=r regroup-replicas/p/3306
 move-up/r2/3306 move-up-replicas/r1/3306 move-below/r1/3306/r3/3306 move-equivalent/r1/3306/r3/3306 repoint/r1/3306/r3/3306
@@ -71,7 +71,7 @@ async fn every_path_of_orchestrator_is_answered() {
     }
 }
 
-/// `curl -I` is to show whether something is there.
+/// `curl -I` must be safe to use for checking that a path exists.
 #[tokio::test]
 async fn who_asks_for_the_head_alone_changes_nothing() {
     let known = Known::shop();
@@ -114,7 +114,7 @@ async fn binary_logs_and_delays_are_wanted_as_they_are_asked_for() {
     }
 }
 
-/// Those need a failure, a number or the leader.
+/// These calls need a precondition that does not hold here, such as a failure, an existing ID, or being the leader.
 #[tokio::test]
 async fn what_cannot_be_done_now_says_why() {
     for (path, status, why) in [

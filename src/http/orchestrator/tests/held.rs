@@ -1,4 +1,4 @@
-//! Which recoveries hold back the next, as the engine judges it.
+//! Tests that the API reports the same recovery cooldowns that the engine enforces.
 
 use super::*;
 use crate::{
@@ -9,8 +9,9 @@ use crate::{
 
 const MINUTES_10: u64 = 600_000;
 
-/// The shop, in which a server has just died: its primary `p`, or `m`, which leads two replicas. Ten minutes ago `m` was lost
-/// and, if `made` names a server, that one became the primary; nobody took note.
+/// Builds the cluster `shop` in which `server` has just died: either the primary `p`, or the intermediate primary `m`,
+/// which has two replicas. Ten minutes ago, a relocation recovered from a failure of `m` and, if `made` is set, a
+/// failover promoted that server. Neither recovery has been acknowledged.
 fn dead(server: &str, made: Option<&str>) -> Cluster {
     let mut seen = snapshot::Cluster::primary_and_replicas(2);
     for (replica, source) in [("m", "p"), ("m1", "m"), ("m2", "m")].into_iter().filter(|_| server == "m") {
@@ -50,7 +51,7 @@ fn dead(server: &str, made: Option<&str>) -> Cluster {
 #[tokio::test]
 async fn a_failure_is_blocked_by_the_recovery_for_which_the_engine_waits() {
     let all = ask("/api/audit-recovery/uid/shop-7").await.1;
-    // The process of `p` is gone: if it was made the primary by the last failover, it is replaced all the same.
+    // The process of `p` is gone. If the last failover promoted `p`, Baton replaces it despite the cooldown.
     for (made, blocks) in [(None, false), (Some("r1"), true), (Some("p"), false)] {
         let told = ask_of(dead("p", made), "/api/blocked-recoveries").await.1;
         let told: Vec<_> = told.as_array().unwrap().iter().collect();

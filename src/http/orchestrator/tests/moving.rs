@@ -1,8 +1,8 @@
-//! Calls about the replicas of a server: which of them are moved, and which are told.
+//! Tests for the calls that move a server's replicas: which replicas are moved, and which the response lists.
 
 use super::*;
 
-/// What was wanted: the action, the server, the source.
+/// Returns the requested operations, each as its action, server and source.
 fn wanted(known: &Known) -> Vec<String> {
     let brief = |wish: &String| {
         let (_, rest) = wish.split_once("action: ").unwrap();
@@ -14,7 +14,7 @@ fn wanted(known: &Known) -> Vec<String> {
 #[tokio::test]
 async fn only_those_replicas_are_moved_in_whose_name_the_pattern_is_found() {
     let known = Known::shop();
-    // Nobody moves here, and nobody is said to have moved.
+    // The fake backend never changes a source, so no response may list a replica as moved to a new one.
     for (path, moved, wishes) in [
         ("relocate-slaves/p/3306/r1/3306", "", &[r#"RelocateReplicas, "p:3306", Some("r1:3306")"#][..]),
         ("relocate-replicas/p/3306/r1/3306?pattern=", "", &[r#"RelocateReplicas, "p:3306", Some("r1:3306")"#]),

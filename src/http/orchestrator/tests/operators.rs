@@ -7,7 +7,7 @@ use crate::{
     testing::snapshot::{addr, transactions},
 };
 
-/// Cluster `shop` in which `p` has replaced `old` and left `lost` behind, followed by `change`.
+/// Builds the cluster `shop` in which `p` has replaced `old` and left `lost` behind, then applies `change`.
 fn after_failover(change: impl FnOnce(&mut snapshot::Cluster)) -> Cluster {
     let mut servers = snapshot::Cluster::primary_and_replicas(1);
     servers.add("old");

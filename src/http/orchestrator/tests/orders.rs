@@ -1,9 +1,9 @@
-//! The orders that scripts rely on, pages, and clusters that are found by a part of a name.
+//! Tests for the sort orders that scripts rely on, for pagination, and for finding clusters by name.
 
 use super::*;
 use crate::testing::snapshot::addr;
 
-/// A cluster of servers that each follow the one before.
+/// Builds a cluster in which each server replicates from the previous one.
 fn chain(name: &str, servers: &[&str]) -> Cluster {
     let mut seen = snapshot::Cluster::default();
     for server in servers {
@@ -16,7 +16,7 @@ fn chain(name: &str, servers: &[&str]) -> Cluster {
     cluster(name, &mut seen)
 }
 
-/// Two clusters whose masters are in another order than their resources.
+/// Builds two clusters whose primaries sort in the opposite order from their resource names.
 fn garden_and_shop() -> Arc<Known> {
     Known::new(vec![chain("garden", &["z-db-1", "z-db-9", "z-db-2"]), chain("shop", &["a-db-10", "db-1"])])
 }
@@ -59,7 +59,7 @@ async fn a_part_of_one_servers_name_is_enough_to_read_and_a_whole_one_comes_firs
     }
 }
 
-/// What changes a cluster, by its name.
+/// Write calls that identify a cluster by name.
 const CHANGES: [&str; 6] = [
     "graceful-master-takeover/HINT",
     "graceful-master-takeover-auto/HINT",
@@ -146,7 +146,7 @@ async fn address_means_the_cluster_that_can_log_in_there() {
     assert_eq!(told(&known, "instance/b-db/3306").await["SuggestedClusterAlias"], "shop");
 }
 
-/// So orchestrator takes it, and its client adds no port to the name of a cluster.
+/// orchestrator assumes port 3306, and its client adds no port to a cluster name.
 #[tokio::test]
 async fn a_host_alone_means_its_server_with_the_usual_port() {
     let at = |name: &str, host: &str, port: u16| {
@@ -204,7 +204,7 @@ async fn recoveries_are_told_newest_first_by_twenties() {
             record.metadata.creation_timestamp = serde_json::from_value(json!(day)).unwrap();
             record
         };
-        // Odd days in one cluster, even days in the other; oldest first.
+        // One cluster gets the odd days and the other the even days, oldest first.
         cluster.records = Arc::new((0..15).map(|pair| record(2 * pair + 1 + number)).collect());
     }
     for (list, day) in [("audit-recovery", "UID"), ("audit-failure-detection", "UID"), ("audit", "AuditTimestamp")] {
@@ -246,7 +246,7 @@ async fn recoveries_are_told_from_the_records() {
     assert_eq!((&steps[0]["AuditAt"], &steps[0]["Id"]), (&json!("2026-01-01 00:00:01"), &json!(1)));
 }
 
-/// Scripts remember the last one that they have seen.
+/// IDs must increase, because scripts remember the last ID that they have seen.
 #[tokio::test]
 async fn numbers_of_recoveries_grow_with_time() {
     let mut shop = shop();
@@ -258,7 +258,7 @@ async fn numbers_of_recoveries_grow_with_time() {
         record.metadata.creation_timestamp = serde_json::from_value(made).unwrap();
         record
     };
-    // How their UIDs begin, and in which second they were made.
+    // Each pair is the start of a record's UID and the second in which the record was created.
     shop.records = Arc::new([("00002", 2), ("00001", 3), ("fffff", 1), ("00003", 2)].iter().map(record).collect());
     let known = Known::new(vec![shop]);
     let all = told(&known, "audit-recovery").await;
@@ -271,7 +271,7 @@ async fn numbers_of_recoveries_grow_with_time() {
     }
 }
 
-/// A program that keeps a proxy by such a list would take a cluster out of it.
+/// A script that configures a proxy from an incomplete list would remove the missing cluster from the proxy.
 #[tokio::test]
 async fn there_is_no_list_of_all_while_a_cluster_does_not_answer() {
     let known = garden_and_shop();
@@ -296,7 +296,7 @@ async fn there_is_no_list_of_all_while_a_cluster_does_not_answer() {
         "forget/busy-db/3306",
         "forget-cluster/busy",
         "ack-all-recoveries?comment=seen",
-        // It could be in that one.
+        // The requested item could be in the unresponsive cluster.
         "audit-recovery/uid/busy-7",
         "audit-recovery-steps/busy-7",
         "tagged/busy-db/3306?tag=a",

@@ -1,8 +1,9 @@
-//! What is registered, taken note of and switched, as clients ask for it and read it afterwards.
+//! Tests that set registrations, acknowledge recoveries and toggle the global recovery switch through the API, then
+//! read the results back.
 
 use super::*;
 
-/// Everything is asked of the same clusters; `message` when it was refused.
+/// Sends a request to `known` and returns the response's payload, or its error message if the call failed.
 async fn details(known: &Arc<Known>, path: &str) -> Value {
     let (status, told) = ask_at(known, &format!("/api/{path}")).await;
     assert!(told.get("Code").is_none() || (status == 200) == (told["Code"] == "OK"), "{path}: {status} {told}");
@@ -169,7 +170,7 @@ async fn recoveries_are_acknowledged_with_a_comment() {
         let known = Known::new(vec![shop()]);
         let path = format!("ack-recovery/{path}");
         assert_eq!(details(&known, &path).await, "No acknowledge comment given", "{path}");
-        // Its server is gone: orchestrator would not know it either.
+        // The server `old` is no longer in the cluster. orchestrator would not find it either.
         if path.contains("old") {
             assert_eq!(details(&known, &format!("{path}?comment=seen")).await, "Cannot read instance: old:3306");
             continue;

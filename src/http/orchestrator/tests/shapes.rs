@@ -1,4 +1,4 @@
-//! Names of fields, as orchestrator has them: a program that reads one more finds it, and none is misspelt.
+//! Checks that responses have exactly orchestrator's field names, so that existing clients find every field.
 
 use std::collections::BTreeSet;
 

@@ -10,7 +10,8 @@ use crate::{
     testing::snapshot::{addr, transactions},
 };
 
-/// Cluster `shop` after `change`. Before it, `p` has the replicas `r1` and `r2`, and `r1` has `below`.
+/// Builds the cluster `shop` and applies `change`. Initially, `p` has the replicas `r1` and `r2`, and `r1` has the
+/// replica `below`.
 fn shop_with(change: impl FnOnce(&mut snapshot::Cluster, &mut Policy)) -> Arc<Known> {
     let (mut servers, mut policy) = (snapshot::Cluster::primary_and_replicas(2), policy());
     servers.add("below");
