@@ -1,8 +1,8 @@
-//! What people had before, as Baton's resources: configurations of orchestrator and of MHA become manifests, and a report
-//! that says of every setting what has become of it.
+//! Conversion of orchestrator and MHA configuration files to Baton manifests, with a report on how each setting was
+//! handled.
 //!
-//! Pure functions from text to objects: whoever calls them reads the files and prints. Passwords are in no report, and in
-//! a manifest only when that is asked for.
+//! The functions are pure: the caller reads the files and prints the result. Passwords never appear in the report, and
+//! appear in the manifests only on request.
 #![deny(
     clippy::disallowed_methods,
     clippy::disallowed_types,
@@ -27,36 +27,36 @@ use report::Report;
 
 use crate::core::printable;
 
-/// Most errors that a refusal lists, and most warnings or notes of one kind in a report.
+/// Maximum number of errors in a refusal, and of warnings or notes of one kind in a report.
 const PROBLEMS_MAX: usize = 20;
-/// Most characters of a name or value that a message quotes.
+/// Maximum length of a name or value that a message quotes, in characters.
 const QUOTED_LEN_MAX: usize = 64;
 
-/// What whoever imports wishes, whatever the file is.
+/// Import options that apply to both file formats.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Namespace that the objects name; `None`: the one they are applied to.
+    /// Namespace of the generated objects. With `None`, the namespace is chosen when they are applied.
     pub namespace: Option<String>,
-    /// A Secret with the account that is there already; `None`: one is made.
+    /// Name of an existing Secret with the MySQL account. With `None`, the import generates a Secret.
     pub secret: Option<String>,
-    /// Passwords of the file are written into the manifests.
+    /// Whether to copy passwords from the file into the manifests.
     pub passwords: bool,
-    /// Image in which the scripts of hooks run; `None`: there are no hooks.
+    /// Container image in which hook scripts run. With `None`, no hooks are generated.
     pub hook_image: Option<String>,
-    /// Baton acts where the file says that somebody shall; else it only watches.
+    /// Whether to enable automatic failover where the file enables it. Otherwise the clusters are set to `DetectOnly`.
     pub automatic: bool,
 }
 
-/// What a file has become.
+/// Result of an import.
 #[derive(Debug, Clone)]
 pub struct Imported {
-    /// What is to be applied, in this order; without a cluster nothing.
+    /// Objects to apply, in order. Empty if the import found no cluster.
     pub objects: Vec<Object>,
-    /// What has become of each setting.
+    /// Report on how each setting was handled.
     pub report: Report,
 }
 
-/// Why a file is not imported: everything that is wrong, one text each.
+/// Error for a file that cannot be imported, with one message per problem.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.join("\n"))]
 pub struct Refused(pub Vec<String>);
@@ -74,7 +74,7 @@ impl Refused {
     }
 }
 
-/// Cuts a list of messages to [`PROBLEMS_MAX`]. The last one then counts the rest.
+/// Truncates a list to [`PROBLEMS_MAX`] messages. The last message then gives the number that were omitted.
 fn bounded(mut messages: Vec<String>) -> Vec<String> {
     if messages.len() > PROBLEMS_MAX {
         let more = messages.len() - (PROBLEMS_MAX - 1);
@@ -84,7 +84,7 @@ fn bounded(mut messages: Vec<String>) -> Vec<String> {
     messages
 }
 
-/// Cuts text from a file to a length that suits a message.
+/// Truncates text from a file for quoting in a message.
 fn shortened(text: &str) -> String {
     let end = text.char_indices().nth(QUOTED_LEN_MAX).and_then(|(end, _)| text.get(..end));
     end.map_or_else(|| text.to_owned(), |start| format!("{start}..."))

@@ -1,4 +1,4 @@
-//! Which clusters are made, and of which servers.
+//! Parsing and validation of the clusters to generate and of their servers.
 
 use std::{collections::BTreeMap, net::Ipv6Addr, str::FromStr};
 
@@ -14,16 +14,16 @@ use crate::{
     },
 };
 
-/// Most servers that a cluster lists, and the longest name of its object, as in the schema.
+/// Limits from the `MysqlCluster` schema: the number of servers and the length of the object name.
 pub(super) const SERVERS_MAX: usize = 128;
 const NAME_LEN_MAX: usize = 52;
 
-/// A cluster as people name it: `NAME=HOST:PORT,HOST:PORT`.
+/// A cluster as given on the command line: `NAME=HOST:PORT,HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Named {
-    /// Its name.
+    /// Cluster name.
     pub name: String,
-    /// Its servers; one without port has the usual one.
+    /// Server addresses. An address without a port uses the default port.
     pub servers: Vec<String>,
 }
 
@@ -40,17 +40,17 @@ impl FromStr for Named {
     }
 }
 
-/// A server's host, and its port if there is one.
+/// Splits a server address into its host and optional port.
 #[must_use]
 pub fn host_and_port(server: &str) -> (&str, Option<&str>) {
     let host_alone = server.ends_with(']') || server.parse::<Ipv6Addr>().is_ok();
     server.rsplit_once(':').filter(|_| !host_alone).map_or((server, None), |(host, port)| (host, Some(port)))
 }
 
-/// The clusters by the names of their objects. `port`: of servers that have none.
+/// Validates the clusters and returns them keyed by object name. `port` is the default for servers without a port.
 ///
 /// # Errors
-/// [`Refused`]: something cannot be a name or an address, or a server is of two clusters.
+/// [`Refused`] if a name or address is invalid, a cluster has too many servers, or a server belongs to two clusters.
 pub fn listed(named: &[Named], port: u16) -> Result<BTreeMap<String, Listed>, Refused> {
     let row = |name: &str, server: &str| {
         let (host, own) = host_and_port(server);
@@ -68,7 +68,7 @@ pub fn listed(named: &[Named], port: u16) -> Result<BTreeMap<String, Listed>, Re
     if problems.is_empty() { Ok(inventory.clusters) } else { Err(Refused(problems)) }
 }
 
-/// Why no object can be made for a cluster.
+/// Returns the reason why no valid object can be generated for a cluster, if any.
 fn problem(cluster: &Named) -> Option<String> {
     let name = cluster.name.trim();
     if !is_cluster_name(name) || name.len() > NAME_LEN_MAX {
@@ -85,7 +85,7 @@ fn too_many(name: &str, count: usize) -> Option<String> {
     (count > SERVERS_MAX).then(|| format!("{name} has {count} servers; the limit for a cluster is {SERVERS_MAX}"))
 }
 
-/// A cluster that Baton watches and leaves alone.
+/// Returns a default spec in which all failover modes are `DetectOnly`.
 #[must_use]
 pub fn watched(secret_name: String) -> MysqlClusterSpec {
     let only = Mode::DetectOnly;
@@ -111,7 +111,7 @@ pub fn watched(secret_name: String) -> MysqlClusterSpec {
     }
 }
 
-/// A server by its address alone.
+/// Builds a server entry that has only an address.
 #[must_use]
 pub fn server(addr: &ServerAddr) -> Server {
     Server {

@@ -1,4 +1,4 @@
-//! Scripts that ran on the machine of the old program, as hooks that run in a container.
+//! Conversion of scripts that ran on the orchestrator or MHA host to hooks that run in a container.
 
 mod container;
 mod passwords;
@@ -16,38 +16,39 @@ use crate::api::{
     },
 };
 
-/// Most hooks of a cluster, and the longest command: what the schema allows.
+/// Limits from the `MysqlCluster` schema: the number of hooks and the length of a command.
 const HOOKS_MAX: usize = 32;
 const COMMAND_LEN_MAX: usize = 4096;
-/// Longest run of a hook, as where nobody says another.
+/// Timeout of an imported hook. It equals the default hook timeout.
 const TIMEOUT: Duration = Duration::from_ms(60_000);
 
-/// A script and when it runs.
+/// A script to convert, and the events that run it.
 #[derive(Debug)]
 pub(super) struct Script {
-    /// The setting that has it.
+    /// Setting that defines the script.
     pub(super) setting: &'static str,
     /// Name of the hook.
     pub(super) name: String,
-    /// Events that run it.
+    /// Events that run the script.
     pub(super) on: Vec<HookEvent>,
-    /// Its failure refuses the operation.
+    /// Whether a failure of the script aborts the failover or switchover.
     pub(super) aborts: bool,
-    /// Automatic failover is unsafe without it.
+    /// Whether automatic failover is unsafe without the script.
     pub(super) required: bool,
-    /// The next one waits for it.
+    /// Whether the next hook waits for this one.
     pub(super) waits: bool,
-    /// The program that reads it.
+    /// Shell that interprets the script.
     pub(super) shell: String,
-    /// The part that the user wrote.
+    /// The part of the script that the user wrote.
     pub(super) source: String,
-    /// The script, or why it cannot run like that.
+    /// The complete script, or the reason why it cannot be converted.
     pub(super) text: Result<String, String>,
-    /// Additional variables.
+    /// Additional environment variables.
     pub(super) env: Vec<EnvVar>,
 }
 
-/// The hooks for `scripts`, as far as they can be such. `passwords` are those in the file's other settings.
+/// Converts `scripts` to hooks and reports those that cannot be converted. `passwords` are the passwords in the file's
+/// other settings.
 pub(super) fn hooks(scripts: Vec<Script>, passwords: &[&str], options: &Options, told: &mut Told) -> Vec<Hook> {
     let mut hooks: Vec<Hook> = Vec::new();
     let mut made: BTreeMap<&'static str, Vec<String>> = BTreeMap::new();
@@ -100,7 +101,8 @@ pub(super) fn hooks(scripts: Vec<Script>, passwords: &[&str], options: &Options,
     hooks
 }
 
-/// Returns the argument for the hook's shell, or why the script cannot become a hook. `count`: hooks made so far.
+/// Returns the argument for the hook's shell, or the reason why the script cannot become a hook. `count` is the number
+/// of hooks generated so far.
 fn command(script: &Script, count: usize, known: &[&str], options: &Options) -> Result<String, String> {
     if count >= HOOKS_MAX {
         return Err(format!("a cluster has {HOOKS_MAX} hooks at most"));

@@ -1,4 +1,4 @@
-//! Objects as YAML for `kubectl apply`, without what the API server fills in by itself.
+//! Generation of YAML manifests for `kubectl apply`. Fields that have their schema default are omitted.
 
 use std::collections::BTreeMap;
 
@@ -18,40 +18,41 @@ use crate::{
     core::printable,
 };
 
-/// Name of the Secret with Baton's account. An import puts the name of its cluster or fleet in front.
+/// Base name of the Secret with Baton's MySQL account. An import prefixes it with the name of the cluster or fleet.
 pub const SECRET: &str = "baton-mysql";
-/// Most seeds of a fleet, as in its schema.
+/// Maximum number of seeds, from the `MysqlFleet` schema.
 const SEEDS_MAX: usize = 1024;
 
-/// Something to apply.
+/// A generated Kubernetes object.
 #[derive(Debug, Clone)]
 pub enum Object {
-    /// An account.
+    /// The Secret with the MySQL account.
     Secret(Box<Secret>),
-    /// One cluster.
+    /// A single cluster.
     Cluster(Box<MysqlCluster>),
-    /// All clusters as a list.
+    /// A fleet that lists all clusters.
     Fleet(Box<MysqlFleet>),
 }
 
-/// The name of the Secret that the clusters name.
+/// Returns the name of the Secret that the clusters refer to.
 #[must_use]
 pub fn secret_name(options: &Options) -> String {
     options.secret.clone().unwrap_or_else(|| SECRET.to_owned())
 }
 
-/// The name of the Secret for the cluster or fleet `owner`. Imports of different files must not overwrite each other's.
+/// Returns the name of the Secret for the cluster or fleet `owner`. The name includes the owner, so that imports of
+/// different files do not overwrite each other's Secret.
 pub(super) fn secret_name_for(owner: Option<&str>, options: &Options) -> String {
     owner.filter(|_| options.secret.is_none()).map_or_else(|| secret_name(options), |owner| format!("{owner}-{SECRET}"))
 }
 
-/// The Secret with these keys, unless there is one already.
+/// Builds the Secret with the given keys. Returns `None` if the options name an existing Secret.
 #[must_use]
 pub fn secret(keys: &[(&str, String)], options: &Options) -> Option<Object> {
     named_secret(SECRET, keys, options)
 }
 
-/// Like [`secret`], with another name.
+/// Like [`secret`], but with the given name.
 pub(super) fn named_secret(name: &str, keys: &[(&str, String)], options: &Options) -> Option<Object> {
     let metadata =
         ObjectMeta { name: Some(name.to_owned()), namespace: options.namespace.clone(), ..ObjectMeta::default() };
@@ -60,7 +61,7 @@ pub(super) fn named_secret(name: &str, keys: &[(&str, String)], options: &Option
     options.secret.is_none().then(|| Object::Secret(Box::new(secret)))
 }
 
-/// One object for each cluster.
+/// Builds one `MysqlCluster` for each spec.
 #[must_use]
 pub fn clusters(specs: Vec<(String, MysqlClusterSpec)>, options: &Options) -> Vec<Object> {
     let object = |(name, spec): (String, MysqlClusterSpec)| {
@@ -71,10 +72,11 @@ pub fn clusters(specs: Vec<(String, MysqlClusterSpec)>, options: &Options) -> Ve
     specs.into_iter().map(object).collect()
 }
 
-/// One list of all clusters.
+/// Builds one `MysqlFleet` that lists all clusters.
 ///
 /// # Errors
-/// [`Refused`]: a fleet has one template for all, and says no more of a server than where it is.
+/// [`Refused`] if the clusters do not fit a fleet: their specs differ but a fleet has one template, a server has a
+/// zone, region or label that a seed cannot hold, or there are too many servers.
 pub fn fleet(name: &str, specs: &[(String, MysqlClusterSpec)], options: &Options) -> Result<Object, Refused> {
     let count: usize = specs.iter().map(|(_, spec)| spec.servers.len()).sum();
     if count > SEEDS_MAX {
@@ -115,7 +117,7 @@ pub fn fleet(name: &str, specs: &[(String, MysqlClusterSpec)], options: &Options
     Ok(Object::Fleet(Box::new(fleet)))
 }
 
-/// The first field that two templates do not have in common.
+/// Returns the first field in which two templates differ.
 fn differs<'a>(one: &'a Map<String, Value>, other: &'a Map<String, Value>) -> Option<&'a str> {
     one.keys().chain(other.keys()).find(|field| one.get(*field) != other.get(*field)).map(String::as_str)
 }
@@ -128,7 +130,7 @@ fn template(schema: &Value, spec: &MysqlClusterSpec) -> Result<Map<String, Value
     Ok(value.as_object().cloned().unwrap_or_default())
 }
 
-/// The schemas of Baton's kinds.
+/// Returns the schemas of Baton's CRDs, keyed by kind.
 fn schemas() -> Result<BTreeMap<String, Value>, RenderError> {
     let of = |crd: CustomResourceDefinition| {
         let versions = serde_json::to_value(crd.spec.versions)?;
@@ -137,8 +139,8 @@ fn schemas() -> Result<BTreeMap<String, Value>, RenderError> {
     crds::definitions()?.into_iter().map(of).collect()
 }
 
-/// Removes from `value` what an API server with this schema puts there by itself, but not whether Baton acts: that shall
-/// be seen.
+/// Removes the fields of `value` that equal their default in `schema`. Failover modes are always kept, so that the
+/// manifest shows whether Baton acts automatically.
 fn slim(schema: &Value, value: &mut Value) {
     match value {
         Value::Object(fields) => fields.retain(|name, value| {
@@ -158,10 +160,10 @@ fn slim(schema: &Value, value: &mut Value) {
     }
 }
 
-/// The objects as they are applied.
+/// Converts the objects to JSON values, without the fields that have their default.
 ///
 /// # Errors
-/// [`RenderError`], a defect of this program.
+/// [`RenderError`] if serialization fails, which would be a bug in Baton.
 pub fn values(objects: &[Object]) -> Result<Vec<Value>, RenderError> {
     let schemas = schemas()?;
     let value = |object: &Object| {
@@ -178,10 +180,10 @@ pub fn values(objects: &[Object]) -> Result<Vec<Value>, RenderError> {
     objects.iter().map(value).collect()
 }
 
-/// The objects as one stream.
+/// Renders the objects as a multi-document YAML stream.
 ///
 /// # Errors
-/// [`RenderError`], a defect of this program.
+/// [`RenderError`] if serialization fails, which would be a bug in Baton.
 pub fn yaml(objects: &[Object]) -> Result<String, RenderError> {
     let document = |value: &Value| {
         let yaml = crds::yaml(value)?;

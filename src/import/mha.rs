@@ -1,4 +1,4 @@
-//! The `app1.cnf` of an MHA manager (0.58) as a cluster of Baton.
+//! Conversion of an MHA 0.58 manager configuration, such as `app1.cnf`, to a `MysqlCluster`.
 
 mod file;
 mod hooks;
@@ -25,10 +25,10 @@ use crate::{
 
 pub use settings::GROUPS;
 
-/// Reads the file of one cluster, which is called `name`. `global`: the text of `masterha_default.cnf`, if there is one.
+/// Imports an MHA file as the cluster `name`. `global` is the content of `masterha_default.cnf`, if there is one.
 ///
 /// # Errors
-/// [`Refused`] if a line cannot be understood, a limit is exceeded, or no server could become primary.
+/// [`Refused`] if a line cannot be parsed, a limit is exceeded, or no server could become primary.
 pub fn import(text: &str, global: Option<&str>, name: &str, options: &Options) -> Result<Imported, Refused> {
     convert(text, global, name, options).map_err(Refused::bounded)
 }
@@ -78,7 +78,7 @@ fn convert(text: &str, global: Option<&str>, name: &str, options: &Options) -> R
     Ok(Imported { objects, report })
 }
 
-/// The servers in the order of the file.
+/// Converts the server sections, in file order.
 fn servers(file: &File, told: &mut Told) -> Result<Vec<(ServerAddr, Server)>, Refused> {
     let mut servers: Vec<(ServerAddr, Server)> = Vec::new();
     let mut problems = Vec::new();
@@ -137,10 +137,10 @@ fn rule(section: &Section) -> Option<PromotionRule> {
     }
 }
 
-/// The Secret with the accounts that MHA has.
+/// Builds the Secret with the MySQL accounts from the file.
 fn account(file: &File, name: &str, options: &Options, told: &mut Told) -> Option<manifest::Object> {
     let of = |key| file.servers.iter().map(|section| file.of(section, key)).collect::<BTreeSet<_>>();
-    // A user and a password belong together only if they are of the same server.
+    // Take the user and the password from the same server's section, so that they match.
     let one = |key: &str| {
         let user = if key.starts_with("repl_") { "repl_user" } else { "user" };
         let server = file.servers.iter().find(|section| file.of(section, user).is_some());

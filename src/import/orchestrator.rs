@@ -1,4 +1,5 @@
-//! An `orchestrator.conf.json` (3.2.6, and what Percona's version has besides) as clusters of Baton.
+//! Conversion of an `orchestrator.conf.json` to Baton clusters. Supports orchestrator 3.2.6 and the additional settings
+//! of Percona's fork.
 
 mod cluster;
 pub mod file;
@@ -24,22 +25,24 @@ use super::{
 };
 use crate::api::mysql_cluster::MYSQL_PORT;
 
-/// Largest size of the settings that every cluster repeats, times the number of clusters, in bytes.
+/// Limit on the size of the manifests, in bytes. The size is estimated as the shared settings times the number of
+/// clusters.
 const MANIFESTS_LEN_MAX: usize = 32 << 20;
 
-/// The clusters that are to be made.
+/// The clusters to generate.
 #[derive(Debug, Clone, Default)]
 pub struct Clusters {
-    /// Their names and servers; none: `DiscoverySeeds` of the file.
+    /// Cluster names and servers. If empty, the file's `DiscoverySeeds` are used.
     pub named: Vec<Named>,
-    /// They become one fleet with this name.
+    /// If set, the clusters are generated as one `MysqlFleet` with this name.
     pub fleet: Option<String>,
 }
 
-/// Reads a file, and makes a cluster of each that `clusters` or the file names.
+/// Imports a file and generates each cluster that `clusters` or the file names.
 ///
 /// # Errors
-/// [`Refused`]: orchestrator refuses the file, too, or it has mistakes that orchestrator does not notice.
+/// [`Refused`] if orchestrator would also reject the file, or if the file has a mistake that orchestrator does not
+/// detect.
 pub fn import(text: &str, clusters: &Clusters, options: &Options) -> Result<Imported, Refused> {
     convert(text, clusters, options).map_err(Refused::bounded)
 }
@@ -91,7 +94,7 @@ fn convert(text: &str, clusters: &Clusters, options: &Options) -> Result<Importe
     Ok(Imported { objects, report })
 }
 
-/// The clusters that the caller names, else those that the file's seeds are of.
+/// Returns the clusters that the caller named, or else derives them from `DiscoverySeeds`.
 fn named(file: &File, clusters: &Clusters, port: u16, told: &mut Told) -> Result<Vec<Named>, String> {
     let seeds = file.texts("DiscoverySeeds");
     if !clusters.named.is_empty() {
@@ -122,7 +125,7 @@ fn named(file: &File, clusters: &Clusters, port: u16, told: &mut Told) -> Result
     Ok(named.into_values().collect())
 }
 
-/// A name for the cluster of a seed that has no alias.
+/// Derives a cluster name from a seed that has no alias.
 fn name_of(host: &str, port: &str) -> String {
     let ip = host.chars().all(|c| c.is_ascii_digit() || c == '.') || host.contains(':');
     let own = if port == MYSQL_PORT.to_string() { host.to_owned() } else { format!("{host}-{port}") };
@@ -130,7 +133,7 @@ fn name_of(host: &str, port: &str) -> String {
     format!("{}{}", if ip { "mysql-" } else { "" }, plain.trim_matches('-'))
 }
 
-/// The Secret with the account that orchestrator has on the servers.
+/// Builds the Secret with the account that orchestrator uses on the MySQL servers.
 fn account(file: &File, name: &str, options: &Options) -> Option<Object> {
     let user = file.text("MySQLTopologyUser").map_or("REPLACE-WITH-THE-USER-NAME", str::trim);
     let password = file.text("MySQLTopologyPassword").filter(|_| options.passwords && !asks_environment(file));
@@ -138,12 +141,12 @@ fn account(file: &File, name: &str, options: &Options) -> Option<Object> {
     manifest::named_secret(name, &[("username", user.to_owned()), ("password", password.to_owned())], options)
 }
 
-/// Whether the password is the name of a variable that orchestrator reads.
+/// Checks whether the password is a `${...}` reference to an environment variable.
 fn asks_environment(file: &File) -> bool {
     file.text("MySQLTopologyPassword").is_some_and(|text| pattern::found(r"\$\{.*\}", text))
 }
 
-/// What there is to do, whatever the file says.
+/// Adds the next step that every report has, regardless of the file's content.
 fn next(options: &Options, told: &mut Told) {
     told.next.push(if options.automatic {
         "switch orchestrator's recovery off for a cluster before its manifest is applied: two programs that fail over get in \

@@ -5,9 +5,9 @@
 
 use regex::bytes::{Regex, RegexBuilder, RegexSet, RegexSetBuilder};
 
-/// Longest pattern, in bytes.
+/// Maximum length of a pattern, in bytes.
 pub(super) const PATTERN_LEN_MAX: usize = 16_384;
-/// Largest compiled pattern, and largest compiled list of patterns, in bytes.
+/// Maximum size of a compiled pattern and of a compiled list of patterns, in bytes.
 const SIZE_MAX: usize = 1 << 20;
 const SET_SIZE_MAX: usize = 32 << 20;
 
@@ -35,14 +35,14 @@ pub(super) fn compile_all(patterns: &[&str], ignore_case: bool) -> Result<RegexS
     })
 }
 
-/// The text of the pattern's first group, unless it is empty.
+/// Returns the text that the pattern's first capture group matches, unless it is empty.
 pub(super) fn captured(pattern: &Regex, text: &str) -> Option<String> {
     let group = pattern.captures(text.as_bytes())?.get(1)?;
     Some(String::from_utf8_lossy(group.as_bytes()).into_owned()).filter(|value| !value.is_empty())
 }
 
-/// The glob for the same host names as a regular expression, which need not match from begin to end; `None`: `*` and `?`
-/// cannot say it.
+/// Converts an optionally anchored regular expression to a glob that matches the same host names. Returns `None` if `*`
+/// and `?` cannot express it.
 #[must_use]
 pub fn glob(pattern: &str) -> Option<String> {
     let (rest, begins) = pattern.strip_prefix('^').map_or((pattern, false), |rest| (rest, true));
@@ -70,13 +70,13 @@ pub fn glob(pattern: &str) -> Option<String> {
     Some(glob).filter(|glob| !glob.is_empty())
 }
 
-/// Whether a regular expression is found in `text`; one that cannot be read is not.
+/// Checks whether a regular expression matches anywhere in `text`. An invalid expression never matches.
 #[must_use]
 pub fn found(pattern: &str, text: &str) -> bool {
     compile(pattern, false).is_ok_and(|pattern| pattern.is_match(text.as_bytes()))
 }
 
-/// What the first group of a regular expression finds in `text`.
+/// Compiles a regular expression and returns what its first capture group matches in `text`.
 #[must_use]
 pub fn first_group(pattern: &str, text: &str) -> Option<String> {
     captured(&compile(pattern, false).ok()?, text)

@@ -1,4 +1,4 @@
-//! What has become of each setting, for a person to read through.
+//! The import report, which explains to the user how each setting was handled.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,45 +14,45 @@ use super::{
 };
 use crate::core::printable;
 
-/// Longest value that is shown, in characters.
+/// Maximum displayed length of a value, in characters.
 const VALUE_LEN_MAX: usize = 80;
-/// So many clusters are named, where they differ.
+/// Maximum number of clusters listed for each value when the clusters differ.
 const NAMED_MAX: usize = 4;
 
-/// One setting.
+/// Report entry for one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// Its name.
+    /// Name of the setting.
     pub name: String,
-    /// What has become of it.
+    /// Description of how the setting was handled.
     pub text: String,
-    /// What else there is to know.
+    /// Additional notes.
     pub notes: Vec<String>,
 }
 
-/// What has become of each setting of a file.
+/// Report on how each setting of a file was handled.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
-    /// What the manifests have.
+    /// Settings that were carried over to the manifests.
     pub taken: Vec<Line>,
-    /// What a person decides about.
+    /// Settings that have a Baton equivalent which the user must configure manually.
     pub placed: Vec<Line>,
-    /// What is not needed any more.
+    /// Settings that Baton does not need.
     pub dropped: Vec<Line>,
-    /// What the old program does not know.
+    /// Settings that orchestrator or MHA does not recognize.
     pub unknown: Vec<Line>,
-    /// What is not in the file, and is not the same here.
+    /// Settings that are absent from the file and whose default differs from Baton's behavior.
     pub different: Vec<Line>,
-    /// What is to be done before and after the manifests are applied.
+    /// Steps to take before and after applying the manifests.
     pub next: Vec<String>,
 }
 
-/// What the conversion says about single settings.
+/// Report data that is collected during the conversion.
 #[derive(Debug, Default)]
 pub(super) struct Told {
     values: BTreeMap<&'static str, String>,
     notes: BTreeMap<&'static str, Vec<String>>,
-    /// The same notes, to find duplicates.
+    /// Set of all notes, for detecting duplicates.
     noted: BTreeSet<(&'static str, String)>,
     /// See [`Report::next`].
     pub(super) next: Vec<String>,
@@ -61,12 +61,12 @@ pub(super) struct Told {
 }
 
 impl Told {
-    /// What has become of the setting, where that is not simply the value of its field.
+    /// Sets the report text of a setting, in place of the value of its spec field.
     pub(super) fn value(&mut self, setting: &'static str, text: impl Into<String>) {
         self.values.insert(setting, text.into());
     }
 
-    /// Something to know about the setting.
+    /// Adds a note to a setting, unless the setting already has that note.
     pub(super) fn note(&mut self, setting: &'static str, text: impl Into<String>) {
         let text = text.into();
         if self.noted.insert((setting, text.clone())) {
@@ -79,7 +79,8 @@ impl Told {
         self.lost.insert(setting);
     }
 
-    /// Whether `--automatic`, if `requested`, can be granted. If not, the report gives the reason.
+    /// Checks whether `--automatic` was requested and can be granted. If it was requested but cannot be granted, adds
+    /// the reason to the report.
     pub(super) fn grant_automatic(&mut self, requested: bool) -> bool {
         if requested && !self.lost.is_empty() {
             let settings = self.lost.iter().copied().collect::<Vec<_>>().join(", ");
@@ -100,16 +101,16 @@ impl Told {
     }
 }
 
-/// What a report is made of.
+/// Input for building a report.
 #[derive(Debug)]
 pub(super) struct Facts<'a> {
-    /// All settings there are.
+    /// All known settings.
     pub(super) groups: &'a [Group],
-    /// Those that the file has.
+    /// Known settings that the file contains.
     pub(super) given: BTreeSet<&'static str>,
-    /// What else it has.
+    /// Unknown setting names in the file.
     pub(super) unknown: &'a [String],
-    /// What is not the same here for a file that has none of these settings.
+    /// Differences in default behavior. Each is reported if the file has none of the listed settings.
     pub(super) different: &'a [(&'static [&'static str], &'static str)],
     /// The spec of each cluster, by name.
     pub(super) specs: &'a [(String, Value)],
@@ -156,7 +157,7 @@ fn unknown(groups: &[Group], name: &str) -> Line {
     Line { name: shortened(name).escape_debug().to_string(), text, notes: Vec::new() }
 }
 
-/// The value at `path` of all specs; where they differ, which cluster has which.
+/// Formats the value at `path` in all specs. If the values differ, lists the clusters that have each one.
 fn value_of(specs: &[(String, Value)], path: &str) -> String {
     let pointer = format!("/{}", path.replace('.', "/"));
     let mut values: BTreeMap<String, Vec<&str>> = BTreeMap::new();
@@ -176,7 +177,7 @@ fn value_of(specs: &[(String, Value)], path: &str) -> String {
     bounded(values.iter().map(of).collect()).join(", ")
 }
 
-/// A value on one line.
+/// Formats a value on one line, truncated if it is long.
 fn shown(value: &Value) -> String {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -1,4 +1,5 @@
-//! Settings of the old programs, in groups that become the same thing. The tables in `docs/migration.md` are made of them.
+//! Types that describe orchestrator and MHA settings, grouped by their Baton equivalent. The tables in
+//! `docs/migration.md` are generated from these groups.
 
 use std::fmt::Write as _;
 
@@ -9,63 +10,63 @@ use super::{
     shortened,
 };
 
-/// Most entries of a list or a map in a file.
+/// Maximum number of entries in a list or map setting.
 const ENTRIES_MAX: usize = 10_000;
 
-/// What a setting can hold.
+/// Type of a setting's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A text.
+    /// A string.
     Text,
     /// `true` or `false`.
     Flag,
-    /// A whole number, not negative.
+    /// A non-negative integer.
     Number,
     /// Any number.
     Decimal,
-    /// Several texts.
+    /// A list of strings.
     Texts,
-    /// A regular expression, or none.
+    /// A regular expression, which may be empty.
     Pattern,
-    /// Several of them.
+    /// A list of regular expressions.
     Patterns,
-    /// What selects clusters: see [`super::orchestrator::filters`].
+    /// A list of cluster filters. See [`super::orchestrator::filters`].
     Filters,
-    /// Texts by regular expression.
+    /// A map from regular expressions to strings.
     Aliases,
-    /// Whatever it is, nobody reads it.
+    /// Any value. The setting is ignored.
     Any,
 }
 
-/// What a setting becomes.
+/// The Baton equivalent of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Becomes {
-    /// A field of the `MysqlCluster`'s spec, and what there is to say about it.
+    /// A field of the `MysqlCluster` spec: its path and a remark.
     Field(&'static str, &'static str),
     /// A key of the Secret with the account.
     Secret(&'static str),
-    /// Something else that a person decides about.
+    /// A feature that the user must configure manually.
     Place(&'static str),
-    /// Nothing, for this reason.
+    /// No equivalent, for the given reason.
     Nothing(&'static str),
 }
 
-/// Settings that become the same thing.
+/// Settings that have the same Baton equivalent.
 #[derive(Debug, Clone, Copy)]
 pub struct Group {
-    /// What they become.
+    /// The Baton equivalent.
     pub becomes: Becomes,
-    /// Their names, and what they hold.
+    /// Name and value type of each setting.
     pub settings: &'static [(&'static str, Kind)],
 }
 
-/// A group, short enough for a table.
+/// Shorthand constructor for the settings tables.
 pub(super) const fn group(becomes: Becomes, settings: &'static [(&'static str, Kind)]) -> Group {
     Group { becomes, settings }
 }
 
 impl Kind {
-    /// Why `value` cannot be that of a setting of this kind.
+    /// Returns the reason why `value` is invalid for a setting of this kind, or `None` if it is valid.
     #[must_use]
     pub fn problem(self, value: &Value) -> Option<String> {
         let texts = || value.as_array().map(|items| items.iter().map(Value::as_str).collect::<Option<Vec<_>>>());
@@ -95,7 +96,7 @@ impl Kind {
     }
 }
 
-/// The regular expression in a filter for clusters, if it has one.
+/// Returns the regular expression in a cluster filter, if the filter has one.
 fn pattern(filter: &str) -> Option<&str> {
     match filter.strip_prefix("alias~=") {
         Some(pattern) => Some(pattern),
@@ -113,14 +114,14 @@ fn bad_pattern(text: &str) -> Option<String> {
     Some(format!("has a regular expression that {problem}: {:?}", shortened(text)))
 }
 
-/// The setting that is called `name`, in upper or lower case.
+/// Finds a setting by name, ignoring case.
 #[must_use]
 pub fn find(groups: &[Group], name: &str) -> Option<(&'static str, Kind)> {
     let mut all = groups.iter().flat_map(|group| group.settings);
     all.find(|(known, _)| known.eq_ignore_ascii_case(name)).copied()
 }
 
-/// The setting that was probably meant by `name`.
+/// Returns the known setting that is most similar to a misspelled `name`, if any is similar enough.
 #[must_use]
 pub fn nearest(groups: &[Group], name: &str) -> Option<&'static str> {
     let lower = name.to_ascii_lowercase();
@@ -132,7 +133,7 @@ pub fn nearest(groups: &[Group], name: &str) -> Option<&'static str> {
     best.filter(|(likeness, _)| *likeness >= 0.75).map(|(_, known)| known)
 }
 
-/// The groups as a table in Markdown.
+/// Renders the groups as a Markdown table.
 #[must_use]
 pub fn table(groups: &[Group]) -> String {
     let mut table = "| setting | becomes |\n| --- | --- |\n".to_owned();
@@ -145,7 +146,7 @@ pub fn table(groups: &[Group]) -> String {
             Becomes::Place(place) => place.to_owned(),
             Becomes::Nothing(reason) => format!("nothing: {reason}"),
         };
-        // Writing into a text does not fail.
+        // Writing to a `String` cannot fail.
         let _written = writeln!(table, "| {} | {becomes} |", names.join(", "));
     }
     table

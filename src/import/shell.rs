@@ -1,9 +1,10 @@
-//! Commands that orchestrator completed before a shell read them: `{failedHost}` became the host's name, whatever that
-//! was. Here they are made to read variables instead, so that no value is ever read as a command.
+//! Rewriting of placeholders in orchestrator's hook commands. orchestrator pasted the value of a placeholder such as
+//! `{failedHost}` into the command before the shell parsed it. The import substitutes a quoted environment variable
+//! instead, so that the shell never interprets a value as code.
 
 pub mod words;
 
-/// What orchestrator replaced, and the variable that has the same value.
+/// orchestrator's placeholders, each with the environment variable that has the same value.
 pub const TOKENS: &[(&str, &str)] = &[
     ("failureType", "ORC_FAILURE_TYPE"),
     ("instanceType", "ORC_INSTANCE_TYPE"),
@@ -33,33 +34,33 @@ pub const TOKENS: &[(&str, &str)] = &[
     ("replicaHosts", "ORC_REPLICA_HOSTS"),
     ("slaveHosts", "ORC_REPLICA_HOSTS"),
 ];
-/// The one variable of orchestrator that Baton does not have: it is always empty.
+/// The only orchestrator variable that Baton does not set. It is always empty.
 pub const COORDINATES: &str = "ORC_SUCCESSOR_BINLOG_COORDINATES";
-/// The one token that never was a variable, and a command that works it out.
+/// The only placeholder that orchestrator has no variable for, and a command that computes its value.
 const COUNT_LOST: (&str, &str) =
     ("countLostReplicas", r#"$(printf '%s\n' "${ORC_LOST_REPLICAS}" | tr ',' '\n' | grep -c .)"#);
 
-/// What the shell is reading.
+/// Quoting context of the shell at a position in a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Inside {
-    /// Words.
+    /// Unquoted text.
     Words,
-    /// Words between backticks.
+    /// A command substitution in backticks.
     Backticks,
-    /// Text in `"`.
+    /// A double-quoted string.
     Double,
-    /// Text in `'`.
+    /// A single-quoted string.
     Single,
-    /// Text in `$'` and `'`.
+    /// A `$'...'` string.
     Escaped,
-    /// Text up to the end of the line.
+    /// A comment, up to the end of the line.
     Comment,
 }
 
-/// The same command with a variable for each token.
+/// Replaces each placeholder in `command` with a correctly quoted variable.
 ///
 /// # Errors
-/// Why it cannot be changed safely.
+/// Returns the reason if the command cannot be rewritten safely.
 pub fn with_variables(command: &str) -> Result<String, &'static str> {
     let mut open = Vec::new();
     let (mut changed, mut rest, mut before) = (String::new(), command, ' ');
@@ -71,7 +72,8 @@ pub fn with_variables(command: &str) -> Result<String, &'static str> {
             continue;
         }
         if matches!(inside, Inside::Words | Inside::Backticks) && rest.starts_with("<<") && !rest.starts_with("<<<") {
-            // How its lines are read depends on how its end is written.
+            // Expansion in a here-document depends on how its delimiter is quoted, so placeholders there are not
+            // rewritten.
             let has_tokens = rest.char_indices().any(|(index, _)| rest.get(index..).and_then(token).is_some());
             return if has_tokens { Err("it has a here-document") } else { Ok(changed + rest) };
         }
@@ -84,7 +86,8 @@ pub fn with_variables(command: &str) -> Result<String, &'static str> {
     Ok(changed)
 }
 
-/// What the shell does with the next characters: how many belong together, and what it is inside of after them.
+/// Updates the stack of quoting contexts `open` for the start of `rest`. Returns the length of the escape or opening
+/// delimiter found there, in bytes, or 0 for any other character.
 fn read(rest: &str, before: char, inside: Inside, open: &mut Vec<Inside>) -> usize {
     let starts = |text: &str| rest.starts_with(text);
     let words = matches!(inside, Inside::Words | Inside::Backticks);
@@ -120,7 +123,7 @@ fn read(rest: &str, before: char, inside: Inside, open: &mut Vec<Inside>) -> usi
     0
 }
 
-/// What stands for the token that `text` begins with, and what follows it.
+/// If `text` starts with a placeholder, returns its replacement and the text after it.
 fn token(text: &str) -> Option<(String, &str)> {
     let inner = text.strip_prefix('{')?;
     let (name, after) = inner.split_at_checked(inner.find(|c: char| !c.is_ascii_alphabetic())?)?;
@@ -132,7 +135,7 @@ fn token(text: &str) -> Option<(String, &str)> {
     Some((format!("${{{variable}}}"), after))
 }
 
-/// A value so that the shell takes it as one text there.
+/// Quotes a shell expansion so that it stays within one word in the context `inside`.
 fn quoted(value: &str, inside: Inside) -> String {
     match inside {
         Inside::Words | Inside::Backticks | Inside::Comment => format!("\"{value}\""),

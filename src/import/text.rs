@@ -1,12 +1,12 @@
-//! The bytes of an imported file as text: its size limit, its encoding and its line ends.
+//! Decoding of an imported file: size limit, character encoding and line endings.
 
 use encoding_rs::{Encoding, GB18030, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use super::Refused;
 
-/// Largest file, in bytes. Real files have about 10 KiB.
+/// Maximum file size, in bytes. Real files have about 10 KiB.
 pub const FILE_LEN_MAX: usize = 1 << 20;
-/// Most line numbers in a warning.
+/// Maximum number of line numbers in a warning.
 const LINES_SHOWN: usize = 10;
 
 /// A decoded file.
@@ -14,7 +14,7 @@ const LINES_SHOWN: usize = 10;
 pub struct Decoded {
     /// The text, with `\n` line ends and without a byte order mark.
     pub text: String,
-    /// Names the lines whose encoding was guessed, unless they are all comments.
+    /// Warning that lists the lines whose encoding was guessed. `None` if no line other than a comment needed a guess.
     pub warning: Option<String>,
 }
 
@@ -43,7 +43,7 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded, Refused> {
     Ok(decoded)
 }
 
-/// Returns text that is already decoded with `\n` line ends and without a byte order mark.
+/// Checks the size of already decoded text, converts its line endings to `\n` and removes a byte order mark.
 pub(super) fn normalized(text: &str) -> Result<String, Refused> {
     check_size(text.len())?;
     Ok(by_line(text.trim_start_matches('\u{feff}').as_bytes()).text)
@@ -93,7 +93,8 @@ fn by_line(bytes: &[u8]) -> Decoded {
     Decoded { text, warning }
 }
 
-/// In Chinese text most non-ASCII bytes come in pairs. In Latin-1 text most stand alone.
+/// Guesses whether the bytes are GBK rather than Latin-1. In GBK most non-ASCII bytes come in pairs, and in Latin-1
+/// most stand alone.
 fn is_gbk(bytes: &[u8]) -> bool {
     let (alone, paired): (Vec<_>, Vec<_>) =
         bytes.split(u8::is_ascii).map(<[u8]>::len).filter(|len| *len > 0).partition(|len| *len == 1);

@@ -1,4 +1,4 @@
-//! What changes for a command when it runs in a hook's container.
+//! Adaptation of a command to a hook's container, and detection of commands that would fail there.
 
 use crate::{
     core::hook::text::{FREE_NAMES, PUNCTUATION, SENTENCES},
@@ -12,8 +12,9 @@ const WRITERS: [&str; 4] = ["tee", "touch", "mkdir", "truncate"];
 
 /// Returns the argument for `sh -c` in a pod.
 ///
-/// The script may hand its variables to another shell, through `ssh`, `eval` or a pipe. So it first reduces the free text
-/// that it uses to characters without a meaning in a shell, as [`crate::core::hook::text::plain`] does.
+/// The script may pass its variables to another shell, through `ssh`, `eval` or a pipe. The generated code therefore
+/// first replaces the shell metacharacters in each free-text variable that the script uses, as
+/// [`crate::core::hook::text::plain`] does.
 pub(super) fn argument(script: &str) -> String {
     let variables = SENTENCES.map(|name| (name, ' ')).into_iter().chain(FREE_NAMES.map(|name| (name, '_')));
     let reduce = |(name, filler): (&str, char)| {
@@ -40,12 +41,12 @@ fn escaped(script: &str) -> String {
     result + rest
 }
 
-/// Why `command` will fail as an unprivileged user in a container, if that can be seen.
+/// Returns the reason why `command` would fail as an unprivileged user in a container, if its text reveals one.
 pub(super) fn obstacle(command: &str) -> Option<String> {
     obstacle_within(command, 2)
 }
 
-/// `depth` is the number of nested `sh -c` that are still followed.
+/// `depth` is the number of further nested `sh -c` commands to inspect.
 fn obstacle_within(command: &str, depth: u8) -> Option<String> {
     let (mut program, mut redirected, mut moved) = (None::<String>, false, false);
     for word in split(command).words {
@@ -84,18 +85,19 @@ fn obstacle_within(command: &str, depth: u8) -> Option<String> {
     None
 }
 
-/// Whether a word comes before the program of a simple command.
+/// Checks whether a word can precede the program in a simple command, such as an assignment or a shell keyword.
 fn is_prefix(word: &str) -> bool {
     word.contains('=') || ["if", "then", "else", "do", "!", "{", "exec", "env"].contains(&word)
 }
 
-/// `moved`: the command has changed its directory, so a relative path may be fine.
+/// Checks whether a hook cannot write to `path`. `moved` means that the command has changed its directory, so a
+/// relative path may be writable.
 fn is_read_only(path: &str, moved: bool) -> bool {
     if path.starts_with('/') {
         return !WRITABLE.iter().any(|directory| format!("{path}/").starts_with(directory));
     }
     let in_home = ["~", "$HOME", "${HOME}"].iter().any(|home| path.starts_with(home));
-    // A bare word or a number is more often a descriptor or the right side of a comparison.
+    // A bare word or number is more likely a file descriptor or the right side of a comparison than a file name.
     let relative = path.contains(['.', '/']) && !path.starts_with(['$', '-']) && path.parse::<f64>().is_err();
     in_home || (relative && !moved)
 }

@@ -1,10 +1,11 @@
-//! Recognises commands that contain a password or a token. It errs towards yes: `--with-passwords` overrides it.
+//! Heuristic detection of passwords and tokens in commands. It prefers false positives, which the user can override
+//! with `--with-passwords`.
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
-/// Forms in which the value is a secret, whatever it looks like. A variable, a placeholder or a path is not a value.
+/// Patterns in which any literal value is a secret. Variables, placeholders and paths do not count as literal values.
 const FORMS: &str = r#"(?ix-u)
       (?: pass (?:w(?:or)?d|phrase)? | pwd? | secret | token | key | auth | credentials? | sig | sign )
       ["']? \s* [=:] \s* ["']? [[:alnum:]!\#%&*+.?@^_~-]
@@ -16,7 +17,8 @@ const FORMS: &str = r#"(?ix-u)
     | \s (?: -u | --user ) [\s=]* ["']? [\w.@-]+ : [[:alnum:]!\#%&*+.?@^_~-]
     | :// [[:graph:]]* / (?: (?:web)?hooks? | webhookb2 | services ) / [[:alnum:]]
     | \b (?: echo | printf ) \s+ ["']? [[:alnum:]] [[:graph:]]* \s* \| [[:print:]]* (?: (?-i:\s-S\b) | stdin | passwd )"#;
-/// Programs whose short option takes a password even if that looks like a port.
+/// Programs and their short option that takes a password. Its value counts as a password even if it could be a port
+/// number.
 const OPTIONS: [(&str, &str); 8] = [
     ("sshpass", "-p"),
     ("mysql", "-p"),
@@ -33,7 +35,7 @@ const HARMLESS: [&str; 14] = [
     "kubectl",
 ];
 
-/// Whether `command` seems to contain a secret. `known` are the passwords in the file's other settings.
+/// Checks whether `command` seems to contain a secret. `known` are the passwords in the file's other settings.
 pub(super) fn found_in(command: &str, known: &[&str]) -> bool {
     static PATTERN: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(FORMS).ok());
     // Non-ASCII characters and a `$` at the start of single quotes are ordinary text.
@@ -44,7 +46,7 @@ pub(super) fn found_in(command: &str, known: &[&str]) -> bool {
         || text.split(['|', ';', '&', '\n', '(', '`']).any(in_arguments)
 }
 
-/// Whether `password` is in `command` other than as a part of a longer name or path.
+/// Checks whether `command` contains `password`, other than as part of a longer name or path.
 fn has_word(command: &str, password: &str) -> bool {
     let joins = |c: char| c.is_alphanumeric() || "/._-".contains(c);
     !password.is_empty()
@@ -54,7 +56,8 @@ fn has_word(command: &str, password: &str) -> bool {
         })
 }
 
-/// Looks at one simple command. Quotes are ignored, because they may hold a command for `ssh` or `sh -c`.
+/// Checks the arguments of one simple command for a secret. Quotes are ignored, because they may enclose a command for
+/// `ssh` or `sh -c`.
 fn in_arguments(command: &str) -> bool {
     let words: Vec<_> = command.split_whitespace().map(|word| word.trim_matches(['"', '\'', '\\'])).collect();
     let (mut option, mut harmless) = (None, false);
@@ -83,7 +86,8 @@ fn in_arguments(command: &str) -> bool {
     false
 }
 
-/// Whether a part of `word` looks like a chosen password (mixed case and a digit) or a generated key (long, with digits).
+/// Checks whether part of `word` resembles a password (mixed case and a digit) or a generated key (a UUID, or long with
+/// digits).
 fn is_random(word: &str) -> bool {
     let is_uuid = |part: &str| part.len() == 36 && part.matches('-').count() == 4;
     word.split(|c: char| !c.is_ascii_hexdigit() && c != '-').any(is_uuid)

@@ -1,7 +1,7 @@
 //! Parses an MHA file: sections of `name = value`, where `[server default]` applies to all servers.
 //!
-//! A file that works in MHA (Perl's `Config::Tiny`) has the same meaning here. Where MHA would stop or misread an evident
-//! intent, such as `no_master=false` or a `# comment` after a value, the intent is taken.
+//! A file that works in MHA (Perl's `Config::Tiny`) has the same meaning here. Where MHA would fail or misread an
+//! obvious intent, such as `no_master=false` or a `# comment` after a value, the parser follows the intent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ type Values = BTreeMap<&'static str, String>;
 pub(super) struct Section {
     /// The name between the brackets.
     pub(super) name: String,
-    /// Number of its first line.
+    /// Line number of the section header.
     pub(super) line: usize,
     values: Values,
 }
@@ -38,22 +38,22 @@ pub(super) struct File {
     pub(super) servers: Vec<Section>,
     /// Settings of sections for binary log servers.
     pub(super) others: BTreeSet<&'static str>,
-    /// Lines that may not mean what their author thinks.
+    /// Warnings about lines that may not mean what their author intended.
     pub(super) warnings: Vec<String>,
 }
 
 impl Section {
-    /// A value that this section sets and that is not empty.
+    /// Returns the value that this section itself sets, unless it is empty.
     pub(super) fn own(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 }
 
 impl File {
-    /// Reads the file of a cluster and the global file.
+    /// Parses a cluster's file and the optional global file.
     ///
     /// # Errors
-    /// [`Refused`] with each line that cannot be understood.
+    /// [`Refused`] with each line that cannot be parsed.
     pub(super) fn read(text: &str, global: Option<&str>) -> Result<Self, Refused> {
         let (mut file, mut parser) = (Self::default(), Parser { global: true, ..Parser::default() });
         for section in parser.sections(&normalized(global.unwrap_or_default())?) {
@@ -94,18 +94,18 @@ impl File {
         if parser.problems.is_empty() { Ok(file) } else { Err(Refused(parser.problems)) }
     }
 
-    /// The server's value, or the default if its section does not have the setting.
+    /// Returns a server's value of a setting, or the default if the server's section does not have the setting.
     pub(super) fn of<'a>(&'a self, section: &'a Section, name: &str) -> Option<&'a str> {
         let value = section.values.get(name).or_else(|| self.default.get(name));
         value.map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    /// The value of the first server that has one.
+    /// Returns the value of a setting for the first server that has one.
     pub(super) fn any(&self, name: &str) -> Option<&str> {
         self.servers.iter().find_map(|section| self.of(section, name))
     }
 
-    /// Names of the settings that the file has.
+    /// Returns the names of the settings in the file.
     pub(super) fn given(&self) -> BTreeSet<&'static str> {
         let of_servers = self.servers.iter().flat_map(|section| section.values.keys());
         self.default.keys().chain(of_servers).chain(&self.others).copied().collect()
@@ -184,7 +184,7 @@ impl Parser {
     }
 }
 
-/// The name in a section header, which a comment may follow.
+/// Parses a section header, optionally followed by a comment, and returns the section name.
 fn header(line: &str) -> Option<String> {
     let (name, rest) = line.strip_prefix('[')?.split_once(']')?;
     let (name, rest) = (name.split_whitespace().collect::<Vec<_>>().join(" "), rest.trim_start());

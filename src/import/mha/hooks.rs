@@ -1,4 +1,4 @@
-//! MHA's scripts as hooks, called with the arguments that MHA 0.58 passes.
+//! Conversion of MHA's scripts to hooks that call them with the same arguments as MHA 0.58.
 
 use std::collections::BTreeSet;
 
@@ -24,14 +24,16 @@ use crate::{
 const SHUTDOWN: &str = "shutdown_script";
 const FAILOVER: &str = "master_ip_failover_script";
 const ONLINE_CHANGE: &str = "master_ip_online_change_script";
-/// Hook events also cover switchovers and intermediate primaries, for which MHA did not call these scripts.
+/// Shell guard that exits for switchovers and for failures of intermediate primaries. Hook events cover those too, but
+/// MHA did not call these scripts for them.
 const FAILOVER_ONLY: &str =
     r#"[ -z "$BATON_SWITCHOVER" ] && [ "$ORC_INSTANCE_TYPE" != intermediate-master ] || exit 0"#;
-/// A forced failover does not power the old primary off.
+/// Shell guard that exits unless this is an automatic failover of the primary. A forced failover must not power off the
+/// old primary.
 const AUTOMATIC_ONLY: &str = r#"[ -z "$ORC_COMMAND" ] && [ "$ORC_INSTANCE_TYPE" != intermediate-master ] || exit 0"#;
-/// Exit code 10 tells MHA to continue.
+/// Shell code that treats exit code 10 as success, as MHA does.
 const TEN_IS_SUCCESS: &str = "code=$?; [ $code = 10 ] || exit $code";
-/// Collects the arguments that the report script gets only after a successful failover.
+/// Shell code that builds the list of replicas that the report script receives after a successful failover.
 const PROMOTED: &str = r#"replicas=
 for replica in ${ORC_REPLICA_HOSTS//,/ }; do
   [[ ",$ORC_LOST_REPLICAS,$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT," = *",$replica,"* ]] || replicas+=,${replica%:*}
@@ -39,14 +41,14 @@ done"#;
 /// The options that MHA puts before `ssh_options`.
 const SSH_OPTIONS: &str = "-o StrictHostKeyChecking=no -o PasswordAuthentication=no -o BatchMode=yes";
 
-/// The old or the new primary.
+/// Names that differ between the arguments for the old primary and those for the new primary.
 #[derive(Debug, Clone, Copy)]
 struct Side {
-    /// Shell array for its arguments.
+    /// Name of the shell array that holds the arguments.
     array: &'static str,
-    /// Prefix of its hook variables.
+    /// Prefix of the hook's environment variables.
     variables: &'static str,
-    /// Prefix of its arguments.
+    /// Prefix of the script's options.
     prefix: &'static str,
 }
 
@@ -98,7 +100,7 @@ pub(super) fn hooks(cluster: &Cluster<'_>, options: &Options, told: &mut Told) -
 /// A script under construction: shell lines that run first, then the arguments of the call.
 #[derive(Debug)]
 struct Call {
-    /// The primary whose section names the script.
+    /// The primary, old or new, whose section determines which script runs.
     side: Side,
     lines: Vec<String>,
     arguments: Vec<String>,
@@ -175,7 +177,8 @@ impl Cluster<'_> {
         call
     }
 
-    /// The host name and SSH arguments of a server. `user` is the prefix of `ssh_user`, if the script gets that.
+    /// Returns the host name and SSH arguments of a server. `user` is the option prefix for `ssh_user`, or `None` if
+    /// the script does not receive that option.
     fn login(&self, side: Side, server: &Section, user: Option<&str>) -> String {
         let mut arguments = vec![host(side, server)];
         let mut add =
@@ -193,7 +196,8 @@ impl Cluster<'_> {
         arguments.join(" ")
     }
 
-    /// In MHA the last `ssh_options` apply to all servers.
+    /// Returns the `--ssh_options` argument. As in MHA, the last `ssh_options` value in the file applies to all
+    /// servers.
     fn ssh_options(&self) -> Option<String> {
         let own = self.file.servers.iter().rev().find_map(|server| server.own("ssh_options"));
         let options = own.or_else(|| self.file.any("ssh_options"))?.replace(['"', '\''], "");
@@ -209,13 +213,14 @@ impl Cluster<'_> {
         call.arguments.push(arguments);
     }
 
-    /// Returns `text` if it is the same for all servers.
+    /// Returns the result of `text` if it is the same for all servers.
     fn same(&self, text: &dyn Fn(&Section) -> String) -> Option<String> {
         let mut texts: BTreeSet<_> = self.file.servers.iter().map(text).collect();
         texts.pop_first().filter(|_| texts.is_empty())
     }
 
-    /// A `case` statement with a branch for each server. A server that is not in the file gets the defaults.
+    /// Builds a shell `case` statement with a branch for each server. A server that is not in the file gets the
+    /// defaults.
     fn case(&self, Side { variables, .. }: Side, branch: &dyn Fn(&Section) -> String) -> String {
         let default = branch(&Section::default());
         let mut lines = vec![format!(r#"case "${variables}_HOST:${variables}_PORT" in"#)];
@@ -263,7 +268,7 @@ impl Cluster<'_> {
         })
     }
 
-    /// A variable that is read from the Secret.
+    /// Builds an environment variable that is read from the Secret.
     fn variable(&self, name: &str, key: &str) -> EnvVar {
         let selector = SecretKeySelector { key: key.to_owned(), name: self.secret.to_owned(), optional: None };
         let source = EnvVarSource { secret_key_ref: Some(selector), ..EnvVarSource::default() };
@@ -271,7 +276,8 @@ impl Cluster<'_> {
     }
 }
 
-/// The `host` argument. It is the server's `hostname`, while Baton knows the server by its `ip` if it has one.
+/// Returns the `host` argument. Scripts expect the server's `hostname`, but Baton identifies the server by its `ip` if
+/// it has one.
 fn host(Side { variables, prefix, .. }: Side, server: &Section) -> String {
     let hostname = server.own("hostname").filter(|name| server.own("ip").is_some_and(|ip| ip != *name));
     format!("{prefix}host={}", hostname.map_or_else(|| format!(r#""${variables}_HOST""#), quote))

@@ -1,4 +1,4 @@
-//! All settings of MHA 0.58 with what they become.
+//! All settings of MHA 0.58 and their Baton equivalents.
 
 use crate::import::settings::{
     Becomes::{Field, Nothing, Place, Secret},
@@ -7,7 +7,7 @@ use crate::import::settings::{
     group,
 };
 
-/// Every group.
+/// All settings, grouped by their Baton equivalent.
 pub const GROUPS: &[Group] = &[
     group(Field("servers", "`host` is `ip` where there is one"), &[("hostname", Text), ("ip", Text), ("port", Text)]),
     group(Field("servers", "`promotion: Prefer`"), &[("candidate_master", Text)]),
@@ -74,7 +74,8 @@ pub const GROUPS: &[Group] = &[
     ),
 ];
 
-/// What is not the same here, for a file without these settings.
+/// Differences between MHA's defaults and Baton's behavior. Each is reported if the file has none of the listed
+/// settings.
 pub(super) const DIFFERENT: &[(&[&str], &str)] = &[
     (
         &["use_gtid_auto_pos"],

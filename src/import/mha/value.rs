@@ -1,4 +1,4 @@
-//! The value of one MHA setting: its comment, its quotes and its type.
+//! Parsing of one MHA setting's value: comments, quotes and type checks.
 
 use crate::import::{shell::words::split, shortened};
 
@@ -16,14 +16,15 @@ const SIMPLE: [&str; 9] = [
     "ssh_connection_timeout",
 ];
 
-/// Whether a setting holds a password.
+/// Checks whether a setting holds a password.
 pub(super) fn is_password(name: &str) -> bool {
     matches!(name, "password" | "repl_password")
 }
 
-/// Parses `raw`, the text after `=`. `inherited` counts the levels between its section and a server.
+/// Parses `raw`, the text after `=`. `inherited` is the number of inheritance steps from the value's section to a
+/// server.
 ///
-/// `no_master` and `candidate_master` become `1` or `0`.
+/// `no_master` and `candidate_master` are normalized to `1` or `0`.
 pub(super) fn parse(name: &str, raw: &str, inherited: usize) -> Result<String, String> {
     let raw = without_mha_comment(raw);
     if is_password(name) {
@@ -65,7 +66,8 @@ fn unquoted(value: &str) -> &str {
     value.strip_suffix(QUOTES).map_or(value, |inner| inner.strip_prefix(QUOTES).unwrap_or(inner))
 }
 
-/// Returns a command without its comment, behind which the appended arguments would be lost, and without enclosing quotes.
+/// Returns a command without enclosing quotes and without its trailing comment, which would swallow the arguments that
+/// are appended later.
 fn command(raw: &str) -> &str {
     let command = without_shell_comment(raw);
     let enclosed = QUOTES.iter().find_map(|quote| command.strip_prefix(*quote)?.strip_suffix(*quote));
@@ -80,7 +82,8 @@ fn without_shell_comment(raw: &str) -> &str {
     comment.map_or(command, |(before, _)| before).trim().trim_end_matches(';')
 }
 
-/// MHA tests `value >= 1` and stops at anything that is not a number.
+/// Parses a boolean. As in MHA, a number is true if it is at least 1. Words such as `true`, on which MHA fails, are
+/// also accepted.
 fn flag(value: &str) -> Option<bool> {
     match value.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "y" => Some(true),

@@ -19,19 +19,20 @@ use crate::{
     },
 };
 
-/// Longest zone or region.
+/// Maximum length of a zone or region, in characters.
 const PLACE_LEN_MAX: usize = 128;
 const PRIMARY: &str = "RecoverMasterClusterFilters";
 const INTERMEDIATE: &str = "RecoverIntermediateMasterClusterFilters";
 const IGNORED: &str = "RecoveryIgnoreHostnameFilters";
-/// Patterns that find a server's place in its name: the setting, the query that wins over it, and what it finds.
+/// Settings with a pattern that extracts a server's location from its host name. Each entry has the setting, the query
+/// setting that overrides it, and the attribute that it extracts.
 const PLACES: [(&str, &str, &str); 3] = [
     ("DataCenterPattern", "DetectDataCenterQuery", "zone"),
     ("RegionPattern", "DetectRegionQuery", "region"),
     ("PhysicalEnvironmentPattern", "DetectPhysicalEnvironmentQuery", "label environment"),
 ];
 
-/// Makes the spec of each cluster. The file's patterns are compiled once.
+/// Builder of each cluster's spec. It compiles the file's patterns only once.
 #[derive(Debug)]
 pub(super) struct Specs<'a> {
     file: &'a File,
@@ -40,7 +41,7 @@ pub(super) struct Specs<'a> {
     primary: Filters,
     intermediate: Filters,
     ignored: RegexSet,
-    /// In the order of [`PLACES`].
+    /// Compiled location patterns, in the order of [`PLACES`].
     places: [Option<(&'static str, Regex)>; 3],
 }
 
@@ -73,7 +74,7 @@ impl<'a> Specs<'a> {
         })
     }
 
-    /// The spec of `cluster`, whose object is called `object`.
+    /// Builds the spec of `cluster`, whose object name is `object`.
     pub(super) fn of(&self, object: &str, cluster: &Listed, told: &mut Told) -> MysqlClusterSpec {
         let mut spec = self.common.clone();
         spec.cluster_name = Some(cluster.name.clone()).filter(|name| name != object);
@@ -97,7 +98,8 @@ impl<'a> Specs<'a> {
         spec
     }
 
-    /// `Automatic` if orchestrator recovers the cluster whichever server is its primary. Otherwise a note gives the reason.
+    /// Returns `Automatic` if orchestrator would recover the cluster regardless of which server is its primary.
+    /// Otherwise returns `DetectOnly` and adds the reason to the report.
     fn mode(&self, setting: &'static str, filters: &Filters, cluster: &Listed, told: &mut Told) -> Mode {
         let name = &cluster.name;
         let ignored = |server: &Seed| self.ignored.is_match(server.addr.host().as_bytes());
@@ -122,7 +124,7 @@ impl<'a> Specs<'a> {
         Mode::DetectOnly
     }
 
-    /// A server with the zone, region and environment in its name.
+    /// Builds a server entry with the zone, region and environment extracted from its host name.
     fn placed(&self, seed: &Seed, told: &mut Told) -> Server {
         let host = seed.addr.host();
         let [zone, region, environment] = self.places.each_ref().map(|place| {

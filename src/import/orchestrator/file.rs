@@ -1,4 +1,5 @@
-//! The file as orchestrator reads it: names in any case, of two values the later one, `null` is not there.
+//! Parses a configuration file by orchestrator's rules: names are case-insensitive, the last of two values wins, and
+//! `null` counts as absent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use crate::import::{
     settings::{Kind, find},
 };
 
-/// Most settings in a file. orchestrator has about 250.
+/// Maximum number of settings in a file. orchestrator has about 250.
 const SETTINGS_MAX: usize = 2000;
 
 /// The settings of one file.
@@ -22,15 +23,15 @@ pub struct File {
     settings: BTreeMap<&'static str, Value>,
     /// Names that orchestrator does not know, in the order of the file.
     pub unknown: Vec<String>,
-    /// Parts of the file that have no effect.
+    /// Warnings about parts of the file that have no effect.
     pub(super) warnings: Vec<String>,
 }
 
 impl File {
-    /// Reads a configuration.
+    /// Parses a configuration file.
     ///
     /// # Errors
-    /// [`Refused`]: it is no JSON, or settings have values that they cannot have.
+    /// [`Refused`] if the text is not JSON, exceeds a limit, or has a setting with an invalid value.
     pub fn read(text: &str) -> Result<Self, Refused> {
         let (Entries(entries), warning) = parse(text)?;
         if entries.len() > SETTINGS_MAX {
@@ -54,43 +55,43 @@ impl File {
         if problems.is_empty() { Ok(file) } else { Err(Refused(problems).bounded()) }
     }
 
-    /// Names of the settings that the file has.
+    /// Returns the names of the settings in the file.
     #[must_use]
     pub fn given(&self) -> BTreeSet<&'static str> {
         self.settings.keys().copied().collect()
     }
 
-    /// Names of the settings that have an empty text, list or object.
+    /// Returns the names of the settings whose value is an empty string, list or object.
     pub fn empty(&self) -> impl Iterator<Item = &'static str> {
         let empty = |value: &Value| *value == json!("") || *value == json!([]) || *value == json!({});
         self.settings.iter().filter(move |(_, value)| empty(value)).map(|(name, _)| *name)
     }
 
-    /// The value of a setting, if the file has it.
+    /// Returns the value of a setting, if the file has it.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<&Value> {
         self.settings.get(name)
     }
 
-    /// A text that is not empty.
+    /// Returns a string setting, unless it is missing or empty.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<&str> {
         self.value(name).and_then(Value::as_str).filter(|text| !text.is_empty())
     }
 
-    /// Whether a setting is `true`.
+    /// Checks whether a setting is `true`.
     #[must_use]
     pub fn flag(&self, name: &str) -> bool {
         self.value(name) == Some(&Value::Bool(true))
     }
 
-    /// A whole number.
+    /// Returns a non-negative integer setting.
     #[must_use]
     pub fn number(&self, name: &str) -> Option<u64> {
         self.value(name).and_then(Value::as_u64)
     }
 
-    /// A list of texts.
+    /// Returns a setting that is a list of strings. The list is empty if the setting is missing.
     #[must_use]
     pub fn texts(&self, name: &str) -> Vec<String> {
         let items = self.value(name).and_then(Value::as_array);

@@ -1,7 +1,8 @@
-//! For which clusters orchestrator acts by itself.
+//! Evaluation of the filters that select the clusters for which orchestrator recovers automatically.
 //!
-//! It selects them by name, which is the address of the primary, or by alias. Which server is the primary is in no file:
-//! a cluster is selected if it is, whichever of its servers that may be.
+//! orchestrator matches a filter against a cluster's alias or its name, which is the primary's address. The file does
+//! not say which server is the primary, so a cluster counts as selected only if it would be selected with any of its
+//! servers as the primary.
 
 use std::collections::BTreeSet;
 
@@ -15,15 +16,15 @@ use crate::{
 /// Whether a filter selects a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Selected {
-    /// It does.
+    /// The cluster is selected regardless of which server is the primary.
     Yes,
-    /// It does not.
+    /// The cluster is not selected.
     No,
-    /// It depends on who is the primary.
+    /// The result depends on which server is the primary.
     Perhaps,
 }
 
-/// Whether one of the filters selects the cluster.
+/// Determines whether any of the filters selects the cluster.
 #[must_use]
 pub fn selected(filters: &[String], cluster: &Listed) -> Selected {
     Filters::new(filters).map_or(Selected::No, |filters| filters.select(cluster))
@@ -32,7 +33,7 @@ pub fn selected(filters: &[String], cluster: &Listed) -> Selected {
 /// A list of filters, compiled once for all clusters.
 #[derive(Debug)]
 pub(super) struct Filters {
-    /// The filters as written. One that equals an alias or an address selects that cluster.
+    /// The filters as written. A filter that equals an alias or an address selects that cluster.
     literal: BTreeSet<String>,
     aliases: RegexSet,
     addresses: RegexSet,
@@ -71,7 +72,8 @@ impl Filters {
     }
 }
 
-/// A filter for hosts as a glob, or the hosts of the cluster that it matches.
+/// Converts a host filter to an equivalent glob. If there is no such glob, returns the cluster's hosts that match the
+/// filter.
 #[must_use]
 pub fn hosts(filter: &str, cluster: &Listed) -> Vec<String> {
     let own = || cluster.servers.iter().map(|server| server.addr.host().to_owned());

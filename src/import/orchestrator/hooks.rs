@@ -1,4 +1,4 @@
-//! The nine lists of commands as hooks.
+//! Conversion of orchestrator's nine command lists, such as `PreFailoverProcesses`, to hooks.
 
 use super::file::File;
 use crate::{
@@ -17,10 +17,10 @@ use crate::{
     },
 };
 
-/// A list: its setting, what its hooks are called, their events, and whether a failure refuses the operation.
+/// A command list: its setting, the name prefix of its hooks, their events, and whether a failure aborts the operation.
 type List = (&'static str, &'static str, &'static [HookEvent], bool);
 
-/// In the order in which orchestrator runs them.
+/// The command lists, in the order in which orchestrator runs them.
 const LISTS: [List; 9] = [
     ("OnFailureDetectionProcesses", "on-failure-detection", &[OnFailureDetection], false),
     ("PreGracefulTakeoverProcesses", "pre-switchover", &[PreSwitchover], true),
@@ -36,11 +36,12 @@ const LISTS: [List; 9] = [
 const PASSWORDS: [&str; 5] =
     ["MySQLTopologyPassword", "MySQLOrchestratorPassword", "HTTPAuthPassword", "ConsulAclToken", "OAuthClientSecret"];
 const TAKE_MASTER: &str = "PostTakeMasterProcesses";
-/// What a command of that list is given: both servers as arguments, and in variables that elsewhere have the host alone.
+/// Shell prelude for `PostTakeMasterProcesses`. These commands receive the new and old primary as `host:port`, both as
+/// arguments and in the variables that hold only the host for other commands.
 const TAKEN: &str = "set -- \"$ORC_SUCCESSOR_HOST:$ORC_SUCCESSOR_PORT\" \"$ORC_FAILED_HOST:$ORC_FAILED_PORT\"\n\
                      export ORC_SUCCESSOR_HOST=\"$1\" ORC_FAILED_HOST=\"$2\"\n";
 
-/// The hooks of every cluster.
+/// Builds the hooks, which are the same for every cluster.
 pub(super) fn hooks(file: &File, options: &Options, told: &mut Told) -> Vec<Hook> {
     let shell = file.text("ProcessesShellCommand").unwrap_or("bash");
     told.value("ProcessesShellCommand", shell);
@@ -63,7 +64,8 @@ pub(super) fn hooks(file: &File, options: &Options, told: &mut Told) -> Vec<Hook
 
 fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
     let (setting, name, on, aborts) = *list;
-    // orchestrator does not wait for such a command; at its end the container would end with the shell.
+    // A trailing `&` means that orchestrator does not wait for the command. Convert it to `wait: false`, because the
+    // container would end when the shell exits and kill a background process.
     let trimmed = command.trim_end();
     let aside = trimmed.strip_suffix('&').filter(|rest| !rest.ends_with('&'));
     let command = aside.map_or(trimmed, str::trim_end);
@@ -85,7 +87,7 @@ fn script(list: &List, number: usize, command: &str, shell: &str) -> Script {
     }
 }
 
-/// What is not as it was, for a command.
+/// Adds report notes on how a command behaves differently as a hook.
 fn remarks(setting: &'static str, script: &Script, told: &mut Told) {
     let (name, text) = (&script.name, script.text.as_deref().unwrap_or_default());
     if !script.waits {

@@ -1,4 +1,4 @@
-//! Parses the JSON of an orchestrator file, with comments and with text after the object.
+//! Parses the JSON of an orchestrator file, allowing comments and trailing text after the object.
 
 use std::fmt;
 
@@ -35,7 +35,8 @@ impl<'de> Deserialize<'de> for Entries {
     }
 }
 
-/// Returns the first object of `text`, and a warning if more than comments follows it. orchestrator ignores that text too.
+/// Returns the first JSON object in `text`, and a warning if anything other than comments follows it. orchestrator also
+/// ignores such text.
 pub(super) fn parse(text: &str) -> Result<(Entries, Option<String>), Refused> {
     let text = without_comments(&normalized(text)?);
     let mut stream = serde_json::Deserializer::from_str(&text).into_iter::<Entries>();
@@ -49,7 +50,8 @@ pub(super) fn parse(text: &str) -> Result<(Entries, Option<String>), Refused> {
     Ok((entries, warning))
 }
 
-/// Replaces `#`, `//` and `/* */` comments and non-ASCII white space outside strings with spaces. Line numbers stay.
+/// Replaces `#`, `//` and `/* */` comments and non-ASCII white space outside strings with spaces. Line numbers are
+/// preserved.
 fn without_comments(text: &str) -> String {
     let (mut result, mut rest) = (String::with_capacity(text.len()), text);
     while let Some(first) = rest.chars().next() {

@@ -1,4 +1,5 @@
-//! What a running operator takes over of a file: the same for all its clusters, and nothing that a person has to look at first.
+//! The settings of an orchestrator file that a running operator applies on `reload-configuration`. These are only
+//! settings that are the same for all clusters and need no review by a person.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +13,8 @@ use crate::import::{
     settings::{Becomes, Group},
 };
 
-/// Fields of a spec that it takes over. None that says which clusters and servers there are, how they are reached, what runs
-/// for them, or whether Baton acts by itself; and no lists, which would replace those that a cluster has.
+/// Spec fields that a reload may set. The list excludes fields that define clusters and servers, connection settings,
+/// hooks and failover modes. It also excludes list fields, because they would replace a cluster's existing lists.
 const FIELDS: [&str; 13] = [
     "discovery.from",
     "failover.blockPeriod",
@@ -29,13 +30,13 @@ const FIELDS: [&str; 13] = [
     "queries.serverAlias",
     "queries.zone",
 ];
-/// What becomes of the others.
+/// Report text for the settings that a reload does not apply.
 const KEPT: &str = "it stays as the MysqlCluster has it";
 
-/// The part of a spec that a file sets, and what has become of each of its settings, a line each.
+/// Returns the partial spec that a file sets, and a report with one line per setting.
 ///
 /// # Errors
-/// Why the file is refused, as [`import`](super::import) would.
+/// Returns the reason if the file is invalid, by the same rules as [`import`](super::import).
 pub fn read(text: &str) -> Result<(Value, String), String> {
     let file = File::read(text).map_err(|refused| refused.to_string())?;
     let broken = rules::broken(&file);
@@ -60,7 +61,7 @@ pub fn read(text: &str) -> Result<(Value, String), String> {
     Ok((spec.into_iter().collect(), lines(&Report::new(&facts, told), &file)))
 }
 
-/// The same settings, which become nothing unless a running operator takes them over.
+/// Marks a group as not applied if it maps to the Secret or to a field that a reload may not set.
 fn taken_over(group: Group) -> Group {
     let becomes = match group.becomes {
         Becomes::Field(path, _) if !FIELDS.contains(&path) => Becomes::Nothing(KEPT),

@@ -1,10 +1,11 @@
-//! What orchestrator refuses when it starts, refused here too: such a file was never in use as it is.
+//! The validation that orchestrator performs at startup. The import applies the same rules, because orchestrator cannot
+//! have been running with a file that violates them.
 //!
-//! Not asked: whether a file with an account can be read. It is on another machine.
+//! The import does not check that credential files are readable, because they are on another machine.
 
 use super::file::File;
 
-/// Everything that is wrong.
+/// Returns all rule violations in the file.
 pub(super) fn broken(file: &File) -> Vec<String> {
     let two_names = |one: &str, other: &str, differ: bool| {
         differ.then(|| format!("{one} and {other} are synonyms with different values: only one may be set"))
@@ -17,7 +18,7 @@ pub(super) fn broken(file: &File) -> Vec<String> {
     let no_lag_query = file.text("ReplicationLagQuery").or(file.text("SlaveLagQuery")).is_none();
     let sqlite = file.text("BackendDB").is_some_and(|backend| backend.contains("sqlite"));
     let raft = file.flag("RaftEnabled");
-    // It has a default, which only an empty text takes away.
+    // `RaftBind` has a default, so it is missing only if the file sets it to an empty string.
     let no_bind = file.value("RaftBind").is_some() && file.text("RaftBind").is_none();
     let exclusive = ["FailMasterPromotionIfSQLThreadNotUpToDate", "DelayMasterPromotionIfSQLThreadNotUpToDate"];
     let port = file.number("DefaultInstancePort").filter(|port| !(1..=65535).contains(port));
@@ -44,7 +45,7 @@ pub(super) fn broken(file: &File) -> Vec<String> {
     .collect()
 }
 
-/// What is wrong with the address that peers use: it is `SCHEME://HOST:PORT` and nothing more.
+/// Returns the problem with an `HTTPAdvertise` URL, which must have the form `SCHEME://HOST:PORT` with no path.
 fn advertised(url: &str) -> Option<&'static str> {
     let Some((_, rest)) = url.split_once("://").filter(|(scheme, _)| !scheme.is_empty()) else {
         return Some("has no scheme: http:// or https://");
@@ -60,7 +61,7 @@ fn advertised(url: &str) -> Option<&'static str> {
     }
 }
 
-/// Limits of Percona's version.
+/// Checks the limits that Percona's fork puts on its settings for polling dead servers.
 fn dead_servers(file: &File) -> impl Iterator<Item = String> {
     let factor = file.value("DeadInstancePollSecondsMultiplyFactor").and_then(serde_json::Value::as_f64);
     let (longest, poll) = (file.number("DeadInstancePollSecondsMax"), file.number("InstancePollSeconds").unwrap_or(5));

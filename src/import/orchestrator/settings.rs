@@ -1,4 +1,4 @@
-//! All settings of orchestrator 3.2.6, and those that Percona's version has besides, with what they become.
+//! All settings of orchestrator 3.2.6 and Percona's fork, and their Baton equivalents.
 
 mod recovery;
 mod servers;
@@ -6,13 +6,14 @@ mod service;
 
 use crate::import::settings::Group;
 
-/// Every group.
+/// Returns all settings, grouped by their Baton equivalent.
 #[must_use]
 pub fn all() -> Vec<Group> {
     [servers::GROUPS, recovery::GROUPS, recovery::HOOKS, service::GROUPS].concat()
 }
 
-/// What is not the same here, for a file without these settings.
+/// Differences between orchestrator's defaults and Baton's behavior. Each is reported if the file has none of the
+/// listed settings.
 pub const DIFFERENT: &[(&[&str], &str)] = &[
     (
         &["RecoverMasterClusterFilters"],

@@ -14,19 +14,20 @@ use crate::{
     import::{Options, clusters::watched, report::Told, shortened},
 };
 
-/// Longest query, longest pattern, most patterns and most rules: what the schema allows.
+/// Limits from the `MysqlCluster` schema: query length, pattern length, and the number of patterns or rules.
 const QUERY_LEN_MAX: usize = 4096;
 const PATTERN_LEN_MAX: usize = 256;
 const ENTRIES_MAX: usize = 64;
 /// Queries whose results can exclude a server from promotion.
 const EXCLUDING_QUERIES: [&str; 5] =
     ["DetectPromotionRuleQuery", "ReplicationLagQuery", "SlaveLagQuery", "DetectDataCenterQuery", "DetectRegionQuery"];
-/// Longest time that is written, in seconds: ten years.
+/// Maximum duration written to a manifest, in seconds (ten years).
 const LONGEST_S: u64 = 315_360_000;
-/// Seconds for which orchestrator holds the next recovery back, where the file does not say.
+/// orchestrator's default recovery cooldown (`RecoveryPeriodBlockSeconds`), in seconds.
 const BLOCK_S: u64 = 3600;
 
-/// What all clusters of the file have in common. Baton watches them. `secret` names the Secret with the account.
+/// Builds the spec that all clusters of the file share, with all failover modes set to `DetectOnly`. `secret` is the
+/// name of the Secret with the MySQL account.
 pub(super) fn common(file: &File, secret: &str, options: &Options, told: &mut Told) -> MysqlClusterSpec {
     let mut spec = watched(secret.to_owned());
     account(file, secret, options, told);
@@ -60,7 +61,7 @@ fn account(file: &File, name: &str, options: &Options, told: &mut Told) {
     told.ask_for_replication_account(name);
 }
 
-/// A query that the schema takes.
+/// Returns a query setting, unless it is too long for the schema.
 fn query(file: &File, name: &'static str, told: &mut Told) -> Option<String> {
     let text = file.text(name)?;
     if text.chars().count() > QUERY_LEN_MAX {
@@ -87,8 +88,8 @@ fn queries(file: &File, told: &mut Told) -> Queries {
     }
 }
 
-/// The patterns of `settings` that one field of the spec can hold. Each keeps servers from being promoted, so losing one
-/// keeps automatic failover off. An empty pattern is replaced by `empty`.
+/// Returns the patterns of `settings` that fit in one spec field. These patterns exclude servers from promotion, so
+/// dropping any of them keeps automatic failover off. An empty pattern is replaced by `empty`.
 fn patterns(file: &File, settings: &[&'static str], empty: Option<&str>, told: &mut Told) -> Vec<String> {
     let (mut kept, mut compiler) = (Vec::<String>::new(), Compiler::default());
     for &setting in settings {
@@ -117,7 +118,7 @@ fn patterns(file: &File, settings: &[&'static str], empty: Option<&str>, told: &
     kept
 }
 
-/// Rules for the hosts that must not become primary. As in orchestrator, an empty pattern matches every host.
+/// Builds the rules for hosts that must not become primary. As in orchestrator, an empty pattern matches every host.
 fn never_promoted(file: &File, told: &mut Told) -> Vec<PromotionRuleEntry> {
     let setting = "PromotionIgnoreHostnameFilters";
     told.value(setting, "MustNot for the servers whose address, hostname or report_host matches");
@@ -197,7 +198,8 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_ms(seconds.min(LONGEST_S) * 1000)
 }
 
-/// Minutes count only where there are no seconds, and there always are unless the file has 0.
+/// Returns the recovery cooldown in seconds. `RecoveryPeriodBlockMinutes` applies only if the file sets
+/// `RecoveryPeriodBlockSeconds` to 0, because that setting has a nonzero default.
 fn block_s(file: &File, told: &mut Told) -> u64 {
     let minutes = file.number("RecoveryPeriodBlockMinutes");
     match file.number("RecoveryPeriodBlockSeconds").unwrap_or(BLOCK_S) {

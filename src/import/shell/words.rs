@@ -9,7 +9,7 @@ pub enum Word {
     Operator(char),
 }
 
-/// A command in words.
+/// The result of splitting a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Split {
     /// Words and operators in order, without comments.

@@ -1,4 +1,4 @@
-//! Settings about failures: what is done, who is promoted, and what runs before and after.
+//! Recovery settings: when to fail over, which server to promote, and which commands to run before and after.
 
 use crate::import::settings::{
     Becomes::{Field, Nothing, Place},
@@ -107,7 +107,7 @@ pub(super) const GROUPS: &[Group] = &[
     group(Nothing("a replica is never of an older release than its source"), &[("LowerReplicaVersionAllowed", Flag)]),
 ];
 
-/// The lists of commands.
+/// Settings for the command lists that become hooks.
 pub(super) const HOOKS: &[Group] = &[
     group(Field("hooks", "`job` hooks on `OnFailureDetection`"), &[("OnFailureDetectionProcesses", Texts)]),
     group(

@@ -1,4 +1,4 @@
-//! Settings about the servers: how they are found, reached and described.
+//! Settings for discovering, connecting to and describing MySQL servers.
 
 use crate::import::settings::{
     Becomes::{Field, Nothing, Place, Secret},

@@ -1,4 +1,4 @@
-//! Settings about orchestrator itself: its backend, its peers, its pages and what it wrote elsewhere.
+//! Settings of the orchestrator service itself: its backend database, Raft, web interface and integrations.
 
 use crate::import::settings::{
     Becomes::{Nothing, Place},
