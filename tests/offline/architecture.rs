@@ -23,7 +23,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The path and text of every Rust file at or below `path`.
+/// Returns the path and text of every Rust file at or below `path`.
 fn sources(path: &Path) -> Vec<(String, String)> {
     if path.is_dir() {
         return fs::read_dir(path).unwrap().flat_map(|entry| sources(&entry.unwrap().path())).collect();
@@ -32,7 +32,7 @@ fn sources(path: &Path) -> Vec<(String, String)> {
     if name.ends_with(".rs") { vec![(name, fs::read_to_string(path).unwrap())] } else { Vec::new() }
 }
 
-/// The top-level modules that a text names after `crate::`, alone or in a `use` group.
+/// Returns the top-level modules that a text names after `crate::`, alone or in a `use` group.
 fn used_modules(text: &str) -> BTreeSet<String> {
     let (path, group) = (Regex::new(r"\bcrate::(\w+|\{[^;]*\};)").unwrap(), Regex::new(r"\{[^{}]*\}").unwrap());
     let mut used = BTreeSet::new();
@@ -69,7 +69,7 @@ fn modules_use_only_the_layers_below_them() {
     }
 }
 
-/// Whether the file is a module that its parent declares with `#[cfg(test)]`, or below such a module.
+/// Checks whether the file is a module that its parent declares with `#[cfg(test)]`, or is below such a module.
 fn is_unit_test(path: &str) -> bool {
     let Some((parent, name)) = path.trim_end_matches(".rs").rsplit_once('/') else { return false };
     let Ok(text) = fs::read_to_string(root().join(format!("{parent}.rs"))) else { return false };

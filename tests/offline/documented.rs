@@ -1,5 +1,5 @@
-//! The documentation tells the truth: what people meet by name is explained where they look it up, what they are told
-//! to type works, links lead somewhere, and tables say what the code, the chart and the tests do.
+//! Checks the documentation against the product: user-visible names are documented, example commands parse, links
+//! resolve, and tables match the code, the chart and the tests.
 
 mod commands;
 mod links;
@@ -14,7 +14,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
 }
 
-/// First groups of all matches of `pattern` in the files, without what comes after their tests begin.
+/// Returns the first capture group of every match of `pattern` in the files, ignoring their test modules.
 fn said(pattern: &str, files: &[&str]) -> BTreeSet<String> {
     let pattern = Regex::new(pattern).unwrap();
     let texts = files.iter().map(|file| read(file).split("#[cfg(test)]").next().unwrap().to_owned());

@@ -1,6 +1,6 @@
-//! The examples of `tests/api` against the generated definitions: what they say is refused is refused
-//! with that message, what they say is accepted is accepted. `tests/operator/api` runs the same files
-//! against a real API server; here schema and CEL rules are evaluated in this process.
+//! Validates the examples in `tests/api` against the generated CRDs. Accepted examples must pass, and refused examples
+//! must fail with their expected message. These tests evaluate the schema and CEL rules in-process;
+//! `tests/operator/api` runs the same files against a real API server.
 
 #[path = "../support/examples.rs"]
 mod files;
@@ -16,7 +16,7 @@ use serde_json::Value;
 fn check_refused(example: &Example) {
     let says = |errors: &[String]| errors.iter().any(|error| error.contains(&example.message));
     match example.by {
-        // An API server says it in words of its own.
+        // The API server words schema errors differently, so the message is not compared.
         By::Schema => {
             for object in &example.objects {
                 assert!(!broken(object, None).is_empty(), "{}\n{object:#}", example.file);
@@ -52,7 +52,7 @@ fn accepted_examples_are_accepted() {
     }
 }
 
-/// What people begin with.
+/// Parses a starter manifest from `manifests/examples`.
 fn manifest(file: &str) -> Vec<Value> {
     let text = fs::read_to_string(format!("{}/manifests/examples/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     text.split("---\n").map(|text| serde_saphyr::from_str(text).unwrap()).collect()
@@ -91,7 +91,7 @@ fn only_the_words_with_an_alternative_need_quotes_in_yaml() {
     assert_eq!(found, ["Off", "On", "on"]);
 }
 
-/// All rules in a schema, with their messages.
+/// Collects the messages of all CEL rules in a schema.
 fn messages(schema: &Value, found: &mut Vec<String>) {
     match schema {
         Value::Object(object) => {
@@ -115,7 +115,8 @@ fn every_rule_has_a_message_and_a_refused_example() {
     assert!(missing.is_empty(), "{missing:#?}");
 }
 
-/// The messages of the rules that are evaluated on `object`: those of every part of it that is there.
+/// Collects the messages of the CEL rules that are evaluated for `object`, which are the rules of the fields that it
+/// contains.
 fn evaluated(schema: &Value, object: &Value, found: &mut Vec<String>) {
     let own = schema.get("x-kubernetes-validations").and_then(Value::as_array);
     found.extend(own.into_iter().flatten().map(|rule| rule["message"].as_str().expect("a message").to_owned()));
@@ -146,7 +147,7 @@ fn every_rule_lets_an_accepted_example_pass() {
         let schema = &schemas[object["kind"].as_str().unwrap()];
         evaluated(schema, &apply_defaults(schema, object), &mut passed);
     }
-    // Hooks are refused as a whole for now, so nothing in them can be accepted.
+    // Rules whose message starts with "a hook must" need no accepted example.
     let unserved = |message: &&String| message.starts_with("a hook must");
     let missing: Vec<_> = all.iter().filter(|rule| !passed.contains(rule)).filter(|rule| !unserved(rule)).collect();
     assert!(missing.is_empty(), "{missing:#?}");

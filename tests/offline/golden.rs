@@ -1,6 +1,8 @@
-//! The generated files in the repository are what this version generates: `crds/` and the pages about them, the chart's
-//! templates, alerts and dashboards, the bundle for OLM, the description of the API never drift from the code. `BATON_BLESS=1 cargo test --test
-//! golden` rewrites them. And the pages about analyses and alerts tell of each what the code says.
+//! Checks that the generated files in the repository match the code: `crds/` and their reference pages, the chart's CRD
+//! templates, alerts and dashboards, the OLM bundle and the OpenAPI description. Also checks the runbooks for analyses
+//! and alerts against the code.
+//!
+//! `BATON_BLESS=1 cargo test --features testing --test offline golden::` rewrites the generated files.
 
 mod olm;
 mod reference;
@@ -20,7 +22,7 @@ use baton::{
     },
 };
 
-/// Every generated file: its path and its text.
+/// Returns the path and content of every generated file.
 fn generated() -> Vec<(String, String)> {
     let crds = crds::generate().unwrap().into_iter().map(|file| (file.path, file.text));
     let api = ("docs/orchestrator-api.yaml".to_owned(), description::render().unwrap());
@@ -51,7 +53,7 @@ fn generated_resources_are_current() {
     assert_eq!(strays(root), Vec::<String>::new(), "not generated");
 }
 
-/// What is in the folders of generated files and is not generated.
+/// Returns the files in the directories for generated files that this version does not generate.
 fn strays(root: &Path) -> Vec<String> {
     let generated: Vec<_> = generated().into_iter().map(|(path, _)| root.join(path)).collect();
     let folders = [
@@ -67,7 +69,7 @@ fn strays(root: &Path) -> Vec<String> {
     paths.filter(|path| !generated.contains(path)).map(|path| path.display().to_string()).collect()
 }
 
-/// The part of an analysis' entry that the code decides.
+/// Returns the part of an analysis's runbook entry that is derived from the code.
 fn entry(code: Code) -> String {
     let row = code.row();
     let act = match row.act {
@@ -80,7 +82,7 @@ fn entry(code: Code) -> String {
     format!("## {}\n\n{}\n\n*{:?}; {act}; orchestrator: {theirs}.*\n\n", row.name, row.about, row.severity)
 }
 
-/// Whether a runbook has commands, or says which other one of `page` has them.
+/// Checks whether a runbook entry contains commands, or links to another entry of `page` that does.
 fn commands(page: &str, entry: &str) -> bool {
     let others = entry.split("](#").skip(1).filter_map(|rest| rest.split(')').next());
     let has = |anchor: &str| {
@@ -88,7 +90,7 @@ fn commands(page: &str, entry: &str) -> bool {
         let other = page.split("\n## ").find(of).unwrap_or_else(|| panic!("no entry {anchor}"));
         other.contains("\n```")
     };
-    // All of them, so that no link leads nowhere.
+    // Use `count` rather than `any`, so that `has` checks every link and panics on a broken one.
     others.filter(|anchor| has(anchor)).count() > 0 || entry.contains("\n```")
 }
 

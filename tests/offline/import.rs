@@ -1,6 +1,7 @@
-//! Files of orchestrator and MHA, and what comes of them: manifests that an API server accepts, a report, or a refusal.
+//! Tests that import orchestrator and MHA files and check the resulting manifests, report or error.
 //!
-//! What is made of the large ones is an example of `tests/api`, too, which a real API server sees.
+//! The manifests generated from the large files are also an example in `tests/api`, which is tested against a real API
+//! server.
 
 mod mha_files;
 mod orchestrator_files;
@@ -45,7 +46,7 @@ fn with_hooks(automatic: bool) -> Options {
     Options { hook_image: Some("registry.example/scripts:1".to_owned()), automatic, ..Options::default() }
 }
 
-/// What people see: report and manifests. All of it must be something that an API server accepts.
+/// Returns the report and manifests as the user sees them, and asserts that the manifests pass CRD validation.
 fn told(imported: &Imported) -> String {
     let (values, yaml) = (manifest::values(&imported.objects).unwrap(), manifest::yaml(&imported.objects).unwrap());
     let read = yaml.split("---\n").skip(1).map(|text| serde_saphyr::from_str::<Value>(text).unwrap());
@@ -239,7 +240,8 @@ fn nothing_is_automatic_while_who_may_refuse_is_not_asked() {
     assert!(text.contains("\n    mode: DetectOnly"), "the old primary would not be switched off: {text}");
 }
 
-/// Commands as orchestrator completed them, against the same with variables: a shell must do the same with both.
+/// Runs each command twice, once with values pasted in as orchestrator does and once with variables. The output must be
+/// the same.
 #[test]
 fn a_shell_reads_commands_with_variables_as_those_that_were_completed() {
     let values = [("failedHost", "db-1"), ("countReplicas", "3"), ("failureDescription", "no writes, 3 replicas")];
@@ -270,7 +272,7 @@ fn a_shell_reads_commands_with_variables_as_those_that_were_completed() {
     }
 }
 
-/// What some settings need beside them to have an effect.
+/// Returns the other settings that `setting` needs in order to have an effect.
 fn beside(setting: &str) -> Value {
     match setting {
         "MySQLTopologySSLSkipVerify" => json!({ "MySQLTopologyUseMutualTLS": true, "MySQLTopologySSLCAFile": "/ca" }),
@@ -293,7 +295,8 @@ fn beside(setting: &str) -> Value {
 
 #[test]
 fn every_setting_that_becomes_a_field_changes_it() {
-    // They stand for what Baton does anyway, and for clusters that are not named.
+    // The first two settings describe Baton's default behavior. `DiscoverySeeds` is ignored because the test names its
+    // cluster.
     let without = ["MySQLTopologyUseMixedTLS", "DelayMasterPromotionIfSQLThreadNotUpToDate", "DiscoverySeeds"];
     let clusters = Clusters { named: vec!["shop=db-1".parse().unwrap()], fleet: None };
     let field = |file: &Value, path: &str| {
@@ -322,7 +325,7 @@ fn every_setting_that_becomes_a_field_changes_it() {
     assert!(changed > 40, "{changed}");
 }
 
-/// Rewrites a file when it is told to, and says whether it is `text`.
+/// Asserts that a file contains `text`. If `BATON_BLESS` is set, rewrites the file first.
 fn current(path: &str, text: &str) {
     let path = root().join(path);
     if std::env::var_os("BATON_BLESS").is_some() {

@@ -1,5 +1,5 @@
-//! The program as a process: what it makes of its arguments, how it ends when it is told to, and its exit
-//! codes. Needs no cluster: the API server it is given does not exist.
+//! Tests of the `baton` binary as a process: argument handling, shutdown on signals and exit codes. They need no
+//! cluster, because the kubeconfig points to an API server that does not exist.
 
 mod import;
 
@@ -18,7 +18,7 @@ use std::{
 
 use baton::testing::folder::Folder;
 
-/// Longest wait for anything here.
+/// Timeout for every wait in these tests.
 const DEADLINE: Duration = Duration::from_secs(30);
 const KUBECONFIG: &str = r#"{"apiVersion": "v1", "kind": "Config", "current-context": "none",
     "clusters": [{"name": "none", "cluster": {"server": "http://127.0.0.1:1"}}],
@@ -41,7 +41,8 @@ impl Drop for Operator {
 }
 
 impl Operator {
-    /// Starts it with probes on a loopback address of its own (`number` tells those of one process apart).
+    /// Starts the operator with its health endpoint on a unique loopback address. `number` distinguishes the operators
+    /// of one test process.
     fn start(number: u8, format: &str) -> Self {
         let folder = Folder::new().unwrap();
         let kubeconfig = folder.path().join("kubeconfig");
@@ -70,7 +71,7 @@ impl Operator {
         TcpStream::connect(&self.health).ok()
     }
 
-    /// A request from begin to end.
+    /// Sends a complete health request and checks the response.
     fn ask(&self) {
         let mut stream = self.connect().unwrap();
         stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").unwrap();
@@ -83,7 +84,7 @@ impl Operator {
         baton::testing::process::run("kill", &["-TERM", &self.child.id().to_string()]).unwrap();
     }
 
-    /// The next line of the log with `text`.
+    /// Returns the next log line that contains `text`.
     fn line(&mut self, text: &str) -> String {
         let mut line = String::new();
         while self.log.read_line(&mut line).unwrap() > 0 {
@@ -119,10 +120,10 @@ fn one_signal_ends_it_in_order() {
 #[test]
 fn a_second_signal_ends_it_at_once() {
     let mut operator = Operator::start(2, "text");
-    // An orderly end waits some seconds for a request that has begun.
+    // Leave a request incomplete. A graceful shutdown waits several seconds for it.
     let mut begun = operator.connect().unwrap();
     begun.write_all(b"GET /healthz HTTP/1.1\r\n").unwrap();
-    // Later requests are answered, so this one was read.
+    // Once later requests have been answered, the server has read the incomplete one.
     (0..5).for_each(|_| operator.ask());
     operator.terminate();
     let line = operator.line("stopping");

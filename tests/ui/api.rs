@@ -1,4 +1,4 @@
-//! The same made-up clusters as orchestrator's API has them.
+//! Implements the orchestrator API's backend for the fake clusters.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -40,7 +40,7 @@ impl Clusters for World {
         Arc::new(self.made()[key].operations.clone())
     }
 
-    /// People have another name for a server.
+    /// Fake DNS in which `crm-primary` is an alias of `crm-db-1`.
     fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Result<Vec<IpAddr>, String>> {
         let known = ["crm-db-1", "crm-primary"].contains(&host);
         async move { Ok(known.then(|| IpAddr::from([10, 0, 0, 1])).into_iter().collect()) }.boxed()

@@ -1,4 +1,4 @@
-//! The pages in a real browser: `browser.mjs` uses them as people do, and says what is not as it should be.
+//! Tests of the pages in a real browser. `browser.mjs` operates them as a user would and reports any failure.
 
 use std::{path::Path, process::Stdio, sync::Arc, time::Duration};
 
@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{served, world::World};
 
-/// Serves to whoever is on this machine.
+/// Serves the pages without authentication and returns the base URL.
 async fn serve(world: Arc<World>, address: &str) -> String {
     format!("http://{}", served::serve(world, address, Method::None, CancellationToken::new()).await)
 }

@@ -1,7 +1,7 @@
-//! Requests that nobody should make, by chance from the table of all calls: each is answered in time and as clients can read
-//! it, changes nothing for who may only read, and nothing of it becomes markup.
+//! Fuzz test with malformed and malicious requests, generated from the route table. Each request must get a timely,
+//! well-formed response. A read-only user must not change anything, and no request data may appear as markup.
 //!
-//! `BATON_SEED=7 cargo test --features testing --test ui hostile` makes those of one seed again.
+//! `BATON_SEED=7 cargo test --features testing --test ui hostile` replays one seed.
 
 use std::{collections::BTreeMap, fmt::Write, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -22,13 +22,13 @@ use crate::{random::Random, served::serve, world::World};
 
 const SEEDS: u64 = 20;
 const REQUESTS: u64 = 750;
-/// Longest wait for an answer. Nothing here takes a hundredth of it; a machine may be busy.
+/// Timeout for a response. It is over a hundred times the normal response time, to tolerate a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// What comes before an answer when a body is expected.
+/// Interim response that precedes the real one when a request has `Expect: 100-continue`.
 const CONTINUE: &str = "HTTP/1.1 100 Continue\r\n\r\n";
 
-/// What somebody might write in the place of anything.
+/// Malicious or malformed values for any parameter.
 const EVIL: &[&str] = &[
     "",
     " ",
@@ -78,7 +78,7 @@ const EVIL: &[&str] = &[
     "4294967295w",
     "99999999999999999s",
 ];
-/// What is there, or would do.
+/// Valid values: existing names and well-formed arguments.
 const SOUND: &[&str] =
     &["shop", "shop-db-1", "shop-db-2", "crm", "billing-db-1", "3306", "1", "shop-4", "must", "10m", "reports", "true"];
 const METHODS: &[&str] = &["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "BREW", "get"];
@@ -97,19 +97,20 @@ const HEADERS: &[&str] = &[
     "X-HTTP-Method-Override: DELETE",
 ];
 
-/// One request.
+/// A generated request.
 struct Asked {
     text: Vec<u8>,
-    /// Its path is one of the API.
+    /// Whether the path is under `/api/`.
     api: bool,
-    /// There is no body in the answer.
+    /// Whether this is a HEAD request, whose response has no body.
     head: bool,
-    /// It is no HTTP, or its length is another: whoever sends that may get no answer.
+    /// Whether the request may be invalid HTTP or have a wrong length, in which case it may get no response.
     broken: bool,
     power: bool,
 }
 
-/// Something for the place of a parameter, as a path or a query has it; mostly what leads further.
+/// Generates a URL-encoded value for a parameter. Most server and cluster values are valid, so that requests get past
+/// the lookup.
 fn value(random: &mut Random, name: &str) -> String {
     match name.trim_matches(['{', '}']) {
         _ if random.chance(30) => word(random),
@@ -120,7 +121,7 @@ fn value(random: &mut Random, name: &str) -> String {
     }
 }
 
-/// Anything.
+/// Generates an arbitrary URL-encoded value.
 fn word(random: &mut Random) -> String {
     let text = match random.below(20) {
         0 => char::from(b'a' + u8::try_from(random.below(26)).unwrap()).to_string().repeat(random.index(9000)),
@@ -139,7 +140,7 @@ fn word(random: &mut Random) -> String {
     })
 }
 
-/// A call of the API, or something like one.
+/// Generates the URL of an API call, sometimes malformed.
 fn call(random: &mut Random, calls: &[Call]) -> String {
     let call = &calls[random.index(calls.len())];
     let mut path = "/api".to_owned();
@@ -158,7 +159,7 @@ fn call(random: &mut Random, calls: &[Call]) -> String {
     }
 }
 
-/// A page, or something like one.
+/// Generates the URL of a page, which may not exist.
 fn page(random: &mut Random) -> String {
     match random.below(7) {
         0 => format!("/web/?q={}", word(random)),
@@ -171,7 +172,7 @@ fn page(random: &mut Random) -> String {
     }
 }
 
-/// What the page's script sends, with other things in it.
+/// Generates the JSON body of a page action, with arbitrary field values.
 fn deed(random: &mut Random) -> String {
     let acts = [
         "switchover",
@@ -218,7 +219,7 @@ fn request(random: &mut Random, calls: &[Call]) -> Asked {
         1 => method = "HEAD",
         _ => {}
     }
-    // Not encoded, as no client sends it.
+    // Sometimes append unencoded text, which no real client would send.
     let raw = random.chance(3);
     if raw {
         path.push_str(random.pick(EVIL));
@@ -259,19 +260,19 @@ async fn ask(address: SocketAddr, text: &[u8]) -> std::io::Result<Vec<u8>> {
     stream.write_all(text).await?;
     let mut answer = Vec::new();
     match stream.read_to_end(&mut answer).await {
-        // It was closed before all was read that came; what was said is said.
+        // The server closed the connection before reading the whole request. The response received so far still counts.
         Err(_) if !answer.is_empty() => Ok(answer),
         read => read.map(|_| answer),
     }
 }
 
-/// The status of an answer; 0: there is none.
+/// Returns the status code of a response, or 0 if there is none.
 fn status(answer: &str) -> u16 {
     let answer = answer.trim_start_matches(CONTINUE);
     answer.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or_default()
 }
 
-/// What is wrong with an answer.
+/// Returns the problem with a response, or `None` if it is acceptable.
 fn fault(asked: &Asked, answer: &[u8]) -> Option<&'static str> {
     let answer = String::from_utf8_lossy(answer);
     let answer = answer.trim_start_matches(CONTINUE);
@@ -284,7 +285,7 @@ fn fault(asked: &Asked, answer: &[u8]) -> Option<&'static str> {
         return Some("it has a header of the request");
     }
     if !head.contains("x-content-type-options: nosniff") {
-        // Not even the door has seen it.
+        // The security headers are missing, so the HTTP layer rejected the request before the access check.
         return (!(400..500).contains(&status)).then_some("it is not from behind the door");
     }
     if head.contains("content-type: text/html") && (body.contains("<x-evil") || body.contains("\" x-evil=\"")) {
@@ -306,7 +307,7 @@ fn fault(asked: &Asked, answer: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// How many answers had which status.
+/// Sends the requests of one seed and returns the number of responses per status code.
 async fn play(seed: u64) -> BTreeMap<u16, u32> {
     let (mut random, calls) = (Random::new(seed), orchestrator::calls());
     let (world, stop) = (World::of(6), CancellationToken::new());

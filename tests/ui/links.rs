@@ -1,5 +1,5 @@
-//! Links are followed as browsers follow them: below the prefix of the API, to what is older, and from where orchestrator had
-//! its pages.
+//! Tests that follow links as a browser does: under the API prefix, through pagination, and from orchestrator's old
+//! URLs.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use tower::ServiceExt;
 
 use super::{World, failover, key, pages, read, words};
 
-/// The address that a browser asks for when the page at `path` leads to `link`.
+/// Resolves `link` relative to the page at `path`, as a browser does.
 fn follow(path: &str, link: &str) -> String {
     let path = path.split('?').next().unwrap();
     let (link, query) = link.find('?').map_or((link, ""), |at| link.split_at(at));
@@ -33,13 +33,13 @@ fn follow(path: &str, link: &str) -> String {
     format!("{}{query}", words.join("/"))
 }
 
-/// Where a page leads, with its style, its script and its forms.
+/// Returns the URLs that a page refers to, including its stylesheet, script and form targets.
 fn links(path: &str, page: &str) -> Vec<String> {
     let link = Regex::new(r##" (?:href|src|action)="([^"#][^"]*)""##).unwrap();
     link.captures_iter(page).map(|found| follow(path, &found[1].replace("&amp;", "&"))).collect()
 }
 
-/// Where an address leads that has no page of its own.
+/// Requests `path` and returns the target of the redirect.
 async fn led(router: &Router, path: &str) -> String {
     let answer = router.clone().oneshot(Request::get(path).body(Body::empty()).unwrap()).await.unwrap();
     assert!(answer.status().is_redirection(), "{path}: {}", answer.status());

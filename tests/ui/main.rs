@@ -1,6 +1,7 @@
-//! The web page: what it says, what it has done, and how it is in a real browser.
+//! Tests of the web page: its content, its actions and its behavior in a real browser.
 //!
-//! `cargo test --features testing --test ui -- --ignored serve --nocapture` serves it over made-up clusters, to look at.
+//! `cargo test --features testing --test ui -- --ignored serve --nocapture` serves the page with fake clusters for
+//! manual inspection.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, unreachable_pub, reason = "a test")]
 
 mod api;
@@ -55,7 +56,7 @@ async fn read(router: &Router, path: &str) -> String {
     text
 }
 
-/// The text of a page as somebody without style and script reads it.
+/// Returns the visible text of a page's main content, without markup.
 fn words(html: &str) -> String {
     let mut text = String::new();
     let mut within = false;
@@ -132,7 +133,7 @@ async fn a_recovery_is_a_time_line() {
     assert!(words(&read(&pages, "/web/analyses").await).contains("billing DeadPrimary of billing-db-1:3306"));
 }
 
-/// Servers tell what they like: their names and errors are data.
+/// Names and error messages come from MySQL servers and are untrusted, so pages must escape them.
 #[tokio::test]
 async fn nothing_that_a_server_says_becomes_markup() {
     let world = World::of(5);
@@ -319,7 +320,7 @@ async fn nobody_waits_for_a_request_that_does_not_arrive() {
 #[tokio::test(start_paused = true)]
 async fn who_watches_is_told_what_changed_and_no_more() {
     let world = World::of(100);
-    // It tells for how many seconds it has been failing over.
+    // Remove `billing`, whose row changes every second because it shows the duration of a running failover.
     world.made().remove(&key("billing"));
     let pages = pages(&world);
     let page = read(&pages, "/web/").await;
@@ -328,7 +329,7 @@ async fn who_watches_is_told_what_changed_and_no_more() {
     let mut events = pages.clone().oneshot(request).await.unwrap().into_body().into_data_stream();
     let first = events.next().await.unwrap().unwrap();
     assert_eq!(first.as_ref(), b"retry: 500\n\n", "a connection ends after a while, and the next one follows at once");
-    // A look goes by without a word; then a replica falls behind.
+    // Update intervals pass without an event while nothing changes. Then a replica starts to lag.
     assert!(timeout(Duration::from_millis(1200), events.next()).await.is_err(), "nothing changed");
     let before = Instant::now();
     world.change("tenant-042", |made| {

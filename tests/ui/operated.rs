@@ -1,4 +1,4 @@
-//! What people do to the replication of one server, and to all clusters at once.
+//! Tests of the page's operations on one server, and of pausing all clusters.
 
 use baton::testing::snapshot::transactions;
 use jiff::Timestamp;
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{World, key, pages, post, read, send, words};
 
-/// What the menu of a server offers.
+/// Returns the actions in a server's menu.
 fn menu(page: &str, server: &str) -> Vec<String> {
     let button = Regex::new(&format!("data-act=\"(\\w+)\" data-server=\"{server}:3306\"")).unwrap();
     button.captures_iter(page).map(|found| found[1].to_owned()).collect()
@@ -45,7 +45,7 @@ async fn an_operation_is_judged_by_the_rules_of_the_operator_before_it_is_asked_
         let seen = &mut made.seen.server("crm-db-4").observation;
         seen.executed = seen.executed.union(&transactions(4, 3));
         made.look(2);
-        // What only a replica has is known when the primary was looked at after it.
+        // Errant transactions are detected only after the primary has been probed later than the replica.
         made.seen.advance(10);
         made.seen.look_at("crm-db-1");
         made.tell(Timestamp::now());

@@ -1,4 +1,4 @@
-//! Serves made-up clusters as the operator serves its own: the page and the API behind their door.
+//! Serves the fake clusters as the operator serves real ones: the page and the API behind the access check.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::world::World;
 
-/// Who has the token `power` may change something; any other may read.
+/// Fake token review. The token `power` has write permission, and every other token is read-only.
 struct Tokens;
 
 impl Reviews for Tokens {
@@ -27,7 +27,8 @@ impl Reviews for Tokens {
     }
 }
 
-/// Begins to serve, below `/baton` too, and returns where; until `stop`.
+/// Starts a server that runs until `stop` is canceled, and returns its address. The routes are also served under
+/// `/baton`.
 pub async fn serve(world: Arc<World>, address: &str, method: Method, stop: CancellationToken) -> SocketAddr {
     let server = Server::bind(address.parse().unwrap(), None).await.unwrap();
     let address = server.address().unwrap();

@@ -1,4 +1,5 @@
-//! What the pages tell of what people decided: who had what done, what holds Baton back, and what would be refused.
+//! Tests of how the pages show audit entries, conditions that block automatic actions, and requests that would be
+//! refused.
 
 use std::sync::{Arc, atomic::Ordering};
 

@@ -1,5 +1,5 @@
-//! Clusters that somebody made up: seen by the same rules and told in the same words as real ones, and changed by what is
-//! asked for on the page.
+//! Fake clusters for the web page tests. Their status is computed by the operator's real code, and actions on the page
+//! modify them.
 
 use std::{
     collections::BTreeMap,
@@ -37,7 +37,7 @@ use futures::{FutureExt, future::BoxFuture};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-/// One of them.
+/// One fake cluster.
 pub struct Made {
     pub seen: snapshot::Cluster,
     pub policy: Policy,
@@ -46,24 +46,24 @@ pub struct Made {
     pub operations: Vec<MysqlOperation>,
     pub registered: Arc<MysqlRegistrationSpec>,
     pub epoch: u64,
-    /// As it was last told.
+    /// Cluster state as of the last status update.
     pub picture: Option<Arc<Picture>>,
-    /// No operator has looked at it.
+    /// Whether to simulate a cluster that no operator has probed.
     pub unseen: bool,
 }
 
-/// All of them, and what was asked for.
+/// All fake clusters and a log of the requested actions.
 #[derive(Default)]
 pub struct World {
     pub clusters: Mutex<BTreeMap<ClusterKey, Made>>,
     pub asked: Mutex<Vec<String>>,
-    /// Who had Baton act by itself or not.
+    /// Audit entries for enabling and disabling recoveries globally.
     pub switched: Mutex<Vec<Deed>>,
-    /// No replica of the operator leads.
+    /// Whether to simulate that no operator replica is the leader.
     pub unled: AtomicBool,
 }
 
-/// Who changes something through the API.
+/// Author that is recorded for changes made through the API.
 pub const ANN: &str = "ann at 192.0.2.7";
 
 pub fn key(name: &str) -> ClusterKey {
@@ -75,7 +75,7 @@ fn ago(minutes: i64) -> Timestamp {
 }
 
 impl Made {
-    /// A primary with replicas, all well.
+    /// Creates a healthy cluster with a primary and `replicas` replicas.
     pub fn new(name: &str, replicas: usize) -> Self {
         let mut seen = snapshot::Cluster::default();
         let server = |number: usize| format!("{name}-db-{number}");
@@ -106,7 +106,7 @@ impl Made {
         made
     }
 
-    /// Looks again and again.
+    /// Probes all servers `times` times, one second apart.
     pub fn look(&mut self, times: usize) {
         for _ in 0..times {
             self.seen.advance(1000);
@@ -114,7 +114,7 @@ impl Made {
         }
     }
 
-    /// Writes down what is seen, as the operator does.
+    /// Updates the cluster's status from the probe results, as the operator does.
     pub fn tell(&mut self, now: Timestamp) {
         let picture = self.now();
         let shown = Shown {
@@ -164,7 +164,7 @@ impl Made {
     }
 }
 
-/// An operation that was just done.
+/// Builds an operation that has just succeeded.
 fn operation(wish: &MysqlOperationSpec) -> MysqlOperation {
     let made = Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlOperation", "spec": wish,
@@ -172,7 +172,7 @@ fn operation(wish: &MysqlOperationSpec) -> MysqlOperation {
     serde_json::from_value(object).unwrap()
 }
 
-/// A failover of `name` that began so many minutes ago, ended or under way.
+/// Builds a failover record of the cluster `name` that began `minutes` ago and is in `phase`.
 pub fn failover(name: &str, phase: &str, minutes: i64) -> MysqlFailover {
     let server = |number: u32| format!("{name}-db-{number}:3306");
     let step = |step: &str, number, started: i64, took: i64| json!({ "step": step, "server": server(number), "startedMs": started, "tookMs": took, "outcome": "Done" });
@@ -212,7 +212,7 @@ pub fn failover(name: &str, phase: &str, minutes: i64) -> MysqlFailover {
     serde_json::from_value(record).unwrap()
 }
 
-/// The primary is dead, and its place is being taken.
+/// Builds a cluster whose primary is dead and whose failover is running.
 fn dying() -> Made {
     let mut made = Made::new("billing", 3);
     made.seen.fail("billing-db-1", FailureKind::Refused);
@@ -224,7 +224,7 @@ fn dying() -> Made {
     made
 }
 
-/// A replica stopped, and another is behind.
+/// Builds a cluster in which one replica's applier has stopped and another replica lags.
 fn limping() -> Made {
     let mut made = Made::new("crm", 3);
     let channel = &mut made.seen.server("crm-db-3").observation.channels[0];
@@ -236,7 +236,7 @@ fn limping() -> Made {
     made
 }
 
-/// After a failover: semi-sync, and a replica that others follow.
+/// Builds a cluster after a failover, with semi-sync and an intermediate primary.
 fn recovered() -> Made {
     let mut made = Made::new("shop", 4);
     let source = SemiSyncSource {
@@ -277,7 +277,7 @@ fn held() -> Made {
 }
 
 impl World {
-    /// One cluster in each state, and others that are well until there are so many.
+    /// Creates one cluster in each state, then adds healthy clusters until there are `count`.
     pub fn of(count: usize) -> Arc<Self> {
         let mut unseen = Made::new("wiki", 1);
         (unseen.unseen, unseen.object.status) = (true, None);
@@ -295,7 +295,7 @@ impl World {
         self.clusters.lock().unwrap()
     }
 
-    /// Changes a cluster, which is told at once.
+    /// Modifies a cluster, probes it and updates its status.
     pub fn change(&self, name: &str, change: impl FnOnce(&mut Made)) {
         let mut clusters = self.made();
         let made = clusters.get_mut(&key(name)).unwrap();
@@ -304,7 +304,7 @@ impl World {
         made.tell(Timestamp::now());
     }
 
-    /// What was asked for since the last time.
+    /// Returns and clears the log of requested actions.
     pub fn asked(&self) -> String {
         std::mem::take(&mut *self.asked.lock().unwrap()).join("\n")
     }

@@ -1,4 +1,4 @@
-//! What people are told to type and to apply is understood: commands of the program, settings of the chart, resources.
+//! Checks that the commands, chart values and resources in the documentation are valid.
 
 use baton::cli::Cli;
 use clap::{Parser, error::ErrorKind};
@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{links::pages, read};
 use crate::schema::broken;
 
-/// Blocks of code in all pages, each with its page; `languages`: what the fence says.
+/// Returns the fenced code blocks whose language is in `languages`, each with its page.
 fn blocks(languages: &[&str]) -> Vec<(String, String)> {
     let of = |page: String| {
         let text = read(&page);
@@ -19,7 +19,7 @@ fn blocks(languages: &[&str]) -> Vec<(String, String)> {
     pages().into_iter().flat_map(of).collect()
 }
 
-/// The words of a command, as a shell takes them, up to a comment, a pipe or a redirection.
+/// Splits a command into shell words, stopping at a comment, pipe or redirection.
 fn split(line: &str) -> Vec<String> {
     let word = Regex::new(r#"(?:"[^"]*"|'[^']*'|[^\s"'])+"#).unwrap();
     let words = word.find_iter(line).map(|word| word.as_str().to_owned());
@@ -27,7 +27,7 @@ fn split(line: &str) -> Vec<String> {
     words.map(|word| word.replace(['"', '\''], "")).collect()
 }
 
-/// `line` as the program would get it, where it is one of its commands.
+/// Returns the argument list that the `baton` binary would receive, if `line` is a Baton command.
 fn command(line: &str) -> Option<Vec<String>> {
     let line = line.trim_start().trim_start_matches("$ ");
     let words = split(line);

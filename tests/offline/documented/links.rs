@@ -1,4 +1,4 @@
-//! Every link leads somewhere, and every page is found from the entrance.
+//! Checks that every link resolves and that `docs/README.md` links to every page.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,10 +11,10 @@ use regex::Regex;
 
 use super::read;
 
-/// Folders with text of people's own making.
+/// Directories that contain the project's own files.
 const PLACES: [&str; 7] = ["docs", "charts", "crds", "dev", "manifests", "src", "tests"];
 
-/// Every file below `PLACES` and beside them, with its path from the root.
+/// Returns every file in the repository root and under `PLACES`, as a path relative to the root.
 fn files() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut folders: Vec<_> = PLACES.iter().map(|place| root.join(place)).collect();
@@ -35,19 +35,19 @@ fn is_page(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending == "md")
 }
 
-/// Every page of the repository.
+/// Returns every Markdown page of the repository.
 pub fn pages() -> Vec<String> {
     let pages: Vec<_> = files().into_iter().filter(|path| is_page(path)).collect();
     assert!(pages.len() > 30, "{pages:?}");
     pages.iter().map(|page| page.to_string_lossy().into_owned()).collect()
 }
 
-/// A page without its blocks of code.
+/// Removes the fenced code blocks from a page.
 fn prose(text: &str) -> String {
     text.split("\n```").step_by(2).collect::<Vec<_>>().join("\n")
 }
 
-/// What GitHub and GitLab call the headings of a page.
+/// Returns the anchors that GitHub and GitLab generate for a page's headings.
 fn anchors(text: &str) -> BTreeSet<String> {
     let mut seen = BTreeMap::<String, u32>::new();
     let headings = prose(text);
@@ -62,7 +62,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
     headings.map(anchor).collect()
 }
 
-/// `target` as a link in the file `from` means it.
+/// Resolves the relative link `target` in the file `from`.
 fn resolve(from: &Path, target: &str) -> PathBuf {
     let mut path = from.parent().unwrap().to_owned();
     for part in Path::new(target).components() {
@@ -75,7 +75,7 @@ fn resolve(from: &Path, target: &str) -> PathBuf {
     path
 }
 
-/// Why `target` in the file `from` leads nowhere.
+/// Returns an error message if the link `target` in the file `from` is broken.
 fn broken(from: &Path, target: &str) -> Option<String> {
     let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
     let path = if file.is_empty() { from.to_owned() } else { resolve(from, file) };
@@ -84,7 +84,7 @@ fn broken(from: &Path, target: &str) -> Option<String> {
     (!fine).then(|| format!("{}: {target}", from.display()))
 }
 
-/// Relative links of a page.
+/// Returns the relative links of a page.
 fn links(page: &str) -> Vec<String> {
     static LINK: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\]\(([^)\s]+)\)").unwrap());
     static CODE: LazyLock<Regex> = LazyLock::new(|| Regex::new("`[^`\n]*`").unwrap());
@@ -102,7 +102,7 @@ fn every_link_leads_somewhere() {
     assert_eq!(pages().into_iter().flat_map(of).collect::<Vec<_>>(), Vec::<String>::new());
 }
 
-/// In sources, scripts, messages and alerts.
+/// Covers the pages that source code, scripts, messages and alerts refer to.
 #[test]
 fn every_page_that_is_named_is_there() {
     let named = Regex::new(r"\bdocs/[a-z-]+\.md(#[\w-]+)?").unwrap();

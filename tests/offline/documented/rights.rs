@@ -1,4 +1,4 @@
-//! Every right that the chart gives is explained, and nothing is explained that it does not give.
+//! Checks that `docs/security.md` lists exactly the RBAC permissions that the chart grants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +7,15 @@ use serde_json::Value;
 
 use super::read;
 
-/// Verbs on resources, by role.
+/// Pairs of resource and verb, by role name.
 type Rights = BTreeMap<String, BTreeSet<(String, String)>>;
 
-/// Texts of a list.
+/// Returns the strings of a JSON array.
 fn words(value: &Value) -> Vec<&str> {
     value.as_array().into_iter().flatten().map(|word| word.as_str().unwrap()).collect()
 }
 
-/// What the roles in a file of manifests allow.
+/// Returns the permissions that the roles in a manifest file grant.
 fn given(file: &str) -> Rights {
     let mut rights = Rights::new();
     let text = read(file);
@@ -37,7 +37,8 @@ fn given(file: &str) -> Rights {
     rights
 }
 
-/// What the page tells, of rows that `counts` by what they are only given with.
+/// Returns the documented permissions. `counts` selects rows by their last column, which names the option that enables
+/// the permission.
 fn told(counts: impl Fn(&str) -> bool) -> Rights {
     let page = read("docs/security.md");
     let mut rights = Rights::new();

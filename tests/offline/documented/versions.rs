@@ -1,22 +1,22 @@
-//! What is said to be tested is what `make test` runs, in the versions that it runs.
+//! Checks that the tested versions in `docs/versions.md` are the ones that `make test` runs.
 
 use regex::Regex;
 
 use super::read;
 
-/// The first group of `pattern` in a file.
+/// Returns the first capture group of `pattern` in a file.
 fn found(file: &str, pattern: &str) -> String {
     let text = read(file);
     let found = Regex::new(pattern).unwrap().captures(&text);
     found.unwrap_or_else(|| panic!("{file} has no {pattern}"))[1].to_owned()
 }
 
-/// The database servers that the tests fetch, by name.
+/// Returns the names of the database server versions that the tests download.
 fn servers() -> Vec<String> {
     found("dev/test/stages.sh", r"for name in ([^;]+); do dev/mysql/fetch\.sh").split(' ').map(str::to_owned).collect()
 }
 
-/// The rows that the page should have.
+/// Returns the table rows that the page should have.
 fn tested() -> Vec<String> {
     assert!(read(".ci/run").contains("exec make test\n"), "every change runs make test");
     let programs = found("dev/test/stages.sh", r"for name in ([^;]+); do dev/debian/fetch\.sh");

@@ -1,4 +1,4 @@
-//! The bundle for the Operator Lifecycle Manager: what the chart installs with its defaults, in the words of that.
+//! Generates the Operator Lifecycle Manager (OLM) bundle from the chart's default manifests.
 
 use baton::api::crds;
 use k8s_openapi::ByteString;
@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 use super::page;
 
 const FOLDER: &str = "manifests/olm";
-/// One good example of each kind, for people who fill in a form.
+/// One valid example of each kind, which OLM consoles offer as a template.
 const EXAMPLES: [&str; 6] = ["smallest", "failover-forced", "fleets", "operations", "registrations", "switchover"];
-/// Kinds that go as they are. What the manager does not take, or makes itself, is left out: the NetworkPolicy and the
-/// admission policies.
+/// Kinds that are copied into the bundle. Kinds that OLM rejects or creates itself are omitted, including the
+/// NetworkPolicy and the admission policies.
 const AS_THEY_ARE: [&str; 3] = ["ClusterRole", "PodDisruptionBudget", "Service"];
-/// What the manager says of a bundle, on its image and in a file.
+/// Bundle metadata that OLM reads, both as image labels and from `annotations.yaml`.
 const ANNOTATIONS: [(&str, &str); 6] = [
     ("mediatype.v1", "registry+v1"),
     ("manifests.v1", "manifests/"),
@@ -23,17 +23,17 @@ const ANNOTATIONS: [(&str, &str); 6] = [
     ("channel.default.v1", "candidate"),
 ];
 
-/// The objects in a file.
+/// Parses the objects in a YAML file.
 fn objects(file: &str) -> Vec<Value> {
     page(file).split("\n---\n").map(|text| serde_saphyr::from_str(text).unwrap()).collect()
 }
 
-/// What the chart installs with its defaults.
+/// Returns the objects that the chart installs with its default values.
 fn chart() -> Vec<Value> {
     objects("manifests/baton.yaml")
 }
 
-/// Every file of the bundle.
+/// Returns the path and content of every file of the bundle.
 pub fn files() -> Vec<(String, String)> {
     let chart = chart();
     let yaml = |object: &Value| crds::yaml(object).unwrap();
@@ -44,7 +44,7 @@ pub fn files() -> Vec<(String, String)> {
     }
     for object in chart.iter().filter(|object| AS_THEY_ARE.iter().any(|kind| object["kind"] == *kind)) {
         let name = object["metadata"]["name"].as_str().unwrap();
-        // The rights of the operator are part of its version.
+        // Skip the operator's own ClusterRoles. Their rules are part of the ClusterServiceVersion.
         if object["kind"] != "ClusterRole" || name.ends_with("-view") || name.ends_with("-edit") {
             let file = format!("manifests/{name}.{}.yaml", object["kind"].as_str().unwrap().to_lowercase());
             files.push((file, yaml(&of_the_manager(object.clone()))));
@@ -60,7 +60,7 @@ pub fn files() -> Vec<(String, String)> {
     files.into_iter().map(|(name, text)| (format!("{FOLDER}/{name}"), format!("{comment}{text}"))).collect()
 }
 
-/// An object that the manager puts into a namespace of its choice, and looks after.
+/// Removes the namespace and the `managed-by` label, because OLM chooses the namespace and manages the object.
 fn of_the_manager(mut object: Value) -> Value {
     let metadata = object["metadata"].as_object_mut().unwrap();
     metadata.remove("namespace");
@@ -75,7 +75,7 @@ fn without_fixed_ids(mut spec: Value) -> Value {
     spec
 }
 
-/// The rules of the role `name`, for the operator's account.
+/// Returns the rules of the roles in `names`, as OLM permissions of the operator's service account.
 fn permissions(chart: &[Value], names: &[&str]) -> Value {
     let is_role =
         |object: &&Value| names.iter().any(|name| object["metadata"]["name"] == *name) && object["rules"].is_array();
@@ -97,7 +97,7 @@ fn version(chart: &[Value]) -> Value {
     });
     let mode = |kind: &str| json!({ "type": kind, "supported": kind == "AllNamespaces" });
     let modes = ["OwnNamespace", "SingleNamespace", "MultiNamespace", "AllNamespaces"].map(mode);
-    // Written in Base64.
+    // `ByteString` serializes as Base64.
     let icon = ByteString(page("src/http/page/files/icon.svg").into_bytes());
     json!({
         "apiVersion": "operators.coreos.com/v1alpha1",
@@ -142,13 +142,13 @@ fn version(chart: &[Value]) -> Value {
     })
 }
 
-/// The objects of the bundle.
+/// Returns the objects in the bundle.
 fn bundle() -> Vec<Value> {
     let manifests = files().into_iter().filter(|(path, _)| path.starts_with("manifests/olm/manifests/"));
     manifests.map(|(_, text)| serde_saphyr::from_str(&text).unwrap()).collect()
 }
 
-/// What `dev/packages.sh` does not see: the examples are such as an API server takes, and the manager chooses the namespace.
+/// Checks what `dev/packages.sh` does not: the examples pass CRD validation, and no object has a fixed namespace.
 #[test]
 fn the_bundle_can_be_installed() {
     let bundle = bundle();
@@ -169,7 +169,7 @@ fn the_bundle_leaves_the_uid_to_the_platform() {
     assert!(page("dev/images/baton/Dockerfile").contains("\nUSER 65532:65532\n"));
 }
 
-/// All that the chart binds to the operator's account, and nothing else.
+/// The bundle must request exactly the rules that the chart binds to the operator's service account.
 #[test]
 fn the_bundle_gives_the_rights_of_the_chart() {
     let chart = chart();

@@ -1,12 +1,11 @@
-//! Pages about the resources: every field with its type, limits, default and text, out of the definitions that the API
-//! server gets.
+//! Generates the API reference pages from the CRDs: every field with its type, limits, default and description.
 
 use std::fmt::Write;
 
 use baton::api::crds;
 use serde_json::{Map, Value};
 
-/// A page for each kind: its path and its text.
+/// Returns the path and content of the reference page of each kind.
 pub fn pages() -> Vec<(String, String)> {
     let definitions = crds::definitions().unwrap();
     definitions.iter().map(|crd| page(&serde_json::to_value(crd).unwrap())).collect()
@@ -36,7 +35,7 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// Text that fits into a line, and into a cell of a table.
+/// Puts text on one line and escapes it for a Markdown table cell.
 fn flat(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|")
 }
@@ -45,14 +44,15 @@ fn properties(schema: &Value) -> Option<&Map<String, Value>> {
     schema.get("properties").and_then(Value::as_object)
 }
 
-/// The object that a field holds, directly, in a list or by keys, and how its path is written.
+/// Returns the object schema that a field holds, directly or as list items or map values, together with its display
+/// path.
 fn inner<'a>(schema: &'a Value, path: &str) -> Option<(&'a Value, String)> {
     let within = [(Some(schema), ""), (schema.get("items"), "[]"), (schema.get("additionalProperties"), ".KEY")];
     let found = within.into_iter().find(|(schema, _)| schema.is_some_and(|schema| properties(schema).is_some()));
     found.and_then(|(schema, ending)| Some((schema?, format!("{path}{ending}"))))
 }
 
-/// The table of an object's fields and its rules, then the same of the objects in it.
+/// Appends the table of an object's fields and its validation rules, then recurses into nested objects.
 fn fields(schema: &Value, path: &str, page: &mut String) {
     let Some(properties) = properties(schema) else { return };
     page.push_str("\n| field | type | default | meaning |\n| --- | --- | --- | --- |\n");
@@ -76,25 +76,26 @@ fn fields(schema: &Value, path: &str, page: &mut String) {
     }
 }
 
-/// What the rules of a schema say when they are broken.
+/// Returns the messages of a schema's CEL rules.
 fn rules(schema: &Value) -> Vec<String> {
     let rules = schema["x-kubernetes-validations"].as_array().into_iter().flatten();
     rules.map(|rule| text(&rule["message"]).to_owned()).collect()
 }
 
-/// Those of a field that its own row tells: an object has a table with its rules below.
+/// Returns the rule messages for a field's own table row. The rules of an object are listed below that object's table
+/// instead.
 fn own_rules(field: &Value) -> Vec<String> {
     let parts = [Some(field), field.get("items")].into_iter().flatten();
     parts.filter(|part| properties(part).is_none()).flat_map(rules).collect()
 }
 
-/// The default of a field; that of an object is in its table.
+/// Formats the default of a field. An object's defaults appear in its own table instead.
 fn default(field: &Value) -> String {
     let default = field.get("default").filter(|_| inner(field, "").is_none());
     default.map(|default| format!("`{}`", default.to_string().replace('|', "\\|"))).unwrap_or_default()
 }
 
-/// The type of a field and its limits, in words.
+/// Describes the type and limits of a field.
 fn kind(schema: &Value, path: &str) -> String {
     let link = |what: &str| {
         let anchor = |path: String| path.to_lowercase().chars().filter(char::is_ascii_alphanumeric).collect::<String>();
@@ -124,7 +125,7 @@ fn kind(schema: &Value, path: &str) -> String {
     [Some(word), limits, pattern].into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-/// `minLength` and `maxLength` and their like.
+/// Formats a pair of limits, such as `minLength` and `maxLength`.
 fn limits(schema: &Value, of: &str, unit: &str) -> Option<String> {
     let limit = |end: &str| schema.get(format!("{end}{of}")).and_then(Value::as_f64);
     match (limit("min"), limit("max")) {

@@ -1,4 +1,4 @@
-//! MHA files as people write them.
+//! Tests with realistic, often untidy MHA files.
 
 use baton::{
     api::mysql_cluster::{Mode, PromotionRule},

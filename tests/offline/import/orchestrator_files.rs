@@ -1,4 +1,4 @@
-//! orchestrator files as people write them.
+//! Tests with realistic, often untidy orchestrator files.
 
 use baton::{
     api::mysql_cluster::{Mode, PromotionRule},
@@ -122,7 +122,7 @@ fn free_text_never_runs_in_a_second_shell() {
         "sh -c 'NAME={successorAlias} echo done'",
         "sh -c \"echo $ORC_FAILURE_DESCRIPTION\"",
     ];
-    // If it runs, the marker prints RAN.
+    // The marker prints RAN if a shell executes it.
     let marker = r#"printf "R\101N""#;
     let texts =
         [format!("$({marker})"), format!("`{marker}`"), format!("a'; {marker}; echo '"), format!("a\n{marker}")];

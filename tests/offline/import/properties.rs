@@ -55,7 +55,7 @@ fn joined(pieces: &'static [&'static str], most: usize) -> impl Strategy<Value =
     vec(select(pieces), 1..most).prop_map(|pieces| pieces.concat())
 }
 
-/// The arguments that `sh` makes of `words`.
+/// Returns the arguments into which `sh` splits `words`.
 fn arguments(words: &str) -> Vec<String> {
     let mut command = Command::new("sh");
     let output =

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::import::{root, with_hooks};
 
-/// The decoded text of a sample.
+/// Returns the decoded text of a sample file.
 pub fn sample(name: &str) -> String {
     decode(&fs::read(root().join("tests/import/samples").join(name)).unwrap()).unwrap().text
 }
@@ -26,25 +26,25 @@ pub fn from_mha(text: &str) -> Result<Imported, Refused> {
     mha::import(text, None, "app1", &with_hooks(true))
 }
 
-/// Imports an orchestrator file with the same options. Without `cluster`, its seeds are used.
+/// Imports an orchestrator file with `--automatic` and `--hook-image`. Without `cluster`, the file's seeds are used.
 pub fn from_orchestrator(text: &str, cluster: Option<&str>) -> Result<Imported, Refused> {
     let named = cluster.iter().map(|text| text.parse().unwrap()).collect();
     orchestrator::import(text, &Clusters { named, fleet: None }, &with_hooks(true))
 }
 
-/// Imports `settings` for one cluster that orchestrator recovers.
+/// Imports `settings` for one cluster, with orchestrator's automatic recovery enabled.
 pub fn recovered(mut settings: Value) -> Imported {
     settings["RecoverMasterClusterFilters"] = json!(["*"]);
     from_orchestrator(&settings.to_string(), Some("shop=192.0.2.11")).unwrap()
 }
 
-/// The spec of the last cluster.
+/// Returns the spec of the last generated cluster.
 pub fn spec(imported: &Imported) -> &MysqlClusterSpec {
     let Some(Object::Cluster(cluster)) = imported.objects.last() else { panic!("{imported:?}") };
     &cluster.spec
 }
 
-/// A key of the Secret.
+/// Returns the value of a key in the generated Secret.
 pub fn secret_key<'a>(imported: &'a Imported, key: &str) -> &'a str {
     let Some(Object::Secret(secret)) = imported.objects.first() else { panic!("{imported:?}") };
     &secret.string_data.as_ref().unwrap()[key]

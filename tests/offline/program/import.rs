@@ -1,4 +1,4 @@
-//! `baton import` as people call it: manifests alone on standard output, the report beside them.
+//! Tests of the `baton import` command, which writes only the manifests to standard output and the report elsewhere.
 
 use std::{
     fs,
@@ -10,7 +10,7 @@ use baton::testing::folder::Folder;
 
 const FILE: &str = r#"{ "MySQLTopologyUser": "orc", "MySQLTopologyPassword": "top-secret", "InstancePollSeconds": 5 }"#;
 
-/// Calls it with `text` on standard input: exit code, standard output, standard error.
+/// Runs `baton import` with `text` on standard input. Returns the exit code, standard output and standard error.
 fn import(arguments: &[&str], text: &str) -> (Option<i32>, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_baton"));
     command.arg("import").args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -1,4 +1,5 @@
-//! The program as kubectl calls its plugin: by its name, with its exit codes, as docs/kubectl-baton.md has it.
+//! Tests of the binary as a kubectl plugin: selection by program name, exit codes, and consistency with
+//! docs/kubectl-baton.md.
 
 use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
@@ -6,7 +7,7 @@ use baton::testing::folder::Folder;
 
 use super::KUBECONFIG;
 
-/// Runs the program under `name` and answers with its exit code and everything it said.
+/// Runs the binary under the name `name`. Returns its exit code and combined output.
 fn run(name: &str, args: &[&str]) -> (i32, String) {
     let folder = Folder::new().unwrap();
     let (program, kubeconfig) = (folder.path().join(name), folder.path().join("kubeconfig"));

@@ -1,4 +1,4 @@
-//! The resources, flags, chart values, routes and metrics of the release are still there, with the same defaults.
+//! Checks that the released resources, flags, chart values, routes and metrics still exist, with the same defaults.
 
 use std::fs;
 
@@ -17,7 +17,8 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// The places where `now` accepts less than the schema `then`, or has another default. CEL rules are tested by examples.
+/// Returns the paths at which the schema `now` accepts less than the schema `then`, or has a different default. CEL
+/// rules are tested by examples instead.
 fn narrowed(at: &str, then: &Value, now: &Value) -> Vec<String> {
     let keys = [then, now].into_iter().filter_map(Value::as_object).flat_map(|schema| schema.keys());
     let mut found = Vec::new();

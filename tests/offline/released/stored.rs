@@ -1,4 +1,4 @@
-//! Files that a release has written must open in every later one.
+//! Checks that this version can read the files and resources that an earlier release wrote.
 
 use std::{process::Command, time::Duration};
 
