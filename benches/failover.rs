@@ -1,10 +1,11 @@
-//! How long nobody can write when a primary dies or hands over, as writers see it: real servers, a real API server,
-//! the real operator. Prints one row per case for docs/performance.md and keeps every run as JSON.
+//! Measures the write downtime that clients see when a primary fails or is switched over. Uses real MySQL servers, a
+//! real API server and the operator binary. Prints one table row per case for docs/performance.md and saves every run
+//! as JSON.
 //!
-//! Runs where `KUBECONFIG` leads, in the network namespace it is started in:
+//! The benchmark uses the cluster in `KUBECONFIG` and the network namespace in which it is started. Run
 //! `dev/kubernetes/up.sh --control-plane`, then
-//! `dev/kubernetes/enter.sh cargo bench --features testing --bench failover -- --server 9.7`. Writers that are
-//! not optimised would take the processor from the servers.
+//! `dev/kubernetes/enter.sh cargo bench --features testing --bench failover -- --server 9.7`.
+//! Use an optimized build, because unoptimized writers would take CPU time from the servers.
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
 #[path = "failover/rollback.rs"]
@@ -34,19 +35,19 @@ use serde_json::{Value, json};
 
 use table::{Case, Run, print_table, summarize};
 
-/// Namespace of the objects.
+/// Namespace of the benchmark's Kubernetes objects.
 const NAMESPACE: &str = "baton-bench";
-/// How long the operator may take from the new object to `FailoverReady`.
+/// Timeout for a new MysqlCluster to become `FailoverReady`.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
-/// How long writes may be away before a run counts as failed.
+/// Maximum write downtime. A run that exceeds it counts as failed.
 const WRITABLE_DEADLINE: Duration = Duration::from_secs(60);
-/// How long an operator that stands by gets to look at what there is.
+/// Time that a standby operator is given to start and learn the current state.
 const WARM: Duration = Duration::from_secs(3);
-/// After how long without writes the operator's view of the cluster is printed.
+/// Write downtime after which the benchmark prints the cluster's conditions and analyses.
 const LATE: Duration = Duration::from_secs(10);
-/// How long the rest of the failover may take after that.
+/// Timeout for the failover to complete once clients can write again.
 const COMPLETE_DEADLINE: Duration = Duration::from_secs(60);
-/// Name of the file by which operators stop themselves.
+/// Name of the file from which the operators read failpoints.
 const STRIKES: &str = "strikes";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -58,55 +59,55 @@ enum Tier {
 
 #[derive(Debug, Parser)]
 struct Cli {
-    /// Which servers: 5.6, 5.7, 8.0, 8.4, 9.7.
+    /// Server series: 5.6, 5.7, 8.0, 8.4 or 9.7.
     #[arg(long, default_value = "9.7")]
     server: Series,
-    /// What happens to the primary: kill, stop, cut, switchover, rollback (a switchover whose new primary dies); several with
-    /// commas.
+    /// Comma-separated faults to apply to the primary: kill, stop, cut, switchover or rollback (a switchover whose
+    /// target dies).
     #[arg(long, value_delimiter = ',', default_value = "kill")]
     case: Vec<Fault>,
     /// Detection tier of the cluster.
     #[arg(long, value_enum, default_value = "fast")]
     tier: Tier,
-    /// Lets the operator set heartbeats and timeouts on the replicas.
+    /// Let the operator set the heartbeat period and timeouts on the replicas.
     #[arg(long)]
     enforce: bool,
-    /// Semi-sync, lossless, one acknowledgement (not with 5.6).
+    /// Use lossless semi-sync replication with one required ACK (not available on 5.6).
     #[arg(long)]
     semi_sync: bool,
-    /// The operator that leads is killed with the primary; another one takes over.
+    /// Kill the leader together with the primary, so that a standby operator takes over.
     #[arg(long)]
     with_leader: bool,
-    /// Starts a killed primary again afterwards and measures how long it takes until it is a replica.
+    /// Restart the killed primary after the failover and measure how long it takes to become a replica.
     #[arg(long)]
     rejoin: bool,
-    /// Hooks for each event, whose Jobs are waited for.
+    /// Configure a hook for each event and measure how soon its Job is created.
     #[arg(long)]
     hooks: bool,
-    /// A Service leads clients to the primary; the time until its EndpointSlice does is measured.
+    /// Route clients through a Service and measure how soon its EndpointSlice points to the new primary.
     #[arg(long)]
     service: bool,
-    /// How often.
+    /// Number of runs per case.
     #[arg(long, default_value_t = 20)]
     runs: u32,
-    /// Writers.
+    /// Number of concurrent writers.
     #[arg(long, default_value_t = 8)]
     writers: u32,
-    /// Rows per second and writer; 0 for as many as possible.
+    /// Rows per second for each writer; 0 means unlimited.
     #[arg(long, default_value_t = 50)]
     rate: u32,
-    /// The operator.
+    /// Path of the operator binary.
     #[arg(long, default_value = "target/release/baton")]
     operator: PathBuf,
-    /// Arguments of the operator.
+    /// Space-separated arguments for the operator.
     #[arg(long, default_value = "operator", value_delimiter = ' ')]
     operator_args: Vec<String>,
-    /// Given by cargo.
+    /// Passed by `cargo bench` and ignored.
     #[arg(long, hide = true)]
     bench: bool,
 }
 
-/// The operator that leads and, where it is to die, the one that takes over.
+/// The leader and, with `--with-leader`, the standby operator that replaces it.
 #[derive(Debug)]
 struct Operators {
     program: PathBuf,
@@ -124,7 +125,7 @@ impl Operators {
         Ok(Self { program, args: cli.operator_args.clone(), folder, started: 1, leader, standby: None })
     }
 
-    /// Starts one that waits for the leader's end.
+    /// Starts a standby operator and gives it time to warm up.
     async fn stand_by(&mut self) -> anyhow::Result<()> {
         self.standby = Some(operator(&self.program, &self.args, &self.folder, self.started)?);
         self.started += 1;
@@ -132,7 +133,7 @@ impl Operators {
         Ok(())
     }
 
-    /// Kills the leader; the one that stood by is the leader from now on.
+    /// Kills the leader and treats the standby operator as the new leader.
     fn lose_leader(&mut self) -> anyhow::Result<()> {
         let next = self.standby.take().context("nobody stands by")?;
         let mut dead = std::mem::replace(&mut self.leader, next);
@@ -141,7 +142,7 @@ impl Operators {
     }
 }
 
-/// Starts an operator with addresses of its own.
+/// Starts an operator whose ports do not collide with those of other operators.
 fn operator(program: &Path, args: &[String], folder: &Path, number: u16) -> anyhow::Result<Operator> {
     let port = 20_000 + 3 * number;
     let environment = [
@@ -228,7 +229,7 @@ async fn run_once(
 ) -> anyhow::Result<Run> {
     let topology = Topology::start(&options(cli)).await?;
     let result = fail_over(cli, kubernetes, operators, fault, name, topology).await;
-    // In order: a cluster that is gone must not keep the operator busy with servers that are gone.
+    // Delete the MysqlCluster first, so that the operator is not kept busy with servers that no longer exist.
     kubernetes.delete("MysqlCluster", name).await?;
     kubernetes.delete("MysqlSwitchover", name).await?;
     if let Ok(Some(record)) = kubernetes.failover_of(name).await {
@@ -284,7 +285,7 @@ async fn fail_over(
     Ok((Run { report, rejoined_ms, rolled_back_ms, timings, steps, phase, hook_jobs_ms }, topology))
 }
 
-/// Has the operator watch the servers, and writers write.
+/// Creates the MysqlCluster, waits for `FailoverReady` and starts the writers.
 async fn begin(cli: &Cli, kubernetes: &Kubernetes, name: &str, topology: Topology) -> anyhow::Result<Trial> {
     let enforce = if cli.enforce { "Enforce" } else { "Report" };
     let hooks = if cli.hooks { HookJobs::hooks() } else { json!([]) };
@@ -300,7 +301,7 @@ async fn begin(cli: &Cli, kubernetes: &Kubernetes, name: &str, topology: Topolog
     Ok(trial)
 }
 
-/// Asks for a switchover. One that is to fail is to a server that dies.
+/// Requests a switchover. In the rollback case, also kills the target while the switchover is running.
 async fn hand_over(
     kubernetes: &Kubernetes,
     operators: &mut Operators,
@@ -323,7 +324,8 @@ async fn hand_over(
     }
 }
 
-/// Starts the old primary again; `None`: it has transactions of its own and is quarantined.
+/// Restarts the old primary and returns the milliseconds until it replicates. Returns `None` if it has errant
+/// transactions and is quarantined.
 async fn rejoin(kubernetes: &Kubernetes, name: &str, topology: &mut Topology) -> anyhow::Result<Option<f64>> {
     let old = topology.servers.first_mut().context("no servers")?;
     let addr = old.addr().to_string();
@@ -345,7 +347,8 @@ fn text(object: &kube::core::DynamicObject, pointer: &str) -> String {
     object.data.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
-/// A primary and three replicas; 5.6 as orchestrator was measured on it, 9.7 with its own defaults.
+/// Returns the options for a primary with three replicas. MySQL 5.6 gets the timeouts with which orchestrator was
+/// measured. Other series keep their defaults.
 fn options(cli: &Cli) -> Options {
     let mut options = Options { place: Place::Network, ..Options::new(cli.server, 3) };
     options.semi_sync_acks = cli.semi_sync.then_some(1);

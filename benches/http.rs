@@ -1,7 +1,7 @@
-//! What people and their programs wait for: the API and the web page over made-up clusters, by the operator's own code for that,
-//! while no operator watches anything (`benches/watch.rs` asks one that does).
+//! Measures the response times of the HTTP API and the web page. The operator's own handlers serve synthetic clusters,
+//! and no servers are probed. `benches/watch.rs` measures the same requests against a running operator.
 //!
-//! `cargo bench --features testing --bench http`; docs/performance.md has the figures.
+//! Run `cargo bench --features testing --bench http`. The results are in docs/performance.md.
 #![allow(clippy::print_stdout, clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a measurement")]
 #![allow(dead_code, missing_docs, unreachable_pub, reason = "the clusters are those of the tests")]
 
@@ -28,26 +28,26 @@ use tokio_util::sync::CancellationToken;
 use client::{Client, Who, answers, calls, pages, percentile};
 use world::World;
 
-/// Servers of each cluster that is well.
+/// Number of servers in each healthy cluster.
 const SERVERS: usize = 3;
-/// The cluster that is asked for by its name.
+/// Cluster used in requests that name a cluster.
 const CLUSTER: &str = "tenant-042";
 
 #[derive(Debug, Parser)]
 struct Cli {
-    /// Servers that the API knows.
+    /// Number of servers for the API measurement.
     #[arg(long, default_value_t = 1000)]
     servers: usize,
-    /// Clusters on the page.
+    /// Number of clusters for the web page measurement.
     #[arg(long, default_value_t = 500)]
     clusters: usize,
-    /// How often each thing is asked for.
+    /// Number of requests per path.
     #[arg(long, default_value_t = 1000)]
     times: usize,
-    /// Changes that somebody waits for who watches the page.
+    /// Number of cluster changes for the measurement of live page updates.
     #[arg(long, default_value_t = 20)]
     changes: usize,
-    /// Given by cargo.
+    /// Passed by `cargo bench` and ignored.
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -56,14 +56,14 @@ async fn serve(world: &Arc<World>) -> SocketAddr {
     served::serve(Arc::clone(world), "127.0.0.1:0", Method::None, CancellationToken::new()).await
 }
 
-/// How long somebody who watches all clusters waits for a change of one.
+/// Measures how long a change in one cluster takes to reach a browser that has the list of all clusters open.
 async fn changes(cli: &Cli, world: &World, address: SocketAddr) {
     let mut client = Client::new(address, Who::Browser).await;
     client.ask("/web/events?page=/web/").await;
     let mut line = String::new();
     let mut times = Vec::new();
     for number in 0..cli.changes {
-        // At any moment between two looks.
+        // Vary the delay, so that changes fall at different points of the page's refresh interval.
         sleep(Duration::from_millis(700 + 37 * number as u64 % 500)).await;
         let behind = 1000 + number as u64;
         let started = Instant::now();

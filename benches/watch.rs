@@ -1,12 +1,13 @@
-//! What watching costs: 25 clusters of 4 MySQL 5.6 servers, which take the least memory, one look at each per second
-//! (tier Relaxed; with Standard, two at each primary), and the share of a core and the memory that the operator takes
-//! for it. Also shows that idle clusters cause no API write (safety.md I12): no object's version changes. Then asks its API and
-//! its web page while it goes on watching.
+//! Measures the CPU and memory that the operator needs to monitor idle clusters. The default is 25 clusters of 4 MySQL
+//! 5.6 servers, because that series needs the least memory. Each server is probed once per second (tier Relaxed; tier
+//! Standard probes each primary twice per second). The benchmark also counts the MysqlClusters whose `resourceVersion`
+//! changes, to show that idle clusters cause no API server writes (safety.md I12). It then measures the HTTP API and
+//! the web page while probing continues.
 //!
-//! The servers run on the same processors, where elsewhere they would have their own: they get what time the operator and those who
-//! ask it leave (nice 19).
+//! In production the servers would have their own CPUs. Here they run at nice 19, so they get only the CPU time that
+//! the operator and its HTTP clients leave unused.
 //!
-//! Started like the benchmark of failovers; see there.
+//! Start it in the same way as `benches/failover.rs`.
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
 #[path = "http/client.rs"]
@@ -36,42 +37,43 @@ use tokio::time::sleep;
 
 use client::{Who, answers, calls, pages};
 
-/// Namespace of the objects.
+/// Namespace of the benchmark's Kubernetes objects.
 const NAMESPACE: &str = "baton-watch";
-/// How long the operator may take until it knows all clusters.
+/// Timeout for each cluster to become `Ready`.
 const READY_DEADLINE: Duration = Duration::from_secs(120);
-/// Rest before the measurement.
+/// Time to let the operator settle before the measurement.
 const SETTLE: Duration = Duration::from_secs(15);
-/// Where the operator serves its API unless it is told otherwise.
+/// Default port of the operator's HTTP API.
 const API_PORT: u16 = 3000;
 
 #[derive(Debug, Parser)]
 struct Cli {
-    /// Clusters of a primary and three replicas.
+    /// Number of clusters, each with a primary and three replicas.
     #[arg(long, default_value_t = 25)]
     clusters: u32,
-    /// So many objects describe each cluster, each by other addresses: the operator watches as many times the servers.
+    /// Number of MysqlClusters per real cluster. Each copy uses different addresses, which multiplies the number of
+    /// monitored servers.
     #[arg(long, default_value_t = 1)]
     copies: u32,
-    /// How long to measure.
+    /// Duration of the measurement in seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// How often each thing is asked for afterwards, within 20 s.
+    /// Number of HTTP requests per path after the measurement, limited to 20 s per path.
     #[arg(long, default_value_t = 1000)]
     times: usize,
-    /// The operator.
+    /// Path of the operator binary.
     #[arg(long, default_value = "target/release/baton")]
     operator: PathBuf,
-    /// Arguments of the operator.
+    /// Space-separated arguments for the operator.
     #[arg(long, default_value = "operator", value_delimiter = ' ')]
     operator_args: Vec<String>,
-    /// `detection.tier`.
+    /// Value of `detection.tier`.
     #[arg(long, default_value = "Relaxed")]
     tier: String,
-    /// Starts the servers and measures those only.
+    /// Only start the servers and report their memory use.
     #[arg(long)]
     servers_only: bool,
-    /// Given by cargo.
+    /// Passed by `cargo bench` and ignored.
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -92,12 +94,12 @@ async fn main() -> anyhow::Result<()> {
     measure(&cli, &topologies).await
 }
 
-/// Gives a process the lowest priority. Each thread has its own, and hands it on to those that it begins.
+/// Gives every thread of a process the lowest priority. The nice value is per thread, and new threads inherit it.
 fn give_way(pid: u32) -> anyhow::Result<()> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).context("a server is gone")?;
     let threads = threads.map(|thread| Ok(thread?.file_name())).collect::<std::io::Result<Vec<_>>>()?;
     let renice = Command::new("renice").args(["-n", "19", "-p"]).args(threads).stdout(Stdio::null()).status();
-    // It also fails for a thread that has ended since.
+    // Ignore the exit status: `renice` also fails if one of the threads has exited in the meantime.
     renice.context("renice is missing")?;
     Ok(())
 }
@@ -130,10 +132,12 @@ async fn measure(cli: &Cli, topologies: &[Topology]) -> anyhow::Result<()> {
     for copy in 0..cli.copies {
         for (topology, number) in topologies.iter().zip(1..) {
             let name = format!("watched-{copy}-{number}");
-            // A server can be in one cluster only, which is told by its address.
+            // A server can belong to only one cluster and is identified by its address, so each copy uses a different
+            // loopback address.
             let at = |server: ServerAddr| ServerAddr::new(&format!("127.0.{copy}.1"), server.port());
             let servers = topology.addresses().into_iter().map(at).collect::<Result<Vec<_>, _>>()?;
-            // Replicas connect from another address than a copy knows them by: it would find one more server, which is not there.
+            // Disable discovery for copies. Replicas connect from an address that a copy does not list, so discovery
+            // would add a server that does not exist.
             let spec = json!({"detection": {"tier": cli.tier}, "discovery": {"follow": cli.copies == 1}});
             kubernetes.apply_cluster(&name, &servers, "watch", &spec).await?;
             names.push(name);
@@ -181,7 +185,7 @@ async fn measure_operator(
     Ok(())
 }
 
-/// What clients wait for while the operator watches.
+/// Measures the response times of the API and the web page while the operator is probing.
 async fn ask(times: usize, cluster: &str, topology: &Topology) -> anyhow::Result<()> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, API_PORT));
     let server = topology.servers.first().context("no servers")?.addr();
@@ -192,7 +196,7 @@ async fn ask(times: usize, cluster: &str, topology: &Topology) -> anyhow::Result
     Ok(())
 }
 
-/// Version of every cluster object.
+/// Returns the `resourceVersion` of every MysqlCluster by name.
 async fn versions(kubernetes: &Kubernetes) -> anyhow::Result<BTreeMap<String, String>> {
     let objects = kubernetes.list("MysqlCluster").await?;
     let version = |object: kube::core::DynamicObject| {
@@ -201,7 +205,7 @@ async fn versions(kubernetes: &Kubernetes) -> anyhow::Result<BTreeMap<String, St
     Ok(objects.into_iter().map(version).collect())
 }
 
-/// User and system time of a process in clock ticks (proc(5), fields 14 and 15 of stat).
+/// Returns the user and system time of a process in clock ticks (fields 14 and 15 of `stat` in proc(5)).
 fn cpu_ticks(pid: u32) -> anyhow::Result<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).context("the operator is gone")?;
     let (_, fields) = stat.rsplit_once(") ").context("stat has no command")?;
@@ -215,7 +219,7 @@ fn seconds(ticks: u64) -> anyhow::Result<f64> {
     Ok(f64::from(u32::try_from(ticks)?) / per_second)
 }
 
-/// A line of /proc/PID/status in KiB.
+/// Returns a value from `/proc/PID/status` in KiB.
 fn status_kb(pid: u32, name: &str) -> anyhow::Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).context("the process is gone")?;
     let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));

@@ -16,7 +16,7 @@ pub mod routing;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-/// The clients of the demo, without the other test fixtures.
+/// The demo's MySQL clients, without the other test fixtures.
 #[cfg(all(feature = "writers", not(any(test, feature = "testing"))))]
 pub mod testing {
     pub mod history;

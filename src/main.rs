@@ -1,4 +1,4 @@
-//! The `baton` program: reads the command line and hands over to the library.
+//! Entry point of the `baton` binary. The library parses the command line and runs the command.
 
 use std::process::ExitCode;
 

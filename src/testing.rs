@@ -1,6 +1,6 @@
-//! Fixtures for tests, benchmarks and the demo: snapshots, real servers, networks that can be cut,
-//! writers that remember what they were told. Compiled with the feature `testing` and for unit tests,
-//! never into the operator.
+//! Fixtures for tests, benchmarks and the demo: cluster snapshots, real MySQL servers, networks that can be
+//! partitioned, and clients that record the outcome of every write. Compiled only for unit tests and with the `testing`
+//! feature, not into a release of the operator.
 pub mod api_proxy;
 pub mod api_server;
 pub mod argocd;

@@ -1,4 +1,4 @@
-//! A switchover that fails: the server that is to take over dies when the old primary has just stopped writing.
+//! Makes a switchover fail by killing its target just after writes are blocked on the old primary.
 
 use std::time::{Duration, Instant};
 
@@ -7,12 +7,13 @@ use baton::testing::{kubernetes::Operator, process::Signal, servers::Server};
 use serde_json::Value;
 use tokio::time::sleep;
 
-/// What the operator does to itself (`src/app/strike.rs`): else it would be further before the server is dead.
+/// Failpoint at which the operator sends itself SIGSTOP (`src/app/strike.rs`). Without it, the switchover would advance
+/// before the target is dead.
 pub(super) const STRIKE: &str = "STOP after:BlockWrites";
-/// How long that may take.
+/// Timeout for the operator to reach the failpoint.
 const STRUCK: Duration = Duration::from_secs(10);
 
-/// Kills `next` when the operator has stopped itself, and lets that go on.
+/// Waits until the operator has stopped at the failpoint, kills the target `next`, and resumes the operator.
 pub(super) async fn kill(next: &mut Server, operator: &mut Operator) -> anyhow::Result<()> {
     let begun = Instant::now();
     while !is_stopped(operator.pid())? {
@@ -30,7 +31,8 @@ fn is_stopped(pid: u32) -> anyhow::Result<bool> {
     Ok(stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T')))
 }
 
-/// Milliseconds from the end of the first step that failed until `old` accepted writes again, by the steps of the record.
+/// Returns the milliseconds from the end of the first failed step until `old` was writable again, according to the
+/// record's steps.
 pub(super) fn took_ms(steps: &Value, old: &str) -> Option<f64> {
     let ended_ms = |step: &Value| Some(step["startedMs"].as_f64()? + step["tookMs"].as_f64()?);
     let steps = steps.as_array()?;

@@ -1,24 +1,24 @@
-//! What came of the runs, to be kept as JSON and printed as rows.
+//! Results of the failover benchmark, saved as JSON and printed as table rows.
 
 use anyhow::Context;
 use baton::testing::{history::Errors, hook_jobs, statistics::Sample, trial::Report};
 use serde::Serialize;
 use serde_json::Value;
 
-/// One failover.
+/// Measurements of one failover or switchover.
 #[derive(Debug, Serialize)]
 pub(super) struct Run {
     pub(super) report: Report,
-    /// From the moment in which the old primary answers again to that in which it replicates.
+    /// Time from the old primary's first response after its restart until it replicates.
     pub(super) rejoined_ms: Option<f64>,
-    /// From the end of the step that failed until the old primary accepts writes again, by the record.
+    /// Time from the end of the failed step until the old primary is writable again, according to the record.
     pub(super) rolled_back_ms: Option<f64>,
-    /// `status.timings` of the record: milliseconds since the operator's first sign.
+    /// `status.timings` of the record, in milliseconds since the operator saw the first sign of the failure.
     pub(super) timings: Value,
     /// `status.steps` of the record.
     pub(super) steps: Value,
     pub(super) phase: String,
-    /// Milliseconds from each event to the Job of its hook.
+    /// Milliseconds from each event until its hook Job was created.
     pub(super) hook_jobs_ms: Vec<(&'static str, f64)>,
 }
 
@@ -28,15 +28,16 @@ pub(super) struct Case {
     pub(super) name: String,
     gap_ms: Sample,
     after_fault_ms: Sample,
-    /// From the decision to a writable server, by the record.
+    /// Time from the failover decision until the new primary is writable, according to the record.
     control_ms: Option<Sample>,
-    /// From the old primary's return until it replicates, where it had nothing of its own.
+    /// Time from the old primary's return until it replicates, for runs in which it had no errant transactions.
     rejoined_ms: Option<Sample>,
     rolled_back_ms: Option<Sample>,
     acknowledged: u64,
     lost: usize,
     unexpected: usize,
-    /// Runs in which the acknowledging server changed more often than it had to.
+    /// Number of runs in which the server that confirmed writes did not change exactly once (or, after a rollback,
+    /// changed at all).
     restless: usize,
     failed: Vec<String>,
     runs: Vec<Run>,
@@ -67,7 +68,7 @@ pub(super) fn summarize(name: String, runs: Vec<Run>, failed: Vec<String>) -> an
     })
 }
 
-/// The columns, and what each says of a case.
+/// Table columns: a heading and a function that formats the cell for a case.
 type Columns = [(&'static str, fn(&Case) -> String)];
 
 const COLUMNS: &Columns = &[

@@ -1,5 +1,5 @@
-//! Asks the API and the web page, one thing after the other over connections that are kept, as pools and browsers keep them,
-//! and prints how long that took.
+//! HTTP client for the benchmarks. Sends sequential requests to the API and the web page and prints the response times.
+//! Connections are kept alive, as connection pools and browsers do.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a measurement")]
 
 use std::{
@@ -14,10 +14,11 @@ use tokio::{
     net::TcpStream,
 };
 
-/// So long each thing is asked for at most.
+/// Maximum time spent on one path.
 const ROUND: Duration = Duration::from_secs(20);
 
-/// Calls that dashboards and scripts make all the time, about all clusters and about one with one of its servers, `host/port`.
+/// Returns the API paths that dashboards and scripts poll: those for all clusters, for `cluster`, and for `server`
+/// (given as `host/port`).
 pub(super) fn calls(cluster: &str, server: &str) -> Vec<String> {
     let of_all = ["clusters", "clusters-info", "masters", "problems", "replication-analysis", "all-instances"];
     let of_one = ["cluster", "master", "topology"].map(|call| format!("{call}/{cluster}"));
@@ -25,30 +26,30 @@ pub(super) fn calls(cluster: &str, server: &str) -> Vec<String> {
     calls.map(|call| format!("/api/{call}")).collect()
 }
 
-/// The pages that are looked at most.
+/// Returns the paths of the most visited pages.
 pub(super) fn pages(namespace: &str, cluster: &str) -> Vec<String> {
     let of_one = [format!("?q={cluster}"), format!("clusters/{namespace}/{cluster}")];
     let pages = ["", "analyses", "history"].into_iter().map(str::to_owned).chain(of_one);
     pages.map(|page| format!("/web/{page}")).collect()
 }
 
-/// Who asks.
+/// Kind of client to imitate.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Who {
-    /// As `orchestrator-client` does: answers come as they are.
+    /// A script such as `orchestrator-client`, which does not accept compressed responses.
     Script,
-    /// Answers may be packed.
+    /// A browser, which accepts gzip.
     Browser,
 }
 
-/// A connection that is kept.
+/// A keep-alive connection.
 pub(super) struct Client(pub(super) BufReader<TcpStream>, Who);
 
-/// How long an answer took.
+/// Timings and body of one response.
 struct Took {
     first_byte: Duration,
     whole: Duration,
-    /// As it was sent.
+    /// The body as received, before decompression.
     body: Vec<u8>,
     packed: bool,
 }
@@ -60,7 +61,7 @@ impl Client {
         Self(BufReader::new(stream), who)
     }
 
-    /// Sends a request and reads the head of its answer.
+    /// Sends a GET request and returns the response headers in lowercase.
     pub(super) async fn ask(&mut self, path: &str) -> String {
         let more = match self.1 {
             Who::Script => "",
@@ -96,7 +97,7 @@ impl Client {
         self.0.read_exact(&mut body[before..]).await.unwrap();
     }
 
-    /// A piece of an answer whose length was not known when it began; the last one is empty.
+    /// Reads one chunk of a chunked response. Returns `false` for the final, empty chunk.
     async fn chunk(&mut self, body: &mut Vec<u8>) -> bool {
         let mut line = String::new();
         self.0.read_line(&mut line).await.unwrap();
@@ -108,7 +109,7 @@ impl Client {
 }
 
 impl Took {
-    /// Bytes of the answer when it is unpacked.
+    /// Returns the size of the decompressed body in bytes.
     fn len(&self) -> usize {
         if !self.packed {
             return self.body.len();
@@ -117,13 +118,13 @@ impl Took {
     }
 }
 
-/// The time within which so many in a hundred ended, in milliseconds.
+/// Returns the nearest-rank percentile of `times` in milliseconds.
 pub(super) fn percentile(times: &mut [Duration], percent: usize) -> f64 {
     times.sort_unstable();
     times[(times.len() * percent).div_ceil(100).max(1) - 1].as_secs_f64() * 1000.0
 }
 
-/// Asks for each path so often, or until its time is over, and prints a row for each.
+/// Requests each path `times` times, or until its time limit expires, and prints one table row per path.
 pub(super) async fn answers(times: usize, address: SocketAddr, who: Who, paths: &[String]) {
     println!("| asked | times | first byte ms: median (p99) | all of it ms: median (p99) | kB sent | kB unpacked |");
     println!("| --- | --- | --- | --- | --- | --- |");

@@ -14,7 +14,7 @@ use baton::{
     mysql::binlog,
 };
 
-/// The target with this name.
+/// Returns the target with this name.
 #[must_use]
 pub fn find(name: &str) -> Option<fn(&[u8])> {
     match name {

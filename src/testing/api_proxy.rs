@@ -1,5 +1,5 @@
-//! A way to a real API server on which answers are refused, lost, late or forged, for an operator that is a
-//! process of its own. It listens without TLS and asks the API server with our own client.
+//! Fault-injecting proxy between an operator process and a real API server. It can reject requests and drop, delay or
+//! forge responses. It listens without TLS and forwards requests with the test's own client.
 
 use std::{
     collections::BTreeMap,
@@ -26,35 +26,36 @@ use super::api_server::{
     request::{Parsed, parse},
 };
 
-/// Longest body of a request or of an answer that is read whole, in bytes.
+/// Maximum size of a buffered request or response body, in bytes.
 const BODY_MAX: usize = 16 << 20;
 
-/// What goes wrong with a call.
+/// A fault to inject into a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trouble {
-    /// As with the API server of the tests.
+    /// One of the faults that the fake API server also supports.
     Fault(Fault),
-    /// A watch whose every event comes twice, and then the one before once more.
+    /// A watch delivers every event twice and then repeats the previous event.
     Replayed,
-    /// A watch of which every second event is missing.
+    /// A watch drops every second event.
     Lossy,
-    /// A list or an object is answered as it was first read; a watch tells nothing, and in the end that it is gone.
+    /// Reads return the list or object as it was first read. A watch delivers no events, and ends with 410 Gone when
+    /// watches are cut.
     Stale,
-    /// The world stands still: an object is answered as it was first read, and what is written is kept here
-    /// and never done.
+    /// The client is isolated from the API server without noticing. Reads return the object as it was first read or
+    /// last written. Writes succeed, but are stored only in the proxy.
     Forged,
 }
 
 type Troubles = Box<dyn FnMut(&Call) -> Option<Trouble> + Send>;
 
-/// A call that writes, as it passed.
+/// A write request that the proxy received.
 #[derive(Debug, Clone)]
 pub struct Written {
-    /// When it came.
+    /// Time of arrival.
     pub at: Instant,
-    /// What it was.
+    /// Verb and target of the request.
     pub call: Call,
-    /// What was to be stored; null where nothing was.
+    /// Request body, or null if there was none.
     pub body: Value,
 }
 
@@ -66,7 +67,7 @@ struct State {
     cuts: watch::Sender<u64>,
 }
 
-/// The proxy; it ends when dropped.
+/// A running proxy. Stops when dropped.
 pub struct ApiProxy {
     state: Arc<State>,
     address: SocketAddr,
@@ -90,10 +91,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl ApiProxy {
-    /// Starts one on a free port of `address`.
+    /// Starts a proxy on a free port of `address`.
     ///
     /// # Errors
-    /// When the address is not ours.
+    /// Fails if `address` is not a local address.
     pub async fn start(client: Client, address: Ipv4Addr) -> io::Result<Self> {
         let listener = TcpListener::bind((address, 0)).await?;
         let address = listener.local_addr()?;
@@ -110,7 +111,7 @@ impl ApiProxy {
         Ok(Self { state, address, task })
     }
 
-    /// A kubeconfig that leads here.
+    /// Returns a kubeconfig that points to this proxy.
     #[must_use]
     pub fn kubeconfig(&self) -> String {
         let named = |key: &str, value: Value| json!([{ "name": "proxy", key: value }]);
@@ -123,23 +124,23 @@ impl ApiProxy {
         config.to_string()
     }
 
-    /// Lets `troubles` decide what goes wrong from now on.
+    /// Sets the function that chooses the fault, if any, for each later request.
     pub fn trouble(&self, troubles: impl FnMut(&Call) -> Option<Trouble> + Send + 'static) {
         *lock(&self.state.troubles) = Box::new(troubles);
     }
 
-    /// Nothing goes wrong any more, and what was forged or stale is forgotten.
+    /// Stops injecting faults and discards forged and stale objects.
     pub fn calm(&self) {
         self.trouble(|_| None);
         lock(&self.state.forged).clear();
     }
 
-    /// Ends every watch that is open now.
+    /// Closes all open watches.
     pub fn cut_watches(&self) {
         self.state.cuts.send_modify(|cuts| *cuts += 1);
     }
 
-    /// Calls that write anything but the Lease, the oldest first.
+    /// Returns all write requests except those for Leases, oldest first.
     #[must_use]
     pub fn writes(&self) -> Vec<Written> {
         lock(&self.state.writes).clone()
@@ -173,7 +174,7 @@ async fn serve(state: Arc<State>, request: Request) -> Response<Body> {
         Some(Trouble::Fault(Fault::Delay(ms))) => {
             let (state, head, body) = (Arc::clone(&state), head.clone(), body.clone());
             let pause = Duration::from_millis(*ms);
-            // It is done also when nobody waits for it any more.
+            // Use a separate task, so that the request is forwarded even if the client has disconnected.
             let late = tokio::spawn(async move {
                 tokio::time::sleep(pause).await;
                 self::ask(&state, &head, body).await
@@ -199,13 +200,13 @@ async fn serve(state: Arc<State>, request: Request) -> Response<Body> {
     Response::from_parts(head, Body::from_stream(chunks.take_until(cut(&state)).map(Ok::<_, io::Error>)))
 }
 
-/// Ends when watches are cut.
+/// Returns a future that completes when watches are cut.
 fn cut(state: &State) -> BoxFuture<'static, ()> {
     let mut cuts = state.cuts.subscribe();
     async move { drop(cuts.changed().await) }.boxed()
 }
 
-/// A watch that tells nothing until it is cut, and then to read the list again.
+/// Returns a watch that is silent until it is cut. It then sends 410 Gone, which makes the client list again.
 fn gone(state: &State) -> Response<Body> {
     let error = json!({ "type": "ERROR", "object": { "kind": "Status", "apiVersion": "v1", "metadata": {},
         "status": "Failure", "code": 410, "reason": "Expired", "message": "too old resource version" } });
@@ -213,7 +214,7 @@ fn gone(state: &State) -> Response<Body> {
     Response::new(Body::from_stream(stream::once(line)))
 }
 
-/// Asks the API server itself.
+/// Forwards a request to the real API server.
 async fn ask(state: &State, head: &axum::http::request::Parts, body: Bytes) -> Response<Body> {
     let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
     let mut request = axum::http::Request::builder().method(head.method.clone()).uri(path);
@@ -233,7 +234,7 @@ async fn ask(state: &State, head: &axum::http::request::Parts, body: Bytes) -> R
     answer
 }
 
-/// Answers from what was first read or last written here.
+/// Responds with the proxy's copy of an object: the version that was first read or last written.
 async fn forge(
     state: &State,
     path: &str,
@@ -267,7 +268,7 @@ fn refusal(code: u16) -> Response<Body> {
     (code, axum::Json(status)).into_response()
 }
 
-/// The lines of a watch, each with its end.
+/// Splits a watch stream into lines, each including its newline.
 fn lines(chunks: impl Stream<Item = Bytes>) -> impl Stream<Item = Vec<u8>> {
     let split = |rest: &mut Vec<u8>, chunk: Bytes| {
         rest.extend_from_slice(&chunk);
@@ -298,7 +299,7 @@ mod tests {
     use super::*;
     use crate::testing::api_server::ApiServer;
 
-    /// A proxy before an API server that has a ConfigMap `a`.
+    /// Starts a proxy in front of a fake API server that holds the ConfigMap `a`.
     async fn proxy() -> (ApiProxy, Client) {
         let api = ApiServer::new();
         api.put("configmaps", &json!({ "metadata": { "name": "a", "namespace": "default" }, "data": { "x": "1" } }));

@@ -1,9 +1,9 @@
-//! A Kubernetes API server in this process: storage, resource versions, watches, status subresources,
-//! server-side apply (simplified), label selectors, and faults on demand. No socket, no real time, so
-//! controllers and journals are tested and simulated with the client they really use.
+//! In-process fake of the Kubernetes API server. Supports storage, resource versions, watches, status subresources,
+//! simplified server-side apply, label selectors and fault injection. It needs no socket and no real time, so tests and
+//! simulations can run controllers and journals with their production client.
 //!
-//! Simplified: no admission and no schema, no field-manager conflicts, no JSON patch, no finalizers, no
-//! paging. `tests/operator/api` runs what matters against a real API server.
+//! Admission, schemas, field manager conflicts, JSON patch, finalizers and pagination are not implemented.
+//! `tests/operator/api` checks the important behavior against a real API server.
 
 mod merge;
 pub(super) mod request;
@@ -33,33 +33,34 @@ pub use request::{Call, Key, Verb};
 pub use store::Failure;
 use store::{Change, Store};
 
-/// Longest body of a request, in bytes.
+/// Maximum size of a request body, in bytes.
 const BODY_MAX: usize = 4 << 20;
-/// Changes that a watch may lag behind before it is cut.
+/// Number of changes by which a watch may lag before it is closed.
 const WATCH_BACKLOG: usize = 4096;
 
-/// What goes wrong with a call.
+/// A fault to inject into a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
-    /// Answered with this HTTP status; nothing is done.
+    /// Responds with this HTTP status without executing the request.
     Refuse(u16),
-    /// Done, and yet answered with this HTTP status.
+    /// Executes the request, but responds with this HTTP status.
     DoneBut(u16),
-    /// Never answered; nothing is done.
+    /// Neither executes the request nor responds.
     Hang,
-    /// Done, and never answered.
+    /// Executes the request, but never responds.
     DoneButHang,
-    /// Done this many milliseconds later.
+    /// Executes the request after this many milliseconds.
     Delay(u64),
 }
 
-/// Decides about the fault of a call.
+/// Chooses the fault, if any, for a request.
 type Faults = Box<dyn FnMut(&Call) -> Option<Fault> + Send>;
 
-/// What a TokenReview or a SubjectAccessReview comes to: its status.
+/// Computes the status of a TokenReview or SubjectAccessReview.
 type Reviewer = Box<dyn FnMut(&Value) -> Value + Send>;
 
-/// What a pod, named with its port, answers to the GET of a path: status and text.
+/// Handles a GET that is proxied to a pod. Takes the pod name with its port and the path, and returns the HTTP status
+/// and body.
 type Proxied = Box<dyn FnMut(&str, &str) -> (u16, String) + Send>;
 
 struct State {
@@ -73,7 +74,7 @@ struct State {
     cuts: watch::Sender<u64>,
 }
 
-/// The server. Clones are the same server.
+/// The fake API server. Clones share the same state.
 #[derive(Clone)]
 pub struct ApiServer {
     state: Arc<State>,
@@ -96,7 +97,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl ApiServer {
-    /// An empty server.
+    /// Creates a server without objects.
     #[must_use]
     pub fn new() -> Self {
         let state = State {
@@ -112,7 +113,7 @@ impl ApiServer {
         Self { state: Arc::new(state) }
     }
 
-    /// A client of it, whose default namespace is `default`.
+    /// Returns a client for this server, with the default namespace `default`.
     #[must_use]
     pub fn client(&self) -> Client {
         let server = self.clone();
@@ -123,50 +124,51 @@ impl ApiServer {
         Client::new(Router::new().fallback(serve), "default")
     }
 
-    /// Lets `faults` decide what goes wrong from now on.
+    /// Sets the function that chooses the fault, if any, for each later request.
     pub fn set_faults(&self, faults: impl FnMut(&Call) -> Option<Fault> + Send + 'static) {
         *lock(&self.state.faults) = Box::new(faults);
     }
 
-    /// Lets `reviewer` decide about tokens and rights from now on. Before, there are none.
+    /// Sets the function that answers TokenReviews and SubjectAccessReviews. By default no token is valid and nothing
+    /// is allowed.
     pub fn set_reviewer(&self, reviewer: impl FnMut(&Value) -> Value + Send + 'static) {
         *lock(&self.state.reviewer) = Box::new(reviewer);
     }
 
-    /// Nothing goes wrong any more.
+    /// Stops injecting faults.
     pub fn clear_faults(&self) {
         self.set_faults(|_| None);
     }
 
-    /// Ends every watch that is open now.
+    /// Closes all open watches.
     pub fn cut_watches(&self) {
         self.state.cuts.send_modify(|cuts| *cuts += 1);
     }
 
-    /// Forgets the changes so far: a watch from before is answered with 410 Gone.
+    /// Discards the change history. A watch from an earlier resource version then gets 410 Gone.
     pub fn compact(&self) {
         lock(&self.state.store).compact();
     }
 
-    /// Every call so far, oldest first, also those with faults.
+    /// Returns all requests so far, oldest first, including those with an injected fault.
     #[must_use]
     pub fn calls(&self) -> Vec<Call> {
         lock(&self.state.calls).clone()
     }
 
-    /// The calls that write.
+    /// Returns all write requests so far.
     #[must_use]
     pub fn writes(&self) -> Vec<Call> {
         self.calls().into_iter().filter(Call::writes).collect()
     }
 
-    /// An object as it is stored.
+    /// Returns a stored object.
     #[must_use]
     pub fn object(&self, resource: &str, namespace: &str, name: &str) -> Option<Value> {
         lock(&self.state.store).get(&Key::new(resource, namespace, name))
     }
 
-    /// Stores an object as it is, status included, as if somebody else had written it.
+    /// Stores an object, including its status, as if another client had written it.
     pub fn put(&self, resource: &str, object: &Value) -> Value {
         let text = |path: &str| object.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
         let key = Key::new(resource, &text("/metadata/namespace"), &text("/metadata/name"));
@@ -175,7 +177,7 @@ impl ApiServer {
         stored
     }
 
-    /// Removes an object, as if somebody else had.
+    /// Deletes an object, as if another client had deleted it.
     pub fn remove(&self, resource: &str, namespace: &str, name: &str) {
         let removed = lock(&self.state.store).delete(&Key::new(resource, namespace, name), &Value::Null);
         if let Ok((_, change)) = removed {
@@ -183,18 +185,19 @@ impl ApiServer {
         }
     }
 
-    /// What a pod says from now on, each line with its time, whatever is asked of it.
+    /// Sets the log of a pod. Each line should start with a timestamp. Every log request gets the whole text,
+    /// regardless of its parameters.
     pub fn set_log(&self, namespace: &str, pod: &str, log: &str) {
         lock(&self.state.logs).insert(Key::new("pods", namespace, pod), log.to_owned());
     }
 
-    /// Lets `proxied` answer for pods from now on, where they are asked through this server.
+    /// Sets the function that answers requests to the `proxy` subresource of pods.
     pub fn set_proxied(&self, proxied: impl FnMut(&str, &str) -> (u16, String) + Send + 'static) {
         *lock(&self.state.proxied) = Box::new(proxied);
     }
 
     fn tell(&self, change: Change) {
-        // Nobody watches: nobody has to be told.
+        // Sending fails only if no watch is open, which is harmless.
         drop(self.state.changes.send(change));
     }
 
@@ -231,7 +234,7 @@ impl ApiServer {
 
     fn answer(&self, parsed: &Parsed, mut body: Value) -> Response {
         match parsed.verb {
-            // A question in the shape of an object, which is answered and not stored.
+            // Reviews are answered, but not stored.
             Verb::Create if matches!(&*parsed.resource, "tokenreviews" | "subjectaccessreviews") => {
                 let status = lock(&self.state.reviewer)(&body);
                 body["status"] = status;
@@ -323,7 +326,7 @@ fn failure(refusal: &Failure) -> Response {
     json_response(code, &refusal.status())
 }
 
-/// Labels of an object.
+/// Returns the labels of an object.
 fn labels(object: &Value) -> BTreeMap<&str, &str> {
     let labels = object.pointer("/metadata/labels").and_then(Value::as_object);
     labels.into_iter().flatten().filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).collect()

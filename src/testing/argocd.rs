@@ -1,5 +1,5 @@
-//! A real Argo CD that keeps a namespace as a repository describes it: with the Application and the health checks that
-//! `manifests/gitops/argocd` has for people.
+//! Runs a real Argo CD that syncs a namespace from a Git repository. It uses the example Application and the health
+//! checks in `manifests/gitops/argocd`.
 
 use std::{fs, io, path::Path};
 
@@ -13,13 +13,13 @@ use super::{
     topology::free_port,
 };
 
-/// The example of an Application that keeps clusters.
+/// Name of the example Application that manages MysqlClusters.
 const APPLICATION: &str = "mysql-clusters";
 
-/// An Argo CD with one Application; it ends when dropped.
+/// A running Argo CD with one Application. Stops when dropped.
 #[derive(Debug)]
 pub struct ArgoCd {
-    /// Where its own objects are.
+    /// Namespace of Argo CD's own objects.
     namespace: String,
     folder: Folder,
     processes: Vec<Process>,
@@ -33,12 +33,12 @@ fn unfit(what: &impl ToString) -> FixtureError {
     FixtureError::Unfit(what.to_string())
 }
 
-/// Reads the objects of a YAML text.
+/// Parses a multi-document YAML text.
 fn objects(text: &str) -> Result<Vec<Value>, FixtureError> {
     text.split("\n---\n").map(|one| serde_saphyr::from_str(one).map_err(|error| unfit(&error))).collect()
 }
 
-/// Its definitions, without what they say of fields.
+/// Returns a minimal CRD for an Argo CD kind, without field schemas.
 fn definition(kind: &str) -> Value {
     let singular = kind.to_lowercase();
     let plural = format!("{singular}s");
@@ -52,7 +52,7 @@ fn definition(kind: &str) -> Value {
     })
 }
 
-/// The cluster of `KUBECONFIG`, of which it sees one namespace.
+/// Returns the Secret that registers the cluster in `KUBECONFIG` with Argo CD, restricted to the namespace `kept`.
 fn cluster(kept: &str) -> Result<Value, FixtureError> {
     let config = kubectl(&["config", "view", "--minify", "--raw", "--flatten", "--output=json"])?;
     let config: Value = serde_json::from_str(&config).map_err(|error| unfit(&error))?;
@@ -70,11 +70,11 @@ fn cluster(kept: &str) -> Result<Value, FixtureError> {
 }
 
 impl ArgoCd {
-    /// Starts one that keeps `namespace` as the folder `clusters` of a new repository says; `None`: there is no micromamba to
-    /// get the program with.
+    /// Starts an Argo CD that syncs `namespace` from the `clusters` directory of a new repository. Returns `None` if
+    /// micromamba, which installs Argo CD, is not available.
     ///
     /// # Errors
-    /// When it cannot be fetched or does not start.
+    /// Fails if Argo CD cannot be installed or does not start.
     pub fn start(namespace: &str) -> Result<Option<Self>, FixtureError> {
         let Some((program, redis)) = conda::program("argocd")?.zip(conda::program("redis-server")?) else {
             return Ok(None);
@@ -180,10 +180,10 @@ impl ArgoCd {
         self.apply(example)
     }
 
-    /// Commits a file of the folder `clusters`.
+    /// Commits and pushes a file in the `clusters` directory.
     ///
     /// # Errors
-    /// When git refuses.
+    /// Fails if a Git command fails.
     pub fn commit(&self, file: &str, text: &str) -> Result<(), FixtureError> {
         fs::write(Path::new(&self.path("work")).join("clusters").join(file), text)?;
         self.git(&["add", "--all"])?;
@@ -191,20 +191,20 @@ impl ArgoCd {
         self.git(&["push", "--quiet", "origin", "HEAD:main"])
     }
 
-    /// Makes it compare now, as a webhook does.
+    /// Triggers an immediate refresh of the Application, as a webhook does.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub fn refresh(&self) -> Result<(), FixtureError> {
         let note = "argocd.argoproj.io/refresh=normal";
         kubectl(&["--namespace", &self.namespace, "annotate", "--overwrite", "application", APPLICATION, note])?;
         Ok(())
     }
 
-    /// Whether it finds the namespace as written down, how it finds it, and how often it changed something: `Synced Healthy 1`.
+    /// Returns the Application's sync status, health status and number of syncs, for example `Synced Healthy 1`.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub fn state(&self) -> Result<String, FixtureError> {
         let found = kubectl(&["--namespace", &self.namespace, "get", "application", APPLICATION, "--output=json"])?;
         let found: Value = serde_json::from_str(&found).map_err(|error| unfit(&error))?;

@@ -1,4 +1,4 @@
-//! A realtime clock of its own for a process: it can jump while the process runs, and nobody else's does.
+//! Per-process wall clock that a test can step while the process runs, without affecting other processes.
 
 use std::{
     fs, io,
@@ -8,11 +8,12 @@ use std::{
 
 use super::process::run;
 
-/// What is preloaded, built by whatever links Rust programs. Debian's libfaketime cannot be used: with it mysqld 9.7
-/// needs half a minute to start, since it takes deadlines of the monotonic clock for those of the other.
+/// Source of the `LD_PRELOAD` library. It is built with `cc`, which Rust already needs for linking. Debian's
+/// libfaketime is unsuitable: it treats monotonic deadlines as wall clock deadlines, so mysqld 9.7 takes half a minute
+/// to start.
 const SOURCE: &str = include_str!("clock.c");
 
-/// A clock that runs with the machine's, at a distance that can change at any time.
+/// A wall clock that follows the system clock at an adjustable offset.
 #[derive(Debug)]
 pub struct Clock {
     library: PathBuf,
@@ -20,10 +21,10 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that is right, with its files in `folder`, where no other one has that `name`.
+    /// Creates a clock with offset zero and stores its files in `folder`. `name` must be unique in that directory.
     ///
     /// # Errors
-    /// When there is no C compiler, or a file cannot be written.
+    /// Fails if there is no C compiler or a file cannot be written.
     pub fn new(folder: &Path, name: &str) -> io::Result<Self> {
         let (source, library) = (folder.join("clock.c"), folder.join("clock.so"));
         if !library.exists() {
@@ -36,18 +37,18 @@ impl Clock {
         Ok(clock)
     }
 
-    /// What a process has in its environment that goes by this clock.
+    /// Returns the environment variables that make a process use this clock.
     #[must_use]
     pub fn environment(&self) -> [String; 2] {
         [format!("LD_PRELOAD={}", self.library.display()), format!("BATON_CLOCK={}", self.file.display())]
     }
 
-    /// Lets it jump: from now on it is `offset_ms` milliseconds ahead of the machine's, or behind.
+    /// Steps the clock to `offset_ms` milliseconds ahead of the system clock, or behind it if negative.
     ///
     /// # Errors
-    /// When its file cannot be written.
+    /// Fails if the offset file cannot be written.
     pub fn jump(&self, offset_ms: i64) -> io::Result<()> {
-        // In place: processes have it mapped.
+        // Overwrite the file in place, because processes have it memory-mapped.
         fs::OpenOptions::new().write(true).open(&self.file)?.write_all_at(&offset_ms.to_ne_bytes(), 0)
     }
 }

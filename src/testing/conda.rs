@@ -1,20 +1,20 @@
-//! Programs that Debian does not have, for tests that need the real thing.
+//! Installs programs from conda-forge that tests need and Debian does not package.
 
 use std::{io, path::Path};
 
 use super::process::run;
 
-/// Why `what` cannot be had on this machine; `None`: it can.
+/// Returns the reason why `what` cannot be installed, or `None` if it can.
 #[must_use]
 pub fn missing(what: &str) -> Option<String> {
     let there = run("micromamba", &["--version"]).is_ok();
     (!there).then(|| format!("there is no micromamba to get {what} with"))
 }
 
-/// The path of a program that `dev/conda/fetch.sh` knows; `None`: there is no micromamba to get it with.
+/// Installs a program with `dev/conda/fetch.sh` and returns its path. Returns `None` if micromamba is not available.
 ///
 /// # Errors
-/// When it cannot be had nevertheless.
+/// Fails if the script fails.
 pub fn program(name: &str) -> io::Result<Option<String>> {
     if missing(name).is_some() {
         return Ok(None);

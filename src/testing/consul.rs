@@ -1,4 +1,4 @@
-//! A real Consul on loopback ports, whose users may do nothing but what a token allows.
+//! Runs a real Consul on loopback ports, with ACLs that deny everything by default.
 
 use std::{fs, time::Duration};
 
@@ -12,27 +12,28 @@ use super::{
     topology::{eventually, free_port},
 };
 
-/// Who may do everything.
+/// Management token with all permissions.
 const MASTER: &str = "4f1a2b3c-0000-4000-8000-000000000001";
-/// The token that may write the keys below [`PREFIX`], and no others.
+/// Token that may write only the keys under [`PREFIX`].
 pub const TOKEN: &str = "4f1a2b3c-0000-4000-8000-000000000002";
-/// The keys that it may write.
+/// Key prefix that the restricted token may write.
 pub const PREFIX: &str = "mysql/master/";
 
-/// A Consul that keeps nothing; it ends when dropped.
+/// A Consul agent in development mode, without persistent state. Stops when dropped.
 #[derive(Debug)]
 pub struct Consul {
-    /// Its HTTP API, as `http://HOST:PORT`.
+    /// URL of the HTTP API, as `http://HOST:PORT`.
     pub url: String,
     _folder: Folder,
     _process: Process,
 }
 
 impl Consul {
-    /// Starts one, and makes the token; `None`: there is no micromamba to get the program with.
+    /// Starts Consul and creates the restricted token. Returns `None` if micromamba, which installs Consul, is not
+    /// available.
     ///
     /// # Errors
-    /// When it cannot be fetched or does not start.
+    /// Fails if Consul cannot be installed or does not start.
     pub async fn start() -> Result<Option<Self>, FixtureError> {
         let Some(program) = conda::program("consul")? else { return Ok(None) };
         let folder = Folder::new()?;
@@ -46,7 +47,7 @@ impl Consul {
         let consul = Self { url: format!("http://127.0.0.1:{http}"), _folder: folder, _process: process };
         let rules = format!(r#"key_prefix "{PREFIX}" {{ policy = "write" }}"#);
         let policy = json!({ "Name": "baton", "Rules": rules }).to_string();
-        // It answers before it can keep anything.
+        // Consul responds to requests before it can store anything, so wait for a write to succeed.
         let ready = async || Ok(consul.put("acl/policy", &policy).is_ok());
         eventually("a consul", Duration::from_secs(30), ready).await?;
         let token = json!({ "SecretID": TOKEN, "Policies": [{ "Name": "baton" }] });
@@ -59,15 +60,15 @@ impl Consul {
         Ok(run("curl", &["-sSf", "-X", "PUT", "-H", &token, "--data-binary", body, &url])?)
     }
 
-    /// Writes a key, as anybody may who has the right to.
+    /// Writes a key with the management token, as another Consul user might.
     ///
     /// # Errors
-    /// When that is refused.
+    /// Fails if Consul rejects the write.
     pub fn write(&self, key: &str, value: &str) -> Result<(), FixtureError> {
         self.put(&format!("kv/{key}"), value).map(drop)
     }
 
-    /// The value of a key; `None`: there is no such key.
+    /// Returns the value of a key, or `None` if it does not exist.
     #[must_use]
     pub fn read(&self, key: &str) -> Option<String> {
         let (token, url) = (format!("X-Consul-Token: {MASTER}"), format!("{}/v1/kv/{key}?raw", self.url));

@@ -1,4 +1,4 @@
-//! A small disk of its own for a test's server, to be frozen or filled: a file with a file system, mounted.
+//! Small loop-mounted file system that a test can freeze or fill.
 
 use std::{
     fs, io,
@@ -7,7 +7,7 @@ use std::{
 
 use super::{folder::Folder, process::run};
 
-/// A mounted file system; gone with this value.
+/// A mounted file system. Unmounted and deleted when dropped.
 #[derive(Debug)]
 pub struct Disk {
     mounted: PathBuf,
@@ -15,10 +15,10 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Makes and mounts one of `megabytes`; needs root.
+    /// Creates and mounts an ext4 file system of `megabytes` MiB. Requires root.
     ///
     /// # Errors
-    /// When a tool fails; its words are in the error.
+    /// Fails if `mkfs.ext4` or `mount` fails. The error includes the command's message.
     pub fn new(megabytes: u64) -> io::Result<Self> {
         let folder = Folder::new()?;
         let (image, mounted) = (folder.path().join("image"), folder.path().join("disk"));
@@ -29,23 +29,23 @@ impl Disk {
         Ok(Self { mounted, _folder: folder })
     }
 
-    /// Where it is.
+    /// Returns the mount point.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.mounted
     }
 
-    /// Whatever writes waits until the answer is dropped.
+    /// Freezes the file system. All writes block until the returned guard is dropped.
     ///
     /// # Errors
-    /// When it is frozen already.
+    /// Fails if the file system is already frozen.
     pub fn freeze(&self) -> io::Result<Frozen> {
         run("fsfreeze", &["--freeze", &self.mounted.to_string_lossy()])?;
         Ok(Frozen(self.mounted.clone()))
     }
 }
 
-/// A disk that does not write.
+/// Guard of a frozen file system. Thaws it when dropped.
 #[derive(Debug)]
 pub struct Frozen(PathBuf);
 
@@ -57,7 +57,7 @@ impl Drop for Frozen {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // A process that is just being ended may still use it: detached now, gone with it.
+        // Unmount lazily, because a process that is still exiting may have files open.
         drop(run("umount", &["--lazy", &self.mounted.to_string_lossy()]));
     }
 }

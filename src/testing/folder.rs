@@ -1,4 +1,5 @@
-//! Folders of tests: gone when dropped, and when their process died before that, at the next test.
+//! Temporary directories for tests. A directory is deleted when dropped or, if its process died first, by the next
+//! test.
 
 use std::{
     fs, io,
@@ -6,18 +7,18 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
-/// Folders of this process so far.
+/// Number of directories that this process has created.
 static FOLDERS: AtomicU32 = AtomicU32::new(0);
 
-/// A folder below the machine's temporary one, removed when dropped.
+/// A directory under the system's temporary directory. Deleted when dropped.
 #[derive(Debug)]
 pub struct Folder(PathBuf);
 
 impl Folder {
-    /// A new folder. Folders of processes that are gone are removed on the way.
+    /// Creates a directory. Also deletes the directories of test processes that no longer exist.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// Fails if the directory cannot be created.
     pub fn new() -> io::Result<Self> {
         let parent = std::env::temp_dir().join(format!("baton-tests-{}", rustix::process::geteuid().as_raw()));
         fs::create_dir_all(&parent)?;
@@ -34,7 +35,7 @@ impl Folder {
         Ok(Self(path))
     }
 
-    /// Where it is.
+    /// Returns the path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0

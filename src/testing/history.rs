@@ -1,7 +1,7 @@
-//! What a fleet of writers was told, and what follows from it: how long nobody could write, and whether
-//! anything that was acknowledged is missing (safety.md I1, I2).
+//! Records the outcome of every write that the test clients attempt. From this it derives the write downtime and
+//! whether a confirmed write was lost (safety.md I1, I2).
 //!
-//! Pure: times are microseconds since the run began, taken on one monotonic clock.
+//! This module does no I/O. All times are microseconds since the start of the run, read from one monotonic clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,134 +11,135 @@ mod errors;
 
 pub use errors::Errors;
 
-/// One row: which writer wrote it, and its number among that writer's rows.
+/// Identifies a row by its writer and that writer's sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RowId {
-    /// The writer, from 0.
+    /// Index of the writer, starting at 0.
     pub writer: u32,
-    /// From 1, never used twice.
+    /// Sequence number, starting at 1 and never reused.
     pub seq: u64,
 }
 
-/// What the writer was told about an insert.
+/// Result of an insert as the client saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The server said that it is committed: it must never be missed again.
+    /// The server confirmed the commit. The row must never be lost.
     Acknowledged,
-    /// The server refused it with this error number: it must never appear.
+    /// The server rejected the insert with this error number. The row must never appear.
     Refused(u16),
-    /// The connection broke or the answer did not come in time: it may turn out either way.
+    /// The connection broke or the insert timed out. The row may or may not exist.
     Unknown,
 }
 
-/// One insert.
+/// One attempted insert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// The row.
+    /// Row that the writer tried to insert.
     pub row: RowId,
     /// The server, as an index into [`History::servers`].
     pub server: u16,
-    /// When it was sent.
+    /// Time at which the insert was sent.
     pub start_us: u64,
-    /// When the outcome was known.
+    /// Time at which the outcome was known.
     pub end_us: u64,
-    /// The outcome.
+    /// Result that the client saw.
     pub outcome: Outcome,
 }
 
-/// Something that happened from outside, for instance a fault.
+/// An external event, such as an injected fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
-    /// When.
+    /// Time of the event.
     pub at_us: u64,
-    /// What.
+    /// Description of the event.
     pub what: String,
 }
 
-/// Everything that a fleet of writers saw.
+/// All inserts and events of one run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// Number of the run; rows of several runs share a table.
+    /// Run ID, which separates the rows of runs that share a table.
     pub run: u64,
-    /// Names of the servers that answered, in the order of their first answer.
+    /// Names of the servers that responded, in the order of their first response.
     pub servers: Vec<String>,
     /// All inserts, in the order in which their outcomes were known.
     pub attempts: Vec<Attempt>,
-    /// What happened meanwhile.
+    /// External events during the run.
     pub marks: Vec<Mark>,
-    /// Whether the bound on attempts was reached and the writers stopped early.
+    /// Whether the writers stopped early because the limit on attempts was reached.
     pub truncated: bool,
 }
 
-/// A time in which one server acknowledged, until another did.
+/// A period in which a single server confirmed all writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reign {
     /// The server, as an index into [`History::servers`].
     pub server: u16,
-    /// First acknowledgement.
+    /// Time of the first confirmed write.
     pub first_us: u64,
-    /// Last acknowledgement.
+    /// Time of the last confirmed write.
     pub last_us: u64,
-    /// Acknowledged rows.
+    /// Number of confirmed writes.
     pub rows: u64,
 }
 
-/// A change of the server that acknowledges: one failover or switchover as the writers saw it.
+/// Write downtime of one failover or switchover, from the last write that one server confirmed to the first write that
+/// another confirmed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Gap {
-    /// Who acknowledged before.
+    /// Server that confirmed writes before the gap.
     pub from: String,
-    /// Who acknowledged after.
+    /// Server that confirmed writes after the gap.
     pub to: String,
-    /// Last acknowledgement of the old server.
+    /// Time of the last write that the old server confirmed.
     pub last_us: u64,
-    /// First acknowledgement of the new server.
+    /// Time of the first write that the new server confirmed.
     pub first_us: u64,
-    /// The time between in milliseconds, with fractions.
+    /// Length of the gap in fractional milliseconds.
     pub gap_ms: f64,
 }
 
-/// A history without its attempts.
+/// Totals of a run, without the individual inserts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
-    /// Number of the run.
+    /// Run ID.
     pub run: u64,
-    /// Names of the servers that answered.
+    /// Names of the servers that responded.
     pub servers: Vec<String>,
-    /// Acknowledged rows.
+    /// Number of confirmed inserts.
     pub acknowledged: u64,
-    /// Refused rows.
+    /// Number of rejected inserts.
     pub refused: u64,
-    /// Rows of unknown outcome.
+    /// Number of inserts with an unknown outcome.
     pub unknown: u64,
-    /// What happened meanwhile.
+    /// External events during the run.
     pub marks: Vec<Mark>,
-    /// Changes of the acknowledging server.
+    /// One gap for each change of the server that confirms writes.
     pub gaps: Vec<Gap>,
     /// Whether the writers stopped early.
     pub truncated: bool,
 }
 
-/// How the final primary's rows compare with what the writers were told.
+/// Result of comparing the rows on the final primary with the outcomes that the writers saw.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
-    /// Acknowledged rows.
+    /// Number of confirmed inserts.
     pub acknowledged: u64,
-    /// Acknowledged rows that are missing: lost.
+    /// Confirmed rows that are missing on the final primary.
     pub lost: Vec<RowId>,
-    /// Rows of unknown outcome that are there.
+    /// Number of rows with an unknown outcome that exist.
     pub unknown_present: u64,
-    /// Rows of unknown outcome that are not.
+    /// Number of rows with an unknown outcome that do not exist.
     pub unknown_absent: u64,
-    /// Rows that were refused.
+    /// Number of rejected inserts.
     pub refused: u64,
-    /// Rows that are there though they were refused or never sent.
+    /// Rows that exist although their insert was rejected or never sent.
     pub unexpected: Vec<RowId>,
 }
 
 impl History {
-    /// Times in which one server acknowledged, in order. More than one change where one was caused, or
-    /// a return to an earlier server, is a sign of two writable servers (I3).
+    /// Returns the periods in which a single server confirmed writes, in order. More changes of server than the test
+    /// caused, or a return to an earlier server, indicate that two servers were writable at once (I3).
     #[must_use]
     pub fn reigns(&self) -> Vec<Reign> {
         let mut reigns: Vec<Reign> = Vec::new();
@@ -159,14 +160,15 @@ impl History {
         reigns
     }
 
-    /// Changes of the acknowledging server, in order.
+    /// Returns one gap for each change of the server that confirms writes, in order.
     #[must_use]
     pub fn gaps(&self) -> Vec<Gap> {
         let reigns = self.reigns();
         reigns.iter().zip(reigns.iter().skip(1)).map(|(old, new)| self.gap(old, new)).collect()
     }
 
-    /// Times without an acknowledgement that end after `since_us`, from one to the next, in microseconds.
+    /// Returns the start and end, in microseconds, of each interval between consecutive confirmed writes that ends
+    /// after `since_us`.
     #[must_use]
     pub fn pauses(&self, since_us: u64) -> Vec<(u64, u64)> {
         let times: Vec<u64> = self.acknowledged_in_order().iter().map(|attempt| attempt.end_us).collect();
@@ -174,14 +176,14 @@ impl History {
         pauses.filter(|(_, end)| *end > since_us).collect()
     }
 
-    /// The longest time without an acknowledgement that ends after `since_us`, in milliseconds; `None`
-    /// when nothing was acknowledged after it.
+    /// Returns the longest interval between confirmed writes that ends after `since_us`, in milliseconds. Returns
+    /// `None` if no write was confirmed after `since_us`.
     #[must_use]
     pub fn longest_pause_ms(&self, since_us: u64) -> Option<f64> {
         self.pauses(since_us).into_iter().map(|(start, end)| end - start).max().map(ms)
     }
 
-    /// The first acknowledgement by a server other than `server` after `since_us`.
+    /// Returns the time of the first write after `since_us` that a server other than `server` confirmed.
     #[must_use]
     pub fn first_from_another(&self, server: &str, since_us: u64) -> Option<u64> {
         let name = |attempt: &Attempt| self.servers.get(usize::from(attempt.server));
@@ -190,7 +192,7 @@ impl History {
         acknowledged.filter(|attempt| attempt.end_us > since_us).filter(another).map(|attempt| attempt.end_us).min()
     }
 
-    /// How many attempts had each outcome: acknowledged, refused, unknown.
+    /// Returns the numbers of confirmed, rejected and unknown inserts, in that order.
     #[must_use]
     pub fn counts(&self) -> (u64, u64, u64) {
         self.attempts.iter().fold((0, 0, 0), |(yes, no, unknown), attempt| match attempt.outcome {
@@ -200,7 +202,7 @@ impl History {
         })
     }
 
-    /// Number of each writer's last row whose outcome is known.
+    /// Returns the highest recorded sequence number of each writer.
     #[must_use]
     pub fn last_sent(&self) -> BTreeMap<u32, u64> {
         let mut last = BTreeMap::new();
@@ -211,7 +213,7 @@ impl History {
         last
     }
 
-    /// Numbers for a person: everything but the attempts.
+    /// Returns the totals of the run.
     #[must_use]
     pub fn summary(&self) -> Summary {
         let (acknowledged, refused, unknown) = self.counts();
@@ -227,7 +229,7 @@ impl History {
         }
     }
 
-    /// Compares with the rows that the final primary has.
+    /// Compares the recorded outcomes with the rows that are `present` on the final primary.
     #[must_use]
     pub fn check(&self, present: &BTreeSet<RowId>) -> Verdict {
         let mut verdict = Verdict::default();
@@ -269,7 +271,7 @@ impl History {
     }
 }
 
-/// Microseconds as milliseconds with fractions.
+/// Converts microseconds to fractional milliseconds.
 #[must_use]
 pub fn ms(us: u64) -> f64 {
     let us = u32::try_from(us).unwrap_or(u32::MAX);

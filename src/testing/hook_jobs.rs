@@ -1,4 +1,4 @@
-//! How soon after its event the Job of a hook exists, as a watch of the API server shows it.
+//! Measures the delay between a hook event and the creation of its Job, as seen by a watch on the API server.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ use tokio::{
 use super::{kubernetes::Kubernetes, statistics::Sample};
 use crate::api::{LABEL_HOOK, LABEL_RECORD};
 
-/// What hooks run for, and the time in a record at which it happens; [`GIVEN_UP`] is in none.
+/// Hook events, each with the key in the record's `timings` that holds its time. [`GIVEN_UP`] is not a real key.
 const EVENTS: &[(&str, &str)] = &[
     ("OnFailureDetection", "recorded"),
     ("PostPrimaryFailover", "writable"),
@@ -31,17 +31,17 @@ const EVENTS: &[(&str, &str)] = &[
     ("PostUnsuccessfulFailover", GIVEN_UP),
 ];
 
-/// When the last step of a failover that came to nothing has ended.
+/// Placeholder key for the time at which the last step of a failed failover ended.
 const GIVEN_UP: &str = "given up";
 
-/// How long Jobs are waited for, and how often it is looked.
+/// Timeout and polling interval when waiting for Jobs.
 const DEADLINE: Duration = Duration::from_secs(5);
 const EVERY: Duration = Duration::from_millis(20);
 
-/// Record and hook of each Job, and when it was first seen.
+/// Time at which each Job was first seen, by record name and hook name.
 type Seen = BTreeMap<(String, String), Timestamp>;
 
-/// Notes when the Jobs of a namespace's hooks are first seen.
+/// Records when each hook Job in a namespace is first seen.
 #[derive(Debug)]
 pub struct HookJobs {
     seen: Arc<Mutex<Seen>>,
@@ -49,7 +49,7 @@ pub struct HookJobs {
 }
 
 impl HookJobs {
-    /// For the namespace of `kubernetes`, until it is dropped.
+    /// Watches the Jobs in the namespace of `kubernetes` until the returned value is dropped.
     #[must_use]
     pub fn watch(kubernetes: &Kubernetes) -> Self {
         let jobs: Api<Job> = Api::namespaced(kubernetes.client().clone(), kubernetes.namespace());
@@ -67,7 +67,7 @@ impl HookJobs {
         Self { seen, task }
     }
 
-    /// One hook for each event, as `spec.hooks` of a cluster.
+    /// Returns a value for `spec.hooks` with one hook for each event.
     #[must_use]
     pub fn hooks() -> Value {
         let hook = |(event, _): &(&str, &str)| {
@@ -77,8 +77,8 @@ impl HookJobs {
         EVENTS.iter().map(hook).collect()
     }
 
-    /// Milliseconds from each event of the failover `name`, whose status is `record`, to its Job. Without those that do not
-    /// exist after a while.
+    /// Returns the milliseconds from each event of the failover `name` until its Job was seen. `record` is the
+    /// failover's status. Jobs that do not appear before the timeout are omitted.
     pub async fn wait_ms(&self, name: &str, record: &Value) -> Vec<(&'static str, f64)> {
         let (started, happened_ms) = (Instant::now(), happened_ms(record));
         loop {
@@ -101,7 +101,8 @@ impl HookJobs {
     }
 }
 
-/// The events that a record calls hooks for and that have happened, each with the milliseconds since the record was begun.
+/// Returns the events that have occurred and for which the record lists a hook, each with its time in milliseconds
+/// since the record's start.
 fn happened_ms(record: &Value) -> Vec<(&'static str, f64)> {
     let list = |name: &str| record[name].as_array().into_iter().flatten();
     let ended_ms = |step: &Value| Some(step["startedMs"].as_f64()? + step["tookMs"].as_f64()?);
@@ -112,7 +113,7 @@ fn happened_ms(record: &Value) -> Vec<(&'static str, f64)> {
     };
     let happened = |(event, time): &(&'static str, &str)| {
         let called = list("hooks").any(|run| run["on"] == *event);
-        // The record is begun when the failure is certain.
+        // The record's start time corresponds to `detected`, when the failure was confirmed.
         Some((*event, at_ms(time).filter(|_| called)? - record["timings"]["detected"].as_f64()?))
     };
     EVENTS.iter().filter_map(happened).collect()
@@ -124,7 +125,7 @@ impl Drop for HookJobs {
     }
 }
 
-/// A line for each event: how long after it its Jobs existed.
+/// Formats one line per event with the median and maximum delay until its Job existed.
 #[must_use]
 pub fn told(delays_ms: &[(&str, f64)]) -> Vec<String> {
     let line = |(event, _): &(&'static str, &str)| {

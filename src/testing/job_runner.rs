@@ -1,5 +1,4 @@
-//! Runs the Jobs of a namespace as processes where there is no kubelet: what a test cluster without nodes needs
-//! to see what Jobs do.
+//! Runs the Jobs of a namespace as local processes, so that tests can execute Jobs on a cluster without nodes.
 
 use std::{
     collections::BTreeMap,
@@ -16,10 +15,10 @@ use super::{
     process::Signal,
 };
 
-/// Time between two looks for new Jobs.
+/// Polling interval for new Jobs.
 const EVERY: Duration = Duration::from_millis(50);
 
-/// Starts what Jobs ask for, each once.
+/// Starts one process for each Job and never restarts it.
 pub struct JobRunner {
     jobs: Api<Job>,
     program: PathBuf,
@@ -35,8 +34,8 @@ impl std::fmt::Debug for JobRunner {
 }
 
 impl JobRunner {
-    /// For the Jobs of `kubernetes`' namespace. Whatever their image is, `program` is started with their arguments;
-    /// logs go to `folder`.
+    /// Creates a runner for the Jobs in the namespace of `kubernetes`. It ignores the image and runs `program` with the
+    /// Job's arguments. Logs are written to `folder`.
     #[must_use]
     pub fn new(kubernetes: &Kubernetes, program: &Path, folder: &Path) -> Self {
         let jobs = Api::namespaced(kubernetes.client().clone(), kubernetes.namespace());
@@ -44,17 +43,17 @@ impl JobRunner {
         Self { jobs, program, folder, environment: Vec::new(), started: BTreeMap::new() }
     }
 
-    /// With more environment, as `NAME=value`, for what is started from now on.
+    /// Sets additional environment variables, as `NAME=value`, for processes that start later.
     #[must_use]
     pub fn with(mut self, environment: &[&str]) -> Self {
         self.environment = environment.iter().map(|text| (*text).to_owned()).collect();
         self
     }
 
-    /// Starts the processes of Jobs that are new.
+    /// Starts a process for each new Job.
     ///
     /// # Errors
-    /// When the API server refuses, or a process cannot be started.
+    /// Fails if the API request fails or a process cannot be started.
     pub async fn start(&mut self) -> Result<(), KubernetesError> {
         for job in self.all().await? {
             let name = job.name_any();
@@ -72,20 +71,20 @@ impl JobRunner {
         Ok(())
     }
 
-    /// All Jobs of the namespace.
+    /// Lists the Jobs in the namespace.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn all(&self) -> Result<Vec<Job>, KubernetesError> {
         let list = self.jobs.list(&ListParams::default()).await;
         let what = || "list the Jobs".to_owned();
         list.map(|list| list.items).map_err(|source| KubernetesError::Api { what: what(), source: Box::new(source) })
     }
 
-    /// Starts what is new until a process runs that was not there, at most for `bound`; its Job.
+    /// Waits up to `bound` for a new Job, starts its process and returns the Job's name.
     ///
     /// # Errors
-    /// As [`JobRunner::start`], and when no Job came.
+    /// Fails like [`JobRunner::start`], or if no Job is created in time.
     pub async fn next(&mut self, bound: Duration) -> Result<String, KubernetesError> {
         let (before, began) = (self.started.keys().cloned().collect::<Vec<_>>(), Instant::now());
         loop {
@@ -100,15 +99,15 @@ impl JobRunner {
         }
     }
 
-    /// The process of a Job.
+    /// Returns the process of a Job.
     pub fn process(&mut self, job: &str) -> Option<&mut Operator> {
         self.started.get_mut(job)
     }
 
-    /// Sends the process of a Job a signal.
+    /// Sends a signal to the process of a Job.
     ///
     /// # Errors
-    /// When there is none, or it has ended.
+    /// Fails if the Job has no process or the process has exited.
     pub fn signal(&mut self, job: &str, signal: Signal) -> std::io::Result<()> {
         self.started.get_mut(job).ok_or_else(|| std::io::Error::other("no such Job"))?.signal(signal)
     }
@@ -117,7 +116,7 @@ impl JobRunner {
         self.folder.join(format!("{job}.log"))
     }
 
-    /// What a Job has logged.
+    /// Returns the log of a Job.
     #[must_use]
     pub fn log(&self, job: &str) -> String {
         std::fs::read_to_string(self.log_of(job)).unwrap_or_default()

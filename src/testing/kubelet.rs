@@ -1,9 +1,12 @@
-//! Plays the kubelet where there is none: runs the pods of Jobs as processes of this machine and writes into their
-//! status how they ended. Everything else about a Job is the real controller's doing.
+//! Minimal kubelet substitute. Runs the pods of Jobs as local processes and writes the result to the pod status. The
+//! real Job controller does everything else.
 //!
-//! A pod's one container is run as the given program, or as its own command where it has one, with its arguments and its
-//! environment; Secrets are read through the API server. A pod that runs for too long is ended. A volume is a folder: of a claim the one that the test gives, of a Secret one with its keys,
-//! of any other kind an empty one.
+//! A pod's single container runs its own command if it has one, and otherwise the configured program. It gets its
+//! arguments and environment, with Secrets read through the API server. A pod that exceeds `activeDeadlineSeconds` is
+//! killed.
+//!
+//! Volumes are directories. A PersistentVolumeClaim maps to a directory that the test provides, a Secret to a directory
+//! with one file per key, and any other volume to an empty directory.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,12 +29,12 @@ use tokio::{
 
 use super::process::Process;
 
-/// How often pods are looked for, and processes for their end.
+/// Polling interval for new pods and for process exits.
 const AGAIN: Duration = Duration::from_millis(100);
-/// Of what a failed pod said so many characters at the end are told.
+/// Number of characters from the end of a failed pod's log that become its termination message.
 const SAID_LEN_MAX: usize = 2048;
 
-/// A kubelet for one namespace; it ends when dropped.
+/// A kubelet substitute for one namespace. Stops when dropped.
 #[derive(Debug)]
 pub struct Kubelet {
     task: JoinHandle<()>,
@@ -43,20 +46,20 @@ impl Drop for Kubelet {
     }
 }
 
-/// What the runner works with.
+/// Configuration shared by the tasks that run pods.
 struct Node {
     client: Client,
     namespace: String,
     program: PathBuf,
-    /// Folders by the name of the claim.
+    /// Directory of each PersistentVolumeClaim, by name.
     claims: BTreeMap<String, PathBuf>,
-    /// For logs and Secrets.
+    /// Directory for logs and Secret volumes.
     folder: PathBuf,
 }
 
 impl Kubelet {
-    /// Runs the pods of `namespace` as `program`; `claims` are the folders behind claims, `folder` gets a log for each
-    /// pod under its name.
+    /// Starts running the Job pods in `namespace` with `program`. `claims` maps PersistentVolumeClaim names to
+    /// directories. Each pod logs to a file in `folder` that is named after the pod.
     #[must_use]
     pub fn start(
         client: &Client,
@@ -88,7 +91,7 @@ impl Node {
                 let (node, pods) = (Arc::clone(&node), pods.clone());
                 running.spawn(async move {
                     let code = node.pod(&pod).await.unwrap_or_else(|error| {
-                        // A kubelet says so in the pod's Events.
+                        // A real kubelet would report this in the pod's Events.
                         let _unheard = fs::write(node.log(&pod), format!("cannot be started: {error}\n"));
                         128
                     });
@@ -104,7 +107,7 @@ impl Node {
         self.folder.join(format!("{}.log", pod.name_any()))
     }
 
-    /// Runs a pod to its end; its exit code.
+    /// Runs a pod to completion and returns its exit code.
     async fn pod(&self, pod: &Pod) -> io::Result<i32> {
         let spec = pod.spec.as_ref().ok_or_else(|| io::Error::other("a pod without spec"))?;
         let container = spec.containers.first().ok_or_else(|| io::Error::other("a pod without container"))?;
@@ -130,7 +133,7 @@ impl Node {
         }
     }
 
-    /// Folders by where they are mounted.
+    /// Prepares the pod's volumes and returns their directories by mount path.
     async fn volumes(&self, pod: &Pod) -> io::Result<BTreeMap<String, PathBuf>> {
         let mut named = BTreeMap::new();
         for volume in pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()) {
@@ -161,7 +164,7 @@ impl Node {
         Ok(mounts.filter_map(|mount| Some((mount.mount_path.clone(), named.get(&mount.name)?.clone()))).collect())
     }
 
-    /// `NAME=value` of each variable; paths below a mounted volume become those of this machine.
+    /// Returns the container's environment as `NAME=value`. Paths under a mounted volume are translated to local paths.
     async fn env(&self, container: &Container, folders: &BTreeMap<String, PathBuf>) -> io::Result<Vec<String>> {
         let mut env = Vec::new();
         for variable in container.env.iter().flatten() {
@@ -204,7 +207,8 @@ impl Node {
     }
 }
 
-/// A value as a container gets it: `$$` is one `$`. References to other variables do not occur here.
+/// Replaces `$$` with `$`, as the kubelet does. References to other variables are not expanded, because the tests use
+/// none.
 fn unescaped(value: &str) -> String {
     value.replace("$$", "$")
 }

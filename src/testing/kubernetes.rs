@@ -1,5 +1,5 @@
-//! The operator as a process of our own against a real API server, and the objects it works on, as a
-//! user would write them: through plain JSON, so that a wrong type in the program cannot hide itself.
+//! Runs the operator as a child process against a real API server and manages the objects that it works on. Objects are
+//! plain JSON, as a user would write them, so that a mistake in the operator's Rust types cannot go unnoticed.
 
 use std::{
     io,
@@ -20,52 +20,52 @@ use tokio::time::{Instant, sleep};
 use super::{network::Host, process::Process};
 use crate::core::id::ServerAddr;
 
-/// Group of the resources.
+/// API group of Baton's resources.
 const GROUP: &str = "mysql.baton.dev";
-/// How long the API server may take to serve a new resource.
+/// Timeout for the API server to start serving a new CRD.
 const SERVED_DEADLINE: Duration = Duration::from_secs(20);
 /// Label with the checksum of the file from which a CRD was installed.
 const CHECKSUM_LABEL: &str = "tests.baton.dev/checksum";
 /// Field manager of the objects that tests apply.
 const FIELD_MANAGER: &str = "baton-tests";
 
-/// Why something about the API server or the operator failed.
+/// Error from the API server or the operator process.
 #[derive(Debug, thiserror::Error)]
 pub enum KubernetesError {
-    /// Files and processes.
+    /// A file or process operation failed.
     #[error("{what}")]
     Io {
-        /// What was tried.
+        /// The attempted operation.
         what: String,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// The API server refused or was not reached.
+    /// The API server rejected a request or was unreachable.
     #[error("{what}")]
     Api {
-        /// What was tried.
+        /// The attempted operation.
         what: String,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: Box<kube::Error>,
     },
-    /// A file is no object.
+    /// A file is not a valid Kubernetes object, or an expected object is missing.
     #[error("not a Kubernetes object: {0}")]
     Object(String),
-    /// Something did not happen in time.
+    /// A wait timed out.
     #[error("{what} within {seconds} s; status: {status}")]
     Late {
-        /// What did not happen.
+        /// The expected state that was not reached.
         what: String,
-        /// The bound.
+        /// Timeout in seconds.
         seconds: u64,
-        /// The object's status at the end.
+        /// Last observed status of the object.
         status: Value,
     },
 }
 
-/// One namespace of an API server.
+/// Client for one namespace of a real API server.
 #[derive(Clone)]
 pub struct Kubernetes {
     client: Client,
@@ -79,10 +79,10 @@ impl std::fmt::Debug for Kubernetes {
 }
 
 impl Kubernetes {
-    /// Uses the cluster of `KUBECONFIG`, installs the resource definitions of `crds` and makes `namespace`.
+    /// Connects to the cluster in `KUBECONFIG`, installs the CRDs in the directory `crds` and creates `namespace`.
     ///
     /// # Errors
-    /// When the API server is away or refuses.
+    /// Fails if the API server is unreachable or rejects a request.
     pub async fn prepare(crds: &Path, namespace: &str) -> Result<Self, KubernetesError> {
         let client = Client::try_default().await.map_err(|source| api("reach the cluster of KUBECONFIG", source))?;
         let kubernetes = Self { client, namespace: namespace.to_owned() };
@@ -151,10 +151,10 @@ impl Kubernetes {
         applied.map(drop).map_err(|source| self::api(&format!("apply {name}"), source))
     }
 
-    /// Applies the Secret `name` with the fixtures' accounts.
+    /// Applies the Secret `name` with the MySQL accounts of the fixtures.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn apply_credentials(&self, name: &str) -> Result<(), KubernetesError> {
         let data = json!({"username": "baton", "password": "baton",
             "replication-username": "repl", "replication-password": "repl"});
@@ -162,10 +162,10 @@ impl Kubernetes {
         self.patch(&self.api("Secret"), object).await
     }
 
-    /// Applies a `MysqlCluster` of `servers`; `more` is merged into its spec.
+    /// Applies a `MysqlCluster` that lists `servers`. The fields of `more` are added to its spec.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn apply_cluster(
         &self,
         name: &str,
@@ -184,47 +184,47 @@ impl Kubernetes {
         self.patch(&self.api("MysqlCluster"), object).await
     }
 
-    /// Applies any object of a kind that this knows.
+    /// Applies an object of a Baton kind or of one of the built-in kinds that this client supports.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn apply(&self, kind: &str, object: Value) -> Result<(), KubernetesError> {
         self.patch(&self.api(kind), object).await
     }
 
-    /// The object `name` of `kind`, if there is one.
+    /// Returns the object `name` of `kind`, if it exists.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn get(&self, kind: &str, name: &str) -> Result<Option<DynamicObject>, KubernetesError> {
         self.api(kind).get_opt(name).await.map_err(|source| api(&format!("read {name}"), source))
     }
 
-    /// Its name.
+    /// Returns the namespace.
     #[must_use]
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// The client that it uses.
+    /// Returns the underlying client.
     #[must_use]
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// All objects of `kind` in the namespace.
+    /// Lists the objects of `kind` in the namespace.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn list(&self, kind: &str) -> Result<Vec<DynamicObject>, KubernetesError> {
         let list = self.api(kind).list(&ListParams::default()).await;
         list.map(|list| list.items).map_err(|source| api(&format!("list {kind}"), source))
     }
 
-    /// Waits until `accept` takes the object `name` of `kind`, and gives it.
+    /// Polls the object `name` of `kind` until `accept` returns true for it, and returns the object.
     ///
     /// # Errors
-    /// [`KubernetesError::Late`] after `bound`, with the last status.
+    /// Returns [`KubernetesError::Late`] with the last status after `bound`.
     pub async fn wait(
         &self,
         kind: &str,
@@ -248,7 +248,7 @@ impl Kubernetes {
         }
     }
 
-    /// What the operator says of cluster `name`, in a line: for the message of a trial that failed.
+    /// Formats the conditions and analyses of cluster `name` as one line, for failure messages.
     pub async fn state_of(&self, name: &str) -> String {
         let found = self.api("MysqlCluster").get_opt(name).await.ok().flatten();
         let part = |pointer| found.as_ref().and_then(|object| object.data.pointer(pointer)).unwrap_or(&Value::Null);
@@ -261,10 +261,10 @@ impl Kubernetes {
         format!("the operator says: {}; analyses {}", conditions.join(", "), part("/status/analyses"))
     }
 
-    /// The failover record of cluster `name`, the newest of several.
+    /// Returns the newest MysqlFailover of cluster `name`.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn failover_of(&self, name: &str) -> Result<Option<DynamicObject>, KubernetesError> {
         let of_cluster = |object: &DynamicObject| {
             object.data.pointer("/spec/clusterName").and_then(Value::as_str).is_some_and(|cluster| cluster == name)
@@ -273,10 +273,10 @@ impl Kubernetes {
         Ok(records.into_iter().filter(of_cluster).max_by_key(ResourceExt::creation_timestamp))
     }
 
-    /// Deletes all objects of `kind` in the namespace, which somebody may have left behind.
+    /// Deletes all objects of `kind` in the namespace, such as leftovers from an earlier run.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if an API request fails.
     pub async fn clear(&self, kind: &str) -> Result<(), KubernetesError> {
         for object in self.list(kind).await? {
             self.delete(kind, object.metadata.name.as_deref().unwrap_or_default()).await?;
@@ -284,10 +284,10 @@ impl Kubernetes {
         Ok(())
     }
 
-    /// Deletes an object if it is there.
+    /// Deletes an object if it exists.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn delete(&self, kind: &str, name: &str) -> Result<(), KubernetesError> {
         match self.api(kind).delete(name, &DeleteParams::default()).await {
             Ok(_) => Ok(()),
@@ -297,7 +297,7 @@ impl Kubernetes {
     }
 }
 
-/// Whether `object` has condition `kind` with status True.
+/// Checks whether `object` has the condition `kind` with status True.
 #[must_use]
 pub fn condition(object: &DynamicObject, kind: &str) -> bool {
     let conditions = object.data.pointer("/status/conditions").and_then(Value::as_array);
@@ -308,7 +308,7 @@ pub fn condition(object: &DynamicObject, kind: &str) -> bool {
     conditions.is_some_and(|conditions| conditions.iter().any(holds))
 }
 
-/// A running operator; dropping it kills it.
+/// A running operator process. Killed when dropped.
 #[derive(Debug)]
 pub struct Operator {
     process: Process,
@@ -319,16 +319,17 @@ impl Operator {
     /// Starts `program` with `args` in `namespace`, logging to `log`.
     ///
     /// # Errors
-    /// When it cannot be started.
+    /// Fails if the process cannot be started.
     pub fn start(program: &Path, args: &[String], namespace: &str, log: &Path) -> Result<Self, KubernetesError> {
         let environment = [format!("POD_NAMESPACE={namespace}"), "POD_NAME=operator-0".to_owned()];
         Self::start_on(None, program, args, &environment, log)
     }
 
-    /// Starts `program` on `host`, or where we are, with `environment` as `NAME=value`.
+    /// Starts `program` in the network namespace of `host`, or in the current one. `environment` holds `NAME=value`
+    /// entries.
     ///
     /// # Errors
-    /// When it cannot be started.
+    /// Fails if the process cannot be started.
     pub fn start_on(
         host: Option<&Host>,
         program: &Path,
@@ -348,21 +349,22 @@ impl Operator {
         Ok(Self { process, log: log.to_owned() })
     }
 
-    /// Its process id.
+    /// Returns the process ID.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the process.
     ///
     /// # Errors
-    /// When it has ended.
+    /// Fails if the process has exited.
     pub fn signal(&mut self, signal: super::process::Signal) -> io::Result<()> {
         self.process.signal(signal)
     }
 
-    /// Waits for its end and gives its exit code; `None`: it did not end within `bound`, or by a signal.
+    /// Waits for the process to exit and returns its exit code. Returns `None` if it is still running after `bound` or
+    /// was killed by a signal.
     pub async fn ended(&mut self, bound: Duration) -> Option<i32> {
         let started = Instant::now();
         while self.process.is_running() && started.elapsed() < bound {
@@ -371,13 +373,13 @@ impl Operator {
         self.process.exit_code()
     }
 
-    /// Whether it runs.
+    /// Checks whether the process is running.
     #[must_use]
     pub fn is_running(&mut self) -> bool {
         self.process.is_running()
     }
 
-    /// Where it logs.
+    /// Returns the path of the log file.
     #[must_use]
     pub fn log(&self) -> &Path {
         &self.log

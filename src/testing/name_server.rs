@@ -1,5 +1,5 @@
-//! A real authoritative name server on a loopback port, set up as that of the example platform: with one zone that takes
-//! signed updates.
+//! Runs a real authoritative DNS server (Knot) on a loopback port. It uses the configuration of the example platform:
+//! one zone that accepts TSIG-signed updates.
 
 use std::{fs, io, path::Path, time::Duration};
 
@@ -12,15 +12,15 @@ use super::{
     topology::{eventually, free_port},
 };
 
-/// Its zone.
+/// Name of the zone.
 pub const ZONE: &str = "db.example";
-/// The TSIG key that may change it: name, algorithm, secret.
+/// TSIG key that may update the zone: name, algorithm and secret.
 pub const KEY: [&str; 3] = ["baton", "hmac-sha256", "YmF0b24ga2VlcHMgbXlzcWwgYXZhaWxhYmxlLCBhbHdheXM="];
 
-/// A file of the example platform (`manifests/examples/platform`), with other words for some.
+/// Reads a file from `manifests/examples/platform` and applies the text replacements in `words`.
 ///
 /// # Errors
-/// When there is no such file, or one of the words is not in it.
+/// Fails if the file does not exist or lacks one of the texts to replace.
 pub fn example(file: &str, words: &[(&str, &str)]) -> io::Result<String> {
     let text =
         fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests/examples/platform").join(file))?;
@@ -30,7 +30,7 @@ pub fn example(file: &str, words: &[(&str, &str)]) -> io::Result<String> {
     })
 }
 
-/// A name server; it ends when dropped.
+/// A running DNS server. Stops when dropped.
 #[derive(Debug)]
 pub struct NameServer {
     addr: String,
@@ -40,18 +40,20 @@ pub struct NameServer {
 }
 
 impl NameServer {
-    /// Starts one whose zone has `mail.db.example` besides itself.
+    /// Starts a server on a free port. Apart from the server's own records, the zone initially contains
+    /// `mail.db.example`.
     ///
     /// # Errors
-    /// When it cannot be made or does not start.
+    /// Fails if the server cannot be installed or does not start.
     pub async fn start() -> Result<Self, FixtureError> {
         Self::start_at("127.0.0.1", free_port()?.port()).await
     }
 
-    /// The same where programs can be made to ask it for every name: they know no port but 53. One at a time.
+    /// Starts a server on 127.0.0.53:53, so that programs can use it as their resolver: `resolv.conf` allows no other
+    /// port. Only one such server can run at a time.
     ///
     /// # Errors
-    /// When it cannot be made or does not start.
+    /// Fails if the server cannot be installed or does not start.
     pub async fn start_for_everybody() -> Result<Self, FixtureError> {
         Self::start_at("127.0.0.53", 53).await
     }
@@ -74,7 +76,7 @@ impl NameServer {
         Ok(Self { addr: format!("{host}:{port}"), control, folder, _process: process })
     }
 
-    /// The records of a name in its zone, each as `NAME TTL TYPE DATA`; empty: it has none.
+    /// Returns the records of `name`, each as `NAME TTL TYPE DATA`. The list is empty if there are none.
     #[must_use]
     pub fn records(&self, name: &str) -> Vec<String> {
         let config = self.folder.path().join("knot.conf").to_string_lossy().into_owned();
@@ -84,10 +86,10 @@ impl NameServer {
         records.collect()
     }
 
-    /// Makes a name in its zone lead to another address, as somebody does by hand.
+    /// Points the A record of `name` to `address`, as an administrator would by hand.
     ///
     /// # Errors
-    /// What the name server says against it.
+    /// Fails if the server rejects the change.
     pub fn change(&self, name: &str, address: &str) -> io::Result<()> {
         let (config, name) = (self.folder.path().join("knot.conf"), format!("{name}."));
         let config = config.to_string_lossy();
@@ -101,7 +103,7 @@ impl NameServer {
         say(&["zone-commit", ZONE])
     }
 
-    /// Where it answers, as host:port.
+    /// Returns the listen address as `host:port`.
     #[must_use]
     pub fn addr(&self) -> &str {
         &self.addr

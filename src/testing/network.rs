@@ -1,10 +1,10 @@
-//! Networks for tests: every server in a namespace of its own, on one switch, so that its link can be
-//! cut without a trace on the host.
+//! Virtual networks for tests. Each server runs in its own network namespace on a shared bridge, so its link can be cut
+//! without changing the host's network.
 //!
-//! Nothing here has a name outside this process: namespaces are held by child processes, links end
-//! with the namespaces, and the kernel ends the children with us. Addresses are from 198.18.64.0/18,
-//! a part of the benchmark range (RFC 2544) that is never routed; the demo and the local Kubernetes
-//! use other parts of it.
+//! Nothing outlives the test process. Child processes hold the unnamed namespaces, links disappear with their
+//! namespaces, and the kernel kills the children when this process exits. Addresses come from 198.18.64.0/18, which is
+//! part of the unrouted benchmarking range (RFC 2544). The demo and the local Kubernetes cluster use other parts of
+//! that range.
 
 use std::{
     io,
@@ -16,27 +16,27 @@ use std::{
 
 use super::process::{Process, run};
 
-/// Set for tests that run in a namespace of their own by [`enter_own_namespace`].
+/// Environment variable that [`enter_own_namespace`] sets for the test that it reruns in a new namespace.
 const ENTERED: &str = "BATON_TEST_NAMESPACE";
-/// How long the kernel may take to make a namespace.
+/// Timeout for creating a namespace.
 const NAMESPACE_DEADLINE: Duration = Duration::from_secs(10);
-/// Number of our own address in every network.
+/// Last octet of the test process's address in every network.
 const OUTSIDE: u8 = 254;
-/// Networks of this process so far: part of their links' names and addresses.
+/// Number of networks that this process has created. Used to choose link names and subnets.
 static NETWORKS: AtomicU32 = AtomicU32::new(0);
 
-/// Which packets of a host are dropped silently.
+/// Direction in which a host's packets are silently dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cut {
-    /// Both directions: as if the cable were out, or the machine gone.
+    /// Both directions, as if the cable were unplugged or the machine were off.
     Both,
-    /// What others send to the host.
+    /// Packets sent to the host.
     Inbound,
-    /// What the host sends to others.
+    /// Packets sent by the host.
     Outbound,
 }
 
-/// A network namespace without a name, alive as long as its holder.
+/// An unnamed network namespace that exists as long as its holder process.
 #[derive(Debug)]
 struct Namespace {
     holder: Process,
@@ -44,7 +44,8 @@ struct Namespace {
 
 impl Namespace {
     fn new() -> io::Result<Self> {
-        // The program is named `sleep` from the moment its namespace is the new one.
+        // `unshare` executes `sleep` only after entering the new namespace, so the process name shows when the
+        // namespace is ready.
         let args = ["--net", "--", "sleep", "infinity"].map(str::to_owned);
         let holder = Process::start("unshare", &args, Path::new("/dev/null"))?;
         let comm = format!("/proc/{}/comm", holder.pid());
@@ -68,7 +69,7 @@ impl Namespace {
         self.run("ip", args)
     }
 
-    /// Runs `program` with the words of `args` inside.
+    /// Runs `program` in the namespace with the space-separated `args`.
     fn run(&self, program: &str, args: &str) -> io::Result<String> {
         let net = format!("--net={}", self.path());
         let mut words = vec![net.as_str(), "--", program];
@@ -77,7 +78,7 @@ impl Namespace {
     }
 }
 
-/// A switch with hosts; this process is one of them, at the last address.
+/// A bridge with hosts. The test process is also attached, at the last address of the subnet.
 #[derive(Debug)]
 pub struct Network {
     switch: Namespace,
@@ -85,7 +86,7 @@ pub struct Network {
     hosts: u8,
 }
 
-/// A host: a namespace with one link to the switch.
+/// A simulated host: a network namespace with one link to the bridge.
 #[derive(Debug)]
 pub struct Host {
     namespace: Namespace,
@@ -93,10 +94,10 @@ pub struct Host {
 }
 
 impl Network {
-    /// Makes a switch and links this process' own namespace to it.
+    /// Creates a bridge and links this process's network namespace to it.
     ///
     /// # Errors
-    /// Without the right to make namespaces (root), or when 64 networks are in use here.
+    /// Fails without permission to create namespaces (root), or if all 64 subnets are in use.
     pub fn new() -> io::Result<Self> {
         let switch = Namespace::new()?;
         switch.ip("link add br0 type bridge forward_delay 0")?;
@@ -116,7 +117,7 @@ impl Network {
     /// Adds a host with the next free address.
     ///
     /// # Errors
-    /// When a link cannot be made, or there are 253 hosts already.
+    /// Fails if the link cannot be created or the network already has 253 hosts.
     pub fn add_host(&mut self) -> io::Result<Host> {
         if self.hosts >= 253 {
             return Err(io::Error::other("a network has at most 253 hosts"));
@@ -133,7 +134,7 @@ impl Network {
         Ok(Host { namespace, address })
     }
 
-    /// Our own address in it, under which hosts reach this process.
+    /// Returns the address at which hosts reach the test process.
     #[must_use]
     pub fn outside(&self) -> Ipv4Addr {
         self.address(OUTSIDE)
@@ -149,68 +150,69 @@ impl Network {
 }
 
 impl Host {
-    /// Its address.
+    /// Returns the host's IP address.
     #[must_use]
     pub fn address(&self) -> Ipv4Addr {
         self.address
     }
 
-    /// The file that names its namespace, for `nsenter --net=`.
+    /// Returns the path of the host's network namespace, for `nsenter --net=`.
     #[must_use]
     pub fn namespace(&self) -> String {
         self.namespace.path()
     }
 
-    /// Drops packets silently from now on: open connections hang, new ones time out.
+    /// Starts dropping packets silently. Open connections hang and new ones time out.
     ///
     /// # Errors
-    /// When the kernel refuses the rule.
+    /// Fails if the nftables rule cannot be installed.
     pub fn cut(&self, cut: Cut) -> io::Result<()> {
         self.drop_packets("cut", cut, |_| "drop".to_owned())
     }
 
-    /// Like [`Host::cut`], but only what goes to `peers` or comes from them.
+    /// Like [`Host::cut`], but drops only packets to or from `peers`.
     ///
     /// # Errors
-    /// When the kernel refuses the rule.
+    /// Fails if the nftables rule cannot be installed.
     pub fn part(&self, peers: &[Ipv4Addr], cut: Cut) -> io::Result<()> {
         let peers = peers.iter().map(Ipv4Addr::to_string).collect::<Vec<_>>().join(", ");
         self.drop_packets("cut", cut, |end| format!("ip {end} {{ {peers} }} drop"))
     }
 
-    /// Drops `percent` of all packets by chance, each way; 0 ends that.
+    /// Randomly drops `percent` percent of the packets in each direction. Pass 0 to stop.
     ///
     /// # Errors
-    /// When the kernel refuses the rule.
+    /// Fails if the nftables rule cannot be installed.
     pub fn lose(&self, percent: u32) -> io::Result<()> {
         self.drop_packets("loss", Cut::Both, |_| format!("numgen random mod 100 < {percent} drop"))
     }
 
-    /// Sends `kbit` kilobits per second at most from now on: what goes beyond waits, and all behind it. What others send is
-    /// not slowed.
+    /// Limits outgoing traffic to `kbit` kilobits per second. Excess packets are queued and delay all later ones.
+    /// Incoming traffic is not limited.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if `tc` fails.
     pub fn slow(&self, kbit: u32) -> io::Result<()> {
-        // Two packets may pass at once; what would wait for longer than half a second is dropped.
+        // Allow bursts of two packets, and drop packets that would be queued for more than half a second.
         self.send_by(&format!("tbf rate {kbit}kbit burst 4kb latency 500ms"))
     }
 
-    /// Lets everything through again that was cut, and at once what was slow.
+    /// Removes any cut, partition and rate limit. Random packet loss stays in effect.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if `nft` or `tc` fails.
     pub fn heal(&self) -> io::Result<()> {
         self.nft("add table inet cut; delete table inet cut")?;
         self.send_by("noqueue")
     }
 
-    /// Replaces the queue of what the host sends.
+    /// Replaces the queueing discipline for outgoing packets.
     fn send_by(&self, queue: &str) -> io::Result<()> {
         self.namespace.run("tc", &format!("qdisc replace dev eth0 root {queue}")).map(drop)
     }
 
-    /// Replaces the rules of `table`; `rule` is given the field that names the other end.
+    /// Replaces the rules in the nftables `table`. `rule` receives the field that holds the peer's address: `saddr` or
+    /// `daddr`.
     fn drop_packets(&self, table: &str, cut: Cut, rule: impl Fn(&str) -> String) -> io::Result<()> {
         let mut rules = format!("add table inet {table}; delete table inet {table}; add table inet {table}; ");
         let chains = [("in", "input", "iifname", "saddr"), ("out", "output", "oifname", "daddr")];
@@ -231,7 +233,7 @@ impl Host {
     }
 }
 
-/// Reserves a /24 that no link of this namespace uses, tried from `start`. Returns its third byte.
+/// Reserves a /24 that no link in this namespace uses, searching from `start`. Returns its third octet and the lock.
 fn free_subnet(start: u32) -> io::Result<(u8, std::fs::File)> {
     let used = run("ip", &["-o", "-4", "addr"])?;
     let subnets = (0..64).map(|step| 64 + u8::try_from(start.wrapping_add(step) % 64).unwrap_or_default());
@@ -243,12 +245,12 @@ fn free_subnet(start: u32) -> io::Result<(u8, std::fs::File)> {
     Err(io::Error::other("198.18.64.0/18 is in use"))
 }
 
-/// For a test that makes networks, so that not even a link appears on the machine: runs the test `name`
-/// (its full path in this test program) once more in a fresh namespace and answers `false` when that
-/// has passed; there, answers `true`.
+/// Reruns the test `name` (its full path in this test binary) in a new network namespace, so that the networks it
+/// creates add no links to the host. Returns `true` in the inner run, which must execute the test body. Returns `false`
+/// in the outer run, after the inner run has passed.
 ///
 /// # Errors
-/// When the test failed there, with all it wrote.
+/// Fails if the inner run fails, with its standard error, or if no test has that name.
 pub fn enter_own_namespace(name: &str) -> io::Result<bool> {
     if std::env::var_os(ENTERED).is_some() {
         return Ok(true);

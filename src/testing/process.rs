@@ -1,8 +1,8 @@
-//! Child processes that cannot outlive us: the kernel kills them when this process ends, however it
-//! ends, so a crashed test leaves no server, no namespace and no link behind.
+//! Child processes that cannot outlive the test process. The kernel kills them when this process exits for any reason,
+//! so a crashed test leaves no server, namespace or link behind.
 //!
-//! The kernel ties a child to the *thread* that started it. Test threads end early, so all children
-//! are started by one thread that lives as long as the process.
+//! The parent-death signal is tied to the *thread* that started the child. Test threads exit early, so a single thread
+//! that lives as long as the process starts all children.
 
 use std::{
     fs::File,
@@ -16,33 +16,33 @@ use std::{
     thread,
 };
 
-/// A command and where its child goes.
+/// A command to spawn and the channel on which to return the child.
 type Order = (Command, Sender<io::Result<Child>>);
 
-/// A child process of our own; dropping it kills it and waits for its end.
+/// A child process. Dropping it kills the process and waits for it to exit.
 #[derive(Debug)]
 pub struct Process {
     child: Child,
 }
 
-/// What can be sent to a process.
+/// A signal to send to a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Signal {
-    /// Ends it at once, no handler runs.
+    /// SIGKILL: terminates the process immediately, without running handlers.
     Kill,
-    /// Asks it to end in order.
+    /// SIGTERM: requests a graceful shutdown.
     Terminate,
-    /// Freezes it: its sockets stay open and still accept.
+    /// SIGSTOP: freezes the process. Its sockets stay open and still accept connections.
     Stop,
-    /// Lets it go on after [`Signal::Stop`].
+    /// SIGCONT: resumes the process after [`Signal::Stop`].
     Continue,
 }
 
 impl Process {
-    /// Starts `program` with `args`; its output goes to `log` (both streams, appended).
+    /// Starts `program` with `args` and appends its stdout and stderr to `log`.
     ///
     /// # Errors
-    /// When the program cannot be started.
+    /// Fails if the program cannot be started.
     pub fn start(program: &str, args: &[String], log: &Path) -> io::Result<Self> {
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL", "--", program]).args(args).stdin(Stdio::null());
@@ -53,16 +53,16 @@ impl Process {
         Ok(Self { child: child.recv().map_err(io::Error::other)?? })
     }
 
-    /// Process id; it stays ours until the process was dropped.
+    /// Returns the process ID.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Sends `signal`.
+    /// Sends `signal` to the process.
     ///
     /// # Errors
-    /// When the process has ended already.
+    /// Fails if the process has already exited.
     pub fn signal(&mut self, signal: Signal) -> io::Result<()> {
         let name = match signal {
             Signal::Kill => return self.child.kill(),
@@ -73,22 +73,22 @@ impl Process {
         run("kill", &[name, &self.pid().to_string()]).map(drop)
     }
 
-    /// Whether it still runs (a frozen process does).
+    /// Checks whether the process is running. A frozen process counts as running.
     #[must_use]
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// The code it ended with; `None` while it runs, or when a signal ended it.
+    /// Returns the exit code, or `None` if the process is still running or was killed by a signal.
     #[must_use]
     pub fn exit_code(&mut self) -> Option<i32> {
         self.child.try_wait().ok().flatten()?.code()
     }
 
-    /// Kills it and waits until it is gone.
+    /// Kills the process and waits for it to exit.
     ///
     /// # Errors
-    /// When it cannot be waited for.
+    /// Fails if killing or waiting fails.
     pub fn kill(&mut self) -> io::Result<()> {
         if self.is_running() {
             self.child.kill()?;
@@ -103,14 +103,14 @@ impl Drop for Process {
     }
 }
 
-/// The thread that starts all children.
+/// Returns the channel to the thread that starts all children.
 fn spawner() -> &'static Sender<Order> {
     static SPAWNER: OnceLock<Sender<Order>> = OnceLock::new();
     SPAWNER.get_or_init(|| {
         let (sender, orders) = channel::<Order>();
         thread::spawn(move || {
             for (mut command, reply) in orders {
-                // Fails when nobody waits any more; the child then ends with this process.
+                // Sending fails if the caller is no longer waiting. The child then lives until this process exits.
                 drop(reply.send(command.spawn()));
             }
         });
@@ -118,10 +118,10 @@ fn spawner() -> &'static Sender<Order> {
     })
 }
 
-/// Runs a short command to its end and gives its standard output.
+/// Runs a short command to completion and returns its standard output.
 ///
 /// # Errors
-/// When it cannot be started or fails; the text holds what it wrote to standard error.
+/// Fails if the command cannot be started or exits unsuccessfully. The error includes its standard error.
 pub fn run(program: &str, args: &[&str]) -> io::Result<String> {
     let output = Command::new(program).args(args).stdin(Stdio::null()).output()?;
     if output.status.success() {

@@ -1,4 +1,5 @@
-//! A real HAProxy on loopback ports, with one proxy that is told the primary and one that asks for it.
+//! Runs a real HAProxy on loopback ports with two listeners. The operator sets the target of one through the Runtime
+//! API. The other finds the primary with HTTP health checks.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -12,17 +13,17 @@ use super::{
 };
 use crate::core::id::ServerAddr;
 
-/// The server that is told where to lead, as backend/server.
+/// HAProxy server whose address the operator sets, as `backend/server`.
 pub const SERVER: &str = "told/primary";
 
-/// An HAProxy; it ends when dropped.
+/// A running HAProxy. Stops when dropped.
 #[derive(Debug)]
 pub struct Proxy {
-    /// Its Runtime API.
+    /// Address of the Runtime API.
     pub admin: String,
-    /// Where clients reach the server that is told where to lead. At first that leads to nobody.
+    /// Listener whose target is set through the Runtime API. Initially it points to a closed port.
     pub told: ServerAddr,
-    /// Where clients reach the server whose check says that it is the primary.
+    /// Listener that routes to the server whose health check identifies it as the primary.
     pub asks: ServerAddr,
     args: Vec<String>,
     folder: Folder,
@@ -30,10 +31,11 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Starts one. `servers` are checked at `checks`, a `host:port`, with the path `path` and the address of each.
+    /// Starts HAProxy. The health check of each of `servers` requests `path`, followed by the server's address, from
+    /// `checks` (a `host:port`).
     ///
     /// # Errors
-    /// When it cannot be made or does not start.
+    /// Fails if HAProxy cannot be installed or does not start.
     pub async fn start(servers: &[ServerAddr], checks: &str, path: &str) -> Result<Self, FixtureError> {
         Self::start_version("haproxy", servers, checks, path).await
     }
@@ -73,15 +75,15 @@ impl Proxy {
         Ok(proxy)
     }
 
-    /// Ends it, if it runs.
+    /// Stops HAProxy if it is running.
     pub fn stop(&mut self) {
         self.process = None;
     }
 
-    /// Starts it as it was at first: what it was told is forgotten.
+    /// Restarts HAProxy with its initial configuration, which discards changes made through the Runtime API.
     ///
     /// # Errors
-    /// When it does not start.
+    /// Fails if HAProxy does not start.
     pub async fn restart(&mut self) -> Result<(), FixtureError> {
         self.process = None;
         let Some((program, args)) = self.args.split_first() else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! A real MySQL Router on a loopback port, which leads clients to a name in DNS.
+//! Runs a real MySQL Router on a loopback port that routes clients to a DNS name.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -12,23 +12,24 @@ use super::{
 };
 use crate::core::id::ServerAddr;
 
-/// Runs a program that asks the name server in `$1` for every name.
+/// Shell script that mounts the file `$1` over `/etc/resolv.conf` and then executes the remaining arguments.
 const ASKING: &str = "mount --bind \"$1\" /etc/resolv.conf && shift && exec \"$@\"";
 
-/// A MySQL Router; it ends when dropped.
+/// A running MySQL Router. Stops when dropped.
 #[derive(Debug)]
 pub struct Router {
-    /// Where clients reach it.
+    /// Listen address for clients.
     pub addr: ServerAddr,
     _folder: Folder,
     _process: Process,
 }
 
 impl Router {
-    /// Starts one that leads to `to`, a name that the name server at the address `names` knows, set up as docs/routing.md says.
+    /// Starts a router, configured as in docs/routing.md, that routes to `to`. It resolves that name with the DNS
+    /// server at the address `names`.
     ///
     /// # Errors
-    /// When it cannot be made or does not start.
+    /// Fails if the router cannot be installed or does not start.
     pub async fn start(to: &str, names: &str) -> Result<Self, FixtureError> {
         let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/debian/fetch.sh"), &["mysqlrouter"])?;
         let (program, folder, addr) = (program.trim(), Folder::new()?, free_port()?);

@@ -1,33 +1,34 @@
-//! Which servers the fixtures can start, the options that make them small and GTID based, and the words that each has.
+//! Server series that the fixtures can start, with their SQL terminology and the options for GTIDs and low memory use.
 
 use std::{io, path::PathBuf, str::FromStr, sync::OnceLock};
 
 use super::{conda, process::run};
 use crate::core::version::{Flavor, Version};
 
-/// A name that no series has.
+/// Error for an unknown series name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no server is named {0:?}: one of 5.6, 5.7, 8.0, 8.4, 9.7, mariadb10.11")]
 pub struct UnknownSeries(String);
 
-/// The servers that `dev/mysql/fetch.sh` makes.
+/// Server series that `dev/mysql/fetch.sh` installs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Series {
     /// MySQL 5.6.24: GTIDs, no semi-sync plugin, no `super_read_only`.
     Mysql56,
-    /// MySQL 5.7.20: `super_read_only`, `offline_mode`, semi-sync and replication tables, all in the older words.
+    /// MySQL 5.7.20: has `super_read_only`, `offline_mode`, semi-sync and the replication tables. Uses only
+    /// master/slave terminology.
     Mysql57,
-    /// MySQL 8.0.33: the newer words beside the older ones, but for `RESET BINARY LOGS AND GTIDS`.
+    /// MySQL 8.0.33: accepts both source/replica and master/slave terminology, but lacks `RESET BINARY LOGS AND GTIDS`.
     Mysql80,
-    /// MySQL 8.4.2: the newer words alone.
+    /// MySQL 8.4.2: uses only source/replica terminology.
     Mysql84,
-    /// MySQL 9.7: everything.
+    /// MySQL 9.7: has every feature that Baton uses.
     Mysql97,
-    /// MariaDB 10.11: its own GTIDs and words.
+    /// MariaDB 10.11: has its own GTID format and syntax.
     MariaDb1011,
 }
 
-/// What a version can have, and the words that came with it, each with the one before.
+/// A version check and the terms that matching versions support, as pairs of the new term and the one it replaced.
 type Words = (fn(&Version) -> bool, &'static [(&'static str, &'static str)]);
 
 const WORDS: &[Words] = &[
@@ -51,8 +52,8 @@ const WORDS: &[Words] = &[
     (Version::has_replica_variables, &[("replica_net", "slave_net"), ("skip_replica", "skip_slave")]),
 ];
 
-/// Makes tests on real servers: `FUNCTION: SERIES SERIES;` is a test `FUNCTION::SERIES` for each series, which awaits
-/// `FUNCTION(Series::SERIES)`.
+/// Generates tests that run on real servers. `FUNCTION: SERIES SERIES;` defines a test `FUNCTION::SERIES` for each
+/// series, which awaits `FUNCTION(Series::SERIES)`.
 #[macro_export]
 macro_rules! on_series {
     ($($test:ident: $($series:ident)+;)*) => {$(
@@ -67,11 +68,11 @@ macro_rules! on_series {
 }
 
 impl Series {
-    /// All of them, MySQL by age.
+    /// All series: MySQL from oldest to newest, then MariaDB.
     pub const ALL: [Self; 6] =
         [Self::Mysql56, Self::Mysql57, Self::Mysql80, Self::Mysql84, Self::Mysql97, Self::MariaDb1011];
 
-    /// The name that `fetch.sh` and command lines use.
+    /// Returns the name used by `fetch.sh` and on command lines.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -84,7 +85,7 @@ impl Series {
         }
     }
 
-    /// What its servers can do.
+    /// Returns the server version, which determines the available features.
     #[must_use]
     pub const fn version(self) -> Version {
         match self {
@@ -97,8 +98,8 @@ impl Series {
         }
     }
 
-    /// A statement, or the name of an option, a variable or a column, in the words of the series; `text` is in those of
-    /// the newest MySQL.
+    /// Translates a statement, or the name of an option, variable or column, from the terminology of the newest MySQL
+    /// to that of this series.
     #[must_use]
     pub fn words(self, text: &str) -> String {
         let version = self.version();
@@ -106,7 +107,7 @@ impl Series {
         lacks.fold(text.to_owned(), |text, (new, old)| text.replace(new, old))
     }
 
-    /// Why this machine cannot have such a server; `None`: it can.
+    /// Returns the reason why this series cannot be installed, or `None` if it can.
     #[must_use]
     pub fn missing(self) -> Option<String> {
         match self {
@@ -115,10 +116,11 @@ impl Series {
         }
     }
 
-    /// The folder with the server, made when it is not there yet (seconds, once per machine).
+    /// Returns the installation directory. Installs the server first if necessary, which takes seconds once per
+    /// machine.
     ///
     /// # Errors
-    /// When the script fails; its words are in the error.
+    /// Fails if the installation script fails. The error includes the script's message.
     pub fn folder(self) -> io::Result<PathBuf> {
         static FOLDERS: [OnceLock<PathBuf>; 6] = [const { OnceLock::new() }; 6];
         let found = FOLDERS.iter().zip(Self::ALL).find(|(_, series)| *series == self).map(|(cell, _)| cell);
@@ -130,16 +132,17 @@ impl Series {
         Ok(found.map_or(folder.clone(), |cell| cell.get_or_init(|| folder).clone()))
     }
 
-    /// The program that reads the series' binary logs: that of the newest MySQL reads those of all.
+    /// Returns the path of a `mysqlbinlog` that reads this series' binary logs. The newest MySQL's version is used for
+    /// all MySQL series.
     ///
     /// # Errors
-    /// When the script that makes the folder fails.
+    /// Fails if the installation script fails.
     pub fn binlog_reader(self) -> io::Result<PathBuf> {
         let from = if self.version().flavor == Flavor::MySql { Self::Mysql97 } else { self };
         Ok(from.folder()?.join("mysqlbinlog"))
     }
 
-    /// Options that every server of the series runs with: GTIDs, row format, little memory.
+    /// Returns the options for every server of this series: GTIDs, row-based logging and low memory use.
     pub(super) fn options(self) -> &'static [&'static str] {
         match self {
             Self::Mysql56 => &[
@@ -175,14 +178,14 @@ impl Series {
                 "--performance-schema-events-stages-history-long-size=0",
                 "--performance-schema-events-transactions-history-long-size=0",
                 "--performance-schema-events-waits-history-long-size=0",
-                // The size in the template, so that the log is not resized at each start.
+                // Same size as in the template data directory, so that the redo log is not resized at each start.
                 "--innodb-redo-log-capacity=16M",
                 "--innodb-read-io-threads=1",
                 "--innodb-write-io-threads=1",
                 "--innodb-purge-threads=1",
                 "--innodb-log-writer-threads=OFF",
-                // Else every server that is left writes out its buffer pool in the second after its primary
-                // died, all to the one disk that they share here.
+                // Without this, all surviving servers flush their buffer pools to the same disk in the second after
+                // their primary dies.
                 "--innodb-idle-flush-pct=0",
                 "--relay-log-recovery=OFF",
                 "--performance-schema=ON",

@@ -1,5 +1,5 @@
-//! Real MySQL servers as child processes: started in about a second on a copy of a ready data
-//! directory, killed, frozen and started again by tests.
+//! Real MySQL servers as child processes that tests can kill, freeze and restart. A server starts in about a second
+//! from a copy of a prepared data directory.
 
 use std::{
     fs, io,
@@ -18,56 +18,56 @@ use super::{
 };
 use crate::core::id::ServerAddr;
 
-/// How long a server may take from its start to its first answer.
+/// Timeout for a server to respond after it is started.
 const START_DEADLINE: Duration = Duration::from_secs(60);
-/// How long one statement of the fixtures may take.
+/// Timeout for one statement that a fixture executes.
 const STATEMENT_DEADLINE: Duration = Duration::from_secs(30);
-/// How long a connect of the fixtures may take.
+/// Timeout for opening a connection.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
 
-/// What went wrong in a fixture.
+/// Error from a test fixture.
 #[derive(Debug, thiserror::Error)]
 pub enum FixtureError {
-    /// A process, a file or a network.
+    /// A process, file or network operation failed.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// A server's answer.
+    /// A MySQL connection or statement failed.
     #[error("{server}: {statement}")]
     Mysql {
-        /// Which server.
+        /// Server address.
         server: ServerAddr,
-        /// What was asked.
+        /// The failed statement, or `connect`.
         statement: String,
-        /// Its words.
+        /// Error from the server or the driver.
         #[source]
         source: mysql_async::Error,
     },
-    /// Something did not happen in time.
+    /// A wait timed out.
     #[error("{what} did not happen within {seconds} s{hint}")]
     Late {
-        /// What was awaited.
+        /// The expected event.
         what: String,
-        /// The bound.
+        /// Timeout in seconds.
         seconds: u64,
-        /// What was seen instead, with a leading colon, or nothing.
+        /// Description of the observed state with a leading colon, or an empty string.
         hint: String,
     },
-    /// The fixture was asked for something that it cannot do.
+    /// The fixture does not support the request.
     #[error("{0}")]
     Unfit(String),
 }
 
-/// The accounts of `dev/mysql/accounts.sql`; the password is the name.
+/// MySQL accounts from `dev/mysql/accounts.sql`. Each password equals the user name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Account {
-    /// The operator's, with all privileges.
+    /// The operator's account, with all privileges.
     Baton,
-    /// The writers', without any global privilege.
+    /// The writers' account, with no global privileges.
     App,
 }
 
 impl Account {
-    /// Name and password.
+    /// Returns the user name, which is also the password.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -77,7 +77,7 @@ impl Account {
     }
 }
 
-/// One server: a process, running or not, with its data directory and address.
+/// A MySQL server with its data directory and address. Its process may or may not be running.
 #[derive(Debug)]
 pub struct Server {
     series: Series,
@@ -92,11 +92,11 @@ pub struct Server {
 }
 
 impl Server {
-    /// Prepares a server below `parent`; [`Server::start`] starts it. With a `host` it lives in that
-    /// host's namespace, else on the loopback address of this process.
+    /// Creates a server's data directory under `parent`. Call [`Server::start`] to start it. The server runs in the
+    /// network namespace of `host` if one is given, and otherwise on this process's loopback interface.
     ///
     /// # Errors
-    /// When the data directory cannot be made.
+    /// Fails if the data directory cannot be created.
     pub fn prepare(series: Series, id: u32, addr: ServerAddr, parent: &Path, host: Option<Host>) -> io::Result<Self> {
         let folder = parent.join(format!("s{id}"));
         fs::create_dir(&folder)?;
@@ -106,11 +106,11 @@ impl Server {
         Ok(Self { series, id, addr, folder, options: Vec::new(), host, clock: None, volume: false, process: None })
     }
 
-    /// Like [`Server::prepare`], with the data directory on a file system of `size` MiB that can run full and
-    /// be frozen. It is mounted for the server's process alone and goes with it.
+    /// Like [`Server::prepare`], but puts the data directory on a file system of `size` MiB that a test can fill or
+    /// freeze. The file system is mounted only in the server's mount namespace and is unmounted when the server exits.
     ///
     /// # Errors
-    /// When the file system cannot be made.
+    /// Fails if the file system cannot be created.
     pub fn prepare_on_volume(
         series: Series,
         id: u32,
@@ -127,11 +127,11 @@ impl Server {
         Ok(Self { series, id, addr, folder, options: Vec::new(), host, clock: None, volume: true, process: None })
     }
 
-    /// Runs a program where the server's files are seen as the server sees them, also when it has ended;
-    /// `{data}` in a word stands for the data directory.
+    /// Runs a command with the same view of the file system as the server, even if the server has exited. `{data}` in
+    /// an argument is replaced with the data directory.
     ///
     /// # Errors
-    /// When the program fails.
+    /// Fails if the command fails.
     pub fn run_beside(&self, words: &[&str]) -> io::Result<String> {
         let data = self.folder.join("data").to_string_lossy().into_owned();
         let words = words.iter().map(|word| word.replace("{data}", &data));
@@ -148,7 +148,7 @@ impl Server {
         run(&program, &all.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
-    /// What a command begins with to see the volume as the data directory.
+    /// Returns a command prefix that mounts the volume on the data directory in a private mount namespace.
     fn mounting(&self) -> Vec<String> {
         let path = |name: &str| self.folder.join(name).to_string_lossy().into_owned();
         let script = "mount -o loop \"$0\" \"$1\" && shift && exec \"$@\"".to_owned();
@@ -156,32 +156,32 @@ impl Server {
         words.into_iter().chain([script, path("volume"), path("data")]).collect()
     }
 
-    /// Adds options for every start from now on, for instance `--read-only=ON`.
+    /// Adds options, such as `--read-only=ON`, for all later starts.
     pub fn add_options(&mut self, options: impl IntoIterator<Item = String>) {
         self.options.extend(options);
     }
 
-    /// Leaves out, from the next start on, the options that contain `part`.
+    /// Removes the added options that contain `part`, effective from the next start.
     pub fn drop_options(&mut self, part: &str) {
         self.options.retain(|option| !option.contains(part));
     }
 
-    /// Lets the process go by a clock of its own, from the next start on.
+    /// Makes the server use `clock`, effective from the next start.
     pub fn set_clock(&mut self, clock: Clock) {
         self.clock = Some(clock);
     }
 
-    /// Starts the process and returns before it can answer.
+    /// Starts the process without waiting for it to accept connections.
     ///
     /// # Errors
-    /// When it runs already or cannot be started.
+    /// Fails if the server was already started or cannot be started.
     pub fn start(&mut self) -> io::Result<()> {
         if self.process.is_some() {
             return Err(io::Error::other(format!("{} was started already", self.addr)));
         }
         let mut args = self.arguments();
         let launcher = self.series.folder()?.join("mysqld").to_string_lossy().into_owned();
-        // Each of these becomes the next one: the process id is the server's in the end.
+        // Each wrapper command executes the next one in place, so the child's process ID ends up being that of mysqld.
         let clock = self.clock.iter().flat_map(|clock| ["env".to_owned()].into_iter().chain(clock.environment()));
         let mut words: Vec<_> = clock.chain([launcher]).collect();
         if self.volume {
@@ -224,10 +224,10 @@ impl Server {
         args
     }
 
-    /// Waits until the server answers a statement.
+    /// Waits until the server executes a query.
     ///
     /// # Errors
-    /// When it ends or does not answer within a minute; the end of its log is in the error.
+    /// Fails if the server exits or does not respond within a minute. The error includes the end of its log.
     pub async fn ready(&mut self) -> Result<(), FixtureError> {
         let started = Instant::now();
         loop {
@@ -246,70 +246,70 @@ impl Server {
         }
     }
 
-    /// Its log, both streams of the process, all starts in one file.
+    /// Returns the path of the log file, which holds stdout and stderr of all starts.
     #[must_use]
     pub fn log(&self) -> PathBuf {
         self.folder.join("log")
     }
 
-    /// Its address.
+    /// Returns the server address.
     #[must_use]
     pub fn addr(&self) -> &ServerAddr {
         &self.addr
     }
 
-    /// Its series.
+    /// Returns the server series.
     #[must_use]
     pub fn series(&self) -> Series {
         self.series
     }
 
-    /// Its host, when it has a network of its own.
+    /// Returns the simulated host, if the server has its own network namespace.
     #[must_use]
     pub fn host(&self) -> Option<&Host> {
         self.host.as_ref()
     }
 
-    /// Its clock, when it has one of its own.
+    /// Returns the server's adjustable clock, if it has one.
     #[must_use]
     pub fn clock(&self) -> Option<&Clock> {
         self.clock.as_ref()
     }
 
-    /// Its process id while it was started and not killed.
+    /// Returns the ID of the most recently started process, if any.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Process::pid)
     }
 
-    /// SIGKILL, without waiting: what a crash looks like. The process is gone some milliseconds later.
+    /// Simulates a crash by sending SIGKILL. Does not wait: the process exits a few milliseconds later.
     ///
     /// # Errors
-    /// When it does not run.
+    /// Fails if the server is not running.
     pub fn crash(&mut self) -> io::Result<()> {
         self.signal(Signal::Kill)
     }
 
-    /// SIGSTOP: it hangs, its sockets still accept.
+    /// Freezes the server with SIGSTOP. Its sockets still accept connections.
     ///
     /// # Errors
-    /// When it does not run.
+    /// Fails if the server is not running.
     pub fn freeze(&mut self) -> io::Result<()> {
         self.signal(Signal::Stop)
     }
 
-    /// SIGCONT: it goes on where it hung.
+    /// Resumes a frozen server with SIGCONT.
     ///
     /// # Errors
-    /// When it does not run.
+    /// Fails if the server is not running.
     pub fn thaw(&mut self) -> io::Result<()> {
         self.signal(Signal::Continue)
     }
 
-    /// SIGTERM: it is asked to stop in order.
+    /// Requests a graceful shutdown with SIGTERM.
     ///
     /// # Errors
-    /// When it does not run.
+    /// Fails if the server is not running.
     pub fn terminate(&mut self) -> io::Result<()> {
         self.signal(Signal::Terminate)
     }
@@ -320,26 +320,26 @@ impl Server {
         process.signal(signal)
     }
 
-    /// Whether it was started and its process has ended since.
+    /// Checks whether the server was started and has since exited.
     #[must_use]
     pub fn has_ended(&mut self) -> bool {
         self.process.as_mut().is_some_and(|process| !process.is_running())
     }
 
-    /// Kills what is left of the process, starts it anew on the same data and waits for an answer.
+    /// Kills the process if it is still running, restarts it on the same data directory and waits until it responds.
     ///
     /// # Errors
-    /// As [`Server::start`] and [`Server::ready`].
+    /// Fails like [`Server::start`] and [`Server::ready`].
     pub async fn restart(&mut self) -> Result<(), FixtureError> {
         self.process = None;
         self.start()?;
         self.ready().await
     }
 
-    /// A session of `account`; the caller bounds what it does with it.
+    /// Opens a connection as `account`. The caller must set timeouts for its own statements.
     ///
     /// # Errors
-    /// When there is none within 5 s.
+    /// Fails if no connection is established within 5 s.
     pub async fn connect(&self, account: Account) -> Result<Conn, FixtureError> {
         let connecting = timeout(CONNECT_DEADLINE, Conn::new(options(&self.addr, account)));
         match connecting.await {
@@ -348,10 +348,10 @@ impl Server {
         }
     }
 
-    /// Runs one statement in a session of its own, as the operator's account, and gives all rows.
+    /// Executes a statement on a new connection with the operator's account and returns all rows.
     ///
     /// # Errors
-    /// When the server is away, refuses or does not answer within 30 s.
+    /// Fails if the server is unreachable, returns an error or does not respond within 30 s.
     pub async fn query(&self, statement: &str) -> Result<Vec<Row>, FixtureError> {
         let mut session = self.connect(Account::Baton).await?;
         let rows = match timeout(STATEMENT_DEADLINE, session.query(statement)).await {
@@ -362,10 +362,10 @@ impl Server {
         Ok(rows)
     }
 
-    /// The first column of the first row as text; empty for NULL and for no row.
+    /// Returns the first column of the first row as text, or an empty string for NULL or an empty result.
     ///
     /// # Errors
-    /// As [`Server::query`].
+    /// Fails like [`Server::query`].
     pub async fn value(&self, statement: &str) -> Result<String, FixtureError> {
         let rows = self.query(statement).await?;
         let value = rows.first().and_then(|row| row.get_opt::<Option<String>, _>(0));
@@ -382,7 +382,7 @@ impl Server {
     }
 }
 
-/// How to reach `addr` as `account`: TCP, no TLS, nothing asked at connect.
+/// Returns the options to connect to `addr` as `account`: TCP, no TLS, and no setup queries from the driver.
 #[must_use]
 pub fn options(addr: &ServerAddr, account: Account) -> OptsBuilder {
     OptsBuilder::default()

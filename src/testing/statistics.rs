@@ -1,24 +1,24 @@
-//! Medians and percentiles of a few measurements, without interpolation: every figure was really seen.
+//! Medians and percentiles of small samples. Nothing is interpolated, so every reported value was measured.
 
 use serde::Serialize;
 
-/// A sample of durations or counts, as published.
+/// Summary statistics of a sample of durations or counts.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Sample {
-    /// How many there were.
+    /// Number of values.
     pub count: usize,
-    /// Smallest.
+    /// Minimum.
     pub min: f64,
-    /// Half of them are at most this.
+    /// Median.
     pub median: f64,
-    /// 99 of 100 are at most this; with fewer than 100, the largest.
+    /// 99th percentile. Equals the maximum if there are fewer than 100 values.
     pub p99: f64,
-    /// Largest.
+    /// Maximum.
     pub max: f64,
 }
 
 impl Sample {
-    /// Nearest-rank percentiles of `values`; `None` when there are none.
+    /// Computes nearest-rank percentiles of the finite `values`. Returns `None` if there are none.
     #[must_use]
     pub fn of(values: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut values: Vec<f64> = values.into_iter().filter(|value| value.is_finite()).collect();

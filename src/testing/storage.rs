@@ -1,4 +1,4 @@
-//! A real object storage with the S3 protocol and TLS on a loopback port; its buckets are folders.
+//! Runs a real S3-compatible object store with TLS on a loopback port. Each bucket is a directory.
 
 use std::{
     fs, io,
@@ -16,12 +16,12 @@ use super::{
     topology::eventually,
 };
 
-/// The access key ID that it knows.
+/// Access key ID that the store accepts.
 pub const KEY_ID: &str = "storage-key-id";
-/// The secret access key to it.
+/// Secret access key that the store accepts.
 pub const KEY: &str = "storage-key";
 
-/// A storage; it ends when dropped.
+/// A running object store. Stops when dropped.
 #[derive(Debug)]
 pub struct Storage {
     port: u16,
@@ -30,10 +30,10 @@ pub struct Storage {
 }
 
 impl Storage {
-    /// Starts an empty one. The program is made when it is not there yet (minutes, once per machine).
+    /// Starts an empty store. Builds the program first if necessary, which takes minutes once per machine.
     ///
     /// # Errors
-    /// When it cannot be made or does not start.
+    /// Fails if the program cannot be built or does not start.
     pub async fn start() -> Result<Self, FixtureError> {
         let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/s3/build.sh"), &[])?;
         let program = Path::new(program.trim()).join("versitygw");
@@ -55,24 +55,24 @@ impl Storage {
         Ok(Self { port, folder, _process: process })
     }
 
-    /// Its port on 127.0.0.1.
+    /// Returns the port on 127.0.0.1.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Its own certificate, the only one that a client may trust.
+    /// Returns the store's self-signed certificate, which clients must trust.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if the certificate file cannot be read.
     pub fn certificate(&self) -> io::Result<String> {
         fs::read_to_string(self.folder.path().join("cert.pem"))
     }
 
-    /// The folder behind a bucket, made where it is missing.
+    /// Returns the directory of a bucket, creating it if necessary.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// Fails if the directory cannot be created.
     pub fn bucket(&self, name: &str) -> io::Result<PathBuf> {
         let path = self.folder.path().join("buckets").join(name);
         fs::create_dir_all(&path)?;

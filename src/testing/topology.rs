@@ -1,7 +1,7 @@
-//! A primary with replicas, replicating by GTID, as a user's servers would be before Baton comes.
+//! Starts a primary and replicas with GTID replication, as a user would have them before installing Baton.
 //!
-//! The statements are written out here on purpose: fixtures that used the operator's own dialect could
-//! not show that it is wrong.
+//! The SQL here is deliberately independent of the operator's SQL generation. Fixtures that shared that code could not
+//! reveal bugs in it.
 
 use std::{
     collections::BTreeMap,
@@ -25,60 +25,63 @@ use super::{
 };
 use crate::core::{id::ServerAddr, version::Flavor};
 
-/// How long replication may take to run, and replicas to catch up.
+/// Timeout for replication to start and for a replica to catch up.
 const REPLICATION_DEADLINE: Duration = Duration::from_secs(60);
-/// Port of servers that have an address of their own.
+/// Port of servers that have their own IP address.
 const PORT: u16 = 3306;
 /// First port of servers on 127.0.0.1.
 const PORT_FIRST: u16 = 20_000;
-/// Ports in a block, which one process reserves at once.
+/// Number of ports in a block. A process reserves a whole block at a time.
 const BLOCK: u16 = 32;
 const BLOCKS: u32 = 375;
 /// The blocks that this process has reserved, each with its unused ports.
 static PORT_BLOCKS: Mutex<Vec<(File, Range<u16>)>> = Mutex::new(Vec::new());
 
-/// Where the servers live.
+/// Network placement of the servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// 127.0.0.1, a free port each.
+    /// All servers listen on 127.0.0.1, each on a free port.
     Loopback,
-    /// 127.0.0.1, 127.0.0.2 and so on, all with one port.
+    /// The servers listen on 127.0.0.1, 127.0.0.2 and so on, all on the same port.
     Loopbacks,
-    /// A namespace and an address each, on one switch: links can be cut. Needs root.
+    /// Each server has its own network namespace and address on a shared bridge, so links can be cut. Requires root.
     Network,
 }
 
-/// How a topology is set up. `None` leaves a server's default as found.
+/// Configuration of a topology. `None` keeps the server's default.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Which servers.
+    /// Server series.
     pub series: Series,
-    /// How many replicas; the primary comes on top.
+    /// Number of replicas, not counting the primary.
     pub replicas: u32,
-    /// Where they live.
+    /// Network placement of the servers.
     pub place: Place,
-    /// Semi-sync, lossless, with an infinite timeout, waiting for that many replicas (MySQL from 5.7 on; MariaDB for one).
+    /// Enables lossless semi-sync with an infinite timeout and this number of required ACKs. Needs MySQL 5.7 or later,
+    /// or MariaDB, which supports only one ACK.
     pub semi_sync_acks: Option<u32>,
-    /// Heartbeats of the channel.
+    /// `SOURCE_HEARTBEAT_PERIOD` of the replicas, in milliseconds.
     pub heartbeat_ms: Option<u32>,
-    /// `replica_net_timeout`, `slave_net_timeout`.
+    /// `replica_net_timeout` (or `slave_net_timeout`), in seconds.
     pub net_timeout_s: Option<u32>,
-    /// Connect retry of the channel.
+    /// `SOURCE_CONNECT_RETRY` of the replicas, in seconds.
     pub connect_retry_s: Option<u32>,
-    /// `read_only` (and `super_read_only`) at every boot, so that a returning primary is fenced.
+    /// Whether servers start with `read_only` and, if supported, `super_read_only`, so that a restarted primary accepts
+    /// no writes.
     pub boots_read_only: bool,
-    /// Flushes at every commit; off, a machine's crash loses data but a process' crash does not.
+    /// Whether every commit is flushed to disk. If not, a host crash loses data, but a process crash does not.
     pub durable: bool,
-    /// More options for every server.
+    /// Additional command-line options for every server.
     pub more: Vec<String>,
-    /// Data directories on a file system of their own, by server id: its size in MiB. Needs root.
+    /// Servers whose data directory is a separate file system, as a map from server ID to size in MiB. Requires root.
     pub volumes: BTreeMap<u32, u32>,
-    /// Each server has a clock of its own.
+    /// Whether each server gets its own adjustable wall clock.
     pub clocks: bool,
 }
 
 impl Options {
-    /// A primary and `replicas`, asynchronous, all else as found, durable, fenced at boot.
+    /// Returns the options for a primary and `replicas` asynchronous replicas. The servers flush every commit, start
+    /// read-only and otherwise keep their defaults.
     #[must_use]
     pub fn new(series: Series, replicas: u32) -> Self {
         Self {
@@ -98,10 +101,10 @@ impl Options {
     }
 }
 
-/// Running servers: the first was started as primary, the others as its replicas.
+/// A set of running servers. The first one starts as the primary and the others as its replicas.
 #[derive(Debug)]
 pub struct Topology {
-    /// The servers, the first primary first.
+    /// All servers, starting with the initial primary.
     pub servers: Vec<Server>,
     options: Options,
     network: Option<Network>,
@@ -109,10 +112,10 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Starts all servers at once and waits until every replica replicates.
+    /// Starts all servers in parallel and waits until every replica is replicating.
     ///
     /// # Errors
-    /// When anything does not come up in time; nothing is left running then.
+    /// Fails if a server or replication does not start in time. No process is left running in that case.
     pub async fn start(options: &Options) -> Result<Self, FixtureError> {
         let version = options.series.version();
         let most = if version.has_semi_sync_count() { u32::MAX } else { version.has_semi_sync_wait_point().into() };
@@ -187,10 +190,10 @@ impl Topology {
         Ok(())
     }
 
-    /// Waits until both threads of `replica` run.
+    /// Waits until the receiver and the applier of `replica` are running.
     ///
     /// # Errors
-    /// When they do not within a minute.
+    /// Fails if they are not running within a minute.
     pub async fn replicating(&self, replica: &Server) -> Result<(), FixtureError> {
         let words = ["SHOW REPLICA STATUS", "Replica_IO_Running", "Replica_SQL_Running"];
         let [statement, receiver, applier] = words.map(|text| self.options.series.words(text));
@@ -205,10 +208,10 @@ impl Topology {
         .await
     }
 
-    /// Waits until `replica` has applied everything that `source` has executed now.
+    /// Waits until `replica` has applied every transaction that `source` had executed at the time of the call.
     ///
     /// # Errors
-    /// When it has not within a minute.
+    /// Fails if the replica has not caught up within a minute.
     pub async fn caught_up(&self, replica: &Server, source: &Server) -> Result<(), FixtureError> {
         let version = self.options.series.version();
         let (read, check): (&str, fn(&str) -> String) = match version.flavor {
@@ -223,27 +226,27 @@ impl Topology {
         })
         .await?;
         if version.flavor == Flavor::MariaDb || version.series() < (8, 0) {
-            // They name a transaction as executed before its rows can be seen; the lock waits for commits, and ends with the
-            // session.
+            // These versions report a transaction as executed before its rows are visible. Taking the global read lock
+            // waits for pending commits. The lock is released when the session closes.
             replica.query("FLUSH TABLES WITH READ LOCK").await?;
         }
         Ok(())
     }
 
-    /// One more host on the servers' switch, and our own address there.
+    /// Adds a host to the servers' network. Returns the host and the test process's address in that network.
     ///
     /// # Errors
-    /// When the servers are on the loopback address, or the kernel refuses.
+    /// Fails if the servers use loopback addresses or the host cannot be created.
     pub fn add_host(&mut self) -> Result<(Host, Ipv4Addr), FixtureError> {
         let unfit = || FixtureError::Unfit("only servers in a network have a switch".to_owned());
         let network = self.network.as_mut().ok_or_else(unfit)?;
         Ok((network.add_host()?, network.outside()))
     }
 
-    /// One more server on the switch, started and read-only, that follows nobody yet.
+    /// Starts another server in the network, with the same options as the others and no replication source.
     ///
     /// # Errors
-    /// When it does not come up.
+    /// Fails if the server does not start.
     pub async fn add_server(&mut self) -> Result<&Server, FixtureError> {
         let (host, _) = self.add_host()?;
         let id = u32::try_from(self.servers.len()).unwrap_or(u32::MAX).saturating_add(1);
@@ -259,17 +262,17 @@ impl Topology {
         self.servers.last().ok_or_else(|| FixtureError::Unfit("no server".to_owned()))
     }
 
-    /// Addresses of all servers, the first primary first.
+    /// Returns the addresses of all servers, starting with the initial primary.
     #[must_use]
     pub fn addresses(&self) -> Vec<ServerAddr> {
         self.servers.iter().map(|server| server.addr().clone()).collect()
     }
 }
 
-/// Asks `condition` every 20 ms until it holds.
+/// Polls `condition` every 20 ms until it returns true.
 ///
 /// # Errors
-/// What it answers, or [`FixtureError::Late`] after `bound`.
+/// Returns any error from `condition`, or [`FixtureError::Late`] after `bound`.
 pub async fn eventually(
     what: &str,
     bound: Duration,
@@ -285,7 +288,7 @@ pub async fn eventually(
     Ok(())
 }
 
-/// The statements that make a server a replica of `source` and start it.
+/// Returns the statements that configure and start replication from `source`.
 #[must_use]
 pub fn channel(options: &Options, source: &ServerAddr) -> Vec<String> {
     let version = options.series.version();
@@ -316,7 +319,7 @@ fn server_options(options: &Options) -> Vec<String> {
     }
     more.extend(options.net_timeout_s.map(|seconds| words(&format!("--replica_net_timeout={seconds}"))));
     if let Some(acks) = options.semi_sync_acks {
-        // MariaDB has it built in, for one acknowledgement.
+        // MariaDB has semi-sync built in and always waits for one ACK.
         if options.series.version().flavor == Flavor::MySql {
             more.push(words("--plugin-load-add=semisync_source.so;semisync_replica.so"));
             more.push(words(&format!("--rpl_semi_sync_source_wait_for_replica_count={acks}")));
@@ -331,11 +334,11 @@ fn server_options(options: &Options) -> Vec<String> {
     more
 }
 
-/// A port of 127.0.0.1 that nobody uses. It is below those that the kernel gives to clients (32768 and
-/// up), so that nobody takes it while its server is down.
+/// Returns an unused port on 127.0.0.1. The port is below the ephemeral range (32768 and up), so that no client
+/// connection can take it while its server is down.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if no port is free.
 pub fn free_port() -> Result<ServerAddr, FixtureError> {
     let mut blocks = PORT_BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
     let mut numbers = (0..BLOCKS).map(|step| (std::process::id() % BLOCKS + step) % BLOCKS);

@@ -1,5 +1,5 @@
-//! One failover under load: a topology, writers, a fault, and what the writers saw of it. Whoever
-//! repairs the cluster meanwhile (the operator, or a few lines in a test) is the caller's business.
+//! Runs one failover under load: starts writers on a topology, injects a fault and reports what the writers observed.
+//! The caller is responsible for the failover itself, either through the operator or in the test code.
 
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -14,23 +14,23 @@ use super::{
 };
 use crate::core::id::ServerAddr;
 
-/// Rows that must be acknowledged before the fault, and after a rollback.
+/// Number of rows that must be confirmed before the fault, and again after a rollback.
 const WARM_UP_ROWS: u64 = 200;
-/// How long that may take.
+/// Timeout for the warm-up before the fault.
 const WARM_UP_DEADLINE: Duration = Duration::from_secs(20);
 
-/// What happens to the primary.
+/// Fault to inject into the primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum Fault {
-    /// SIGKILL: the process is gone, the kernel closes its connections.
+    /// SIGKILL: the process exits and the kernel closes its connections.
     Kill,
-    /// SIGSTOP: the process hangs, connections stay open.
+    /// SIGSTOP: the process hangs and its connections stay open.
     Stop,
-    /// Its link drops everything, both ways.
+    /// The primary's link drops all packets in both directions.
     Cut,
-    /// Nothing: it is well, and whoever runs the trial has it hand over.
+    /// No fault. The primary stays healthy and the caller requests a switchover.
     Switchover,
-    /// The same, and whoever runs the trial lets that fail: it has to go on.
+    /// The caller requests a switchover and makes it fail. The old primary must become writable again.
     Rollback,
 }
 
@@ -57,37 +57,37 @@ impl FromStr for Fault {
     }
 }
 
-/// Why a trial gave no result.
+/// Error that prevented a trial from producing a result.
 #[derive(Debug, thiserror::Error)]
 pub enum TrialError {
-    /// The servers.
+    /// A server fixture failed.
     #[error("the servers failed the trial")]
     Fixture(#[from] FixtureError),
-    /// The writers.
+    /// The writers failed.
     #[error("the writers failed the trial")]
     Writer(#[from] WriterError),
-    /// The writers could not write before the fault.
+    /// Too few writes were confirmed before the fault.
     #[error("fewer than {WARM_UP_ROWS} rows within {} s before the fault", WARM_UP_DEADLINE.as_secs())]
     Cold,
-    /// Nobody took writes after the fault.
+    /// No server accepted writes after the fault.
     #[error("no server took writes within {seconds} s after the fault")]
     NotWritable {
-        /// The bound.
+        /// Timeout in seconds.
         seconds: u64,
     },
 }
 
-/// A topology with writers on it.
+/// A topology with running writers.
 #[derive(Debug)]
 pub struct Trial {
-    /// The servers; the first is the primary.
+    /// The servers. The first one is the initial primary.
     pub topology: Topology,
     config: Config,
     writers: Writers,
     strike: Option<Strike>,
 }
 
-/// The fault that happened.
+/// The injected fault, with its target and time.
 #[derive(Debug, Clone)]
 struct Strike {
     fault: Fault,
@@ -95,26 +95,27 @@ struct Strike {
     at_us: u64,
 }
 
-/// What the writers saw.
+/// Result of a trial from the writers' point of view.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// From the last acknowledgement of the old primary to the first of the new one. After a rollback: the longest pause.
+    /// Gap from the old primary's last confirmed write to the new primary's first. After a rollback, the longest pause
+    /// between confirmed writes.
     pub gap: Gap,
-    /// Rows that were not acknowledged.
+    /// Numbers of unconfirmed inserts.
     pub errors: Errors,
-    /// From the fault to the first acknowledgement of the new one.
+    /// Milliseconds from the fault to the new primary's first confirmed write.
     pub after_fault_ms: f64,
-    /// How often the acknowledging server changed; more than once is a fault of its own.
+    /// Number of times that the server confirming writes changed. More than one change indicates a bug.
     pub changes: usize,
-    /// The new primary's rows compared with what was acknowledged.
+    /// Comparison of the final primary's rows with the confirmed writes.
     pub verdict: Verdict,
 }
 
 impl Trial {
-    /// Starts writers on a running topology and waits until they have written.
+    /// Starts writers on a running topology and waits for the warm-up rows to be confirmed.
     ///
     /// # Errors
-    /// When they cannot write.
+    /// Fails if the writers cannot write.
     pub async fn begin(topology: Topology, config: Config) -> Result<Self, TrialError> {
         let writers = Writers::start(config.clone()).await?;
         if !writers.acknowledged(WARM_UP_ROWS, WARM_UP_DEADLINE).await {
@@ -123,20 +124,20 @@ impl Trial {
         Ok(Self { topology, config, writers, strike: None })
     }
 
-    /// Starts a topology and writers with defaults on it.
+    /// Starts a topology, and writers with the default configuration.
     ///
     /// # Errors
-    /// When either does not come up.
+    /// Fails if the topology or the writers do not start.
     pub async fn start(options: &Options) -> Result<Self, TrialError> {
         let topology = Topology::start(options).await?;
         let config = Config::new(topology.addresses());
         Self::begin(topology, config).await
     }
 
-    /// Does `fault` to the first server.
+    /// Injects `fault` into the first server.
     ///
     /// # Errors
-    /// When it cannot be done; a cut needs servers in a network.
+    /// Fails if the fault cannot be injected. Cutting a link requires servers with their own network namespaces.
     pub fn strike(&mut self, fault: Fault) -> Result<(), FixtureError> {
         let Some(primary) = self.topology.servers.first_mut() else { return Ok(()) };
         let at_us = self.writers.mark(&fault.to_string());
@@ -144,11 +145,11 @@ impl Trial {
         apply(primary, fault)
     }
 
-    /// Waits until another server takes writes, or after a rollback the same one, lets the writers go on for half a second,
-    /// and compares.
+    /// Waits until another server confirms writes or, after a rollback, the old primary does. Lets the writers continue
+    /// for half a second, then compares the confirmed writes with the stored rows.
     ///
     /// # Errors
-    /// When nobody takes writes within `bound`, or the rows cannot be read.
+    /// Fails if no server accepts writes within `bound` or the rows cannot be read.
     pub async fn finish(self, bound: Duration) -> Result<(Report, Topology), TrialError> {
         let not_writable = TrialError::NotWritable { seconds: bound.as_secs() };
         let Some(strike) = self.strike else { return Err(not_writable) };
@@ -172,7 +173,7 @@ impl Trial {
     }
 }
 
-/// The longest time after a strike in which nobody acknowledged, where nobody else took over.
+/// Returns the longest pause between confirmed writes after the fault. Used if the primary did not change.
 fn pause(history: &History, strike: &Strike) -> Option<Gap> {
     let pauses = history.pauses(strike.at_us).into_iter();
     let (last_us, first_us) = pauses.max_by_key(|(last_us, first_us)| first_us - last_us)?;
@@ -180,7 +181,7 @@ fn pause(history: &History, strike: &Strike) -> Option<Gap> {
     Some(Gap { from: server.clone(), to: server, last_us, first_us, gap_ms: ms(first_us - last_us) })
 }
 
-/// Compares on the server that acknowledged last.
+/// Compares the history with the rows on the server that confirmed the last write.
 async fn verdict(config: &Config, topology: &Topology, history: &History) -> Result<Verdict, TrialError> {
     let last = history.reigns().last().and_then(|reign| history.servers.get(usize::from(reign.server)).cloned());
     let server = topology.servers.iter().find(|server| Some(server.addr().to_string()) == last);

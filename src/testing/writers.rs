@@ -1,5 +1,5 @@
-//! Writers that behave like an application's clients: they insert rows, move on to the next address
-//! when one fails, never repeat a row, and remember every outcome.
+//! Load generator that behaves like an application. Each writer inserts rows, moves to the next address after a
+//! failure, never retries a row, and records every outcome.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -20,32 +20,32 @@ mod table;
 
 pub use table::{WriterError, check, rows};
 
-/// Most attempts of one run: 2 million take about 100 MB.
+/// Maximum number of inserts per run. Two million take about 100 MB of memory.
 const ATTEMPTS_MAX: usize = 2_000_000;
 
-/// What the writers do.
+/// Configuration of the writers.
 #[derive(Clone)]
 pub struct Config {
-    /// Servers to try, in order; one address of a Service will do.
+    /// Addresses to try, in order. A single Service address is sufficient.
     pub addresses: Vec<ServerAddr>,
-    /// Account; it must not be exempt from `read_only`.
+    /// MySQL user. Must not be exempt from `read_only`.
     pub user: String,
-    /// Its password.
+    /// Password of the user.
     pub password: String,
-    /// Database; its table `writes` is made when missing.
+    /// Database name. The table `writes` is created in it if missing.
     pub database: String,
-    /// How many writers, each with a connection of its own.
+    /// Number of writers, each with its own connection.
     pub writers: u32,
-    /// Inserts per second and writer; 0 for as many as possible.
+    /// Inserts per second for each writer; 0 means unlimited.
     pub rate: u32,
-    /// Each writer keeps a connection to every address, as pools do; else it opens one when it needs it, and
-    /// closes it when the server refuses writes.
+    /// Whether each writer keeps a connection to every address, like a connection pool. Otherwise a writer connects on
+    /// demand and disconnects when the server rejects writes.
     pub pooled: bool,
-    /// Bound of a connect with login.
+    /// Timeout for connecting and logging in.
     pub connect_timeout: Duration,
-    /// Bound of an insert.
+    /// Timeout for an insert.
     pub read_timeout: Duration,
-    /// Number of the run; must differ from earlier runs on the same table.
+    /// Run ID. Must differ from that of earlier runs on the same table.
     pub run: u64,
 }
 
@@ -56,7 +56,7 @@ impl std::fmt::Debug for Config {
 }
 
 impl Config {
-    /// 8 writers, 50 rows a second each, timeouts of 0.5 s, as the fixtures' account `app`.
+    /// Returns the defaults: 8 writers, 50 rows per second each, timeouts of 0.5 s and the fixture account `app`.
     #[must_use]
     pub fn new(addresses: Vec<ServerAddr>) -> Self {
         let run = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
@@ -88,7 +88,7 @@ struct Shared {
     begin: Instant,
     stop: CancellationToken,
     history: Mutex<History>,
-    /// The one address that is tried, as an index.
+    /// If set, the index of the only address that the writers try.
     stuck: Mutex<Option<usize>>,
 }
 
@@ -112,10 +112,10 @@ impl Shared {
 }
 
 impl Writers {
-    /// Makes the table, then starts the writers.
+    /// Creates the table and starts the writers.
     ///
     /// # Errors
-    /// When no address takes the statement within 30 s.
+    /// Fails if no address accepts the `CREATE TABLE` statement within 30 s.
     pub async fn start(config: Config) -> Result<Self, WriterError> {
         table::prepare(&config).await?;
         let history = History { run: config.run, ..History::default() };
@@ -134,32 +134,33 @@ impl Writers {
         Ok(Self { shared, tasks })
     }
 
-    /// Microseconds since the run began.
+    /// Returns the microseconds since the start of the run.
     #[must_use]
     pub fn now_us(&self) -> u64 {
         self.shared.now_us()
     }
 
-    /// Remembers that `what` happens now, and when that is.
+    /// Records an event described by `what` at the current time, and returns that time.
     pub fn mark(&self, what: &str) -> u64 {
         let at_us = self.shared.now_us();
         self.shared.lock().marks.push(Mark { at_us, what: what.to_owned() });
         at_us
     }
 
-    /// Lets the writers try only the address with this index from their next failure on, as behind a proxy that was
-    /// not told that there is another primary; `None`: all of them.
+    /// Restricts each writer, from its next failure on, to the address with this index. This simulates a proxy that
+    /// still points to the old primary. `None` allows all addresses again.
     pub fn stick(&self, address: Option<usize>) {
         *self.shared.stuck.lock().unwrap_or_else(PoisonError::into_inner) = address;
     }
 
-    /// A copy of everything until now.
+    /// Returns a copy of the history so far.
     #[must_use]
     pub fn history(&self) -> History {
         self.shared.lock().clone()
     }
 
-    /// Waits until a server other than `server` has acknowledged a row after `since_us`; answers when.
+    /// Waits up to `bound` until a server other than `server` confirms a write after `since_us`, and returns the time
+    /// of that write.
     pub async fn written_elsewhere(&self, server: &str, since_us: u64, bound: Duration) -> Option<u64> {
         let deadline = Instant::now() + bound;
         while Instant::now() < deadline {
@@ -172,7 +173,7 @@ impl Writers {
         None
     }
 
-    /// Waits until `rows` more rows are acknowledged; `false` when that takes longer than `bound`.
+    /// Waits until `rows` more rows are confirmed. Returns `false` if that takes longer than `bound`.
     pub async fn acknowledged(&self, rows: u64, bound: Duration) -> bool {
         let wanted = self.shared.lock().counts().0 + rows;
         let deadline = Instant::now() + bound;
@@ -185,20 +186,20 @@ impl Writers {
         false
     }
 
-    /// Compares what was told until now with the rows on `addr`, while the writers go on.
+    /// Compares the history so far with the rows on `addr`, without stopping the writers.
     ///
     /// # Errors
-    /// When the rows cannot be read within 30 s.
+    /// Fails if the rows cannot be read within 30 s.
     pub async fn check_now(&self, addr: &ServerAddr) -> Result<Verdict, WriterError> {
         let history = self.history();
         let mut present = table::rows(&self.shared.config, addr, history.run).await?;
         let sent = history.last_sent();
-        // What was sent after the copy was taken is not judged.
+        // Ignore rows whose outcome was recorded after the history was copied.
         present.retain(|row| sent.get(&row.writer).is_none_or(|seq| row.seq <= *seq));
         Ok(history.check(&present))
     }
 
-    /// Stops all writers after their present statement and gives what they saw.
+    /// Stops each writer after its current statement and returns the history.
     pub async fn stop(mut self) -> History {
         self.shared.stop.cancel();
         while self.tasks.join_next().await.is_some() {}

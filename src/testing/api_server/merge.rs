@@ -1,8 +1,8 @@
-//! How one document changes another: JSON merge patch (RFC 7396) and a simplified server-side apply.
+//! JSON merge patch (RFC 7396) and the field pruning of a simplified server-side apply.
 
 use serde_json::{Map, Value};
 
-/// Merges `patch` into `target`; null removes.
+/// Merges `patch` into `target`. A null value removes the field.
 pub(super) fn merge_patch(target: &mut Value, patch: &Value) {
     let Value::Object(patch) = patch else {
         *target = patch.clone();
@@ -21,7 +21,7 @@ pub(super) fn merge_patch(target: &mut Value, patch: &Value) {
     }
 }
 
-/// Removes from `target` what `before` applied and `now` does not mention any more.
+/// Removes from `target` the fields that the previous apply (`before`) set and the current one (`now`) omits.
 pub(super) fn prune(target: &mut Value, before: &Value, now: &Value) {
     let (Some(target), Some(before)) = (target.as_object_mut(), before.as_object()) else { return };
     for (key, old) in before {

@@ -1,4 +1,4 @@
-//! What a request asks for.
+//! Parsing of requests to the Kubernetes API.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use serde_json::Value;
 
 use super::labels;
 
-/// Which object.
+/// Identifies a stored object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
-    /// Plural of the kind.
+    /// Plural resource name, such as `configmaps`.
     pub resource: String,
-    /// Namespace; empty for objects without.
+    /// Namespace; empty for cluster-scoped objects.
     pub namespace: String,
-    /// Name.
+    /// Object name.
     pub name: String,
 }
 
@@ -24,14 +24,14 @@ impl Key {
     }
 }
 
-/// What is done.
+/// Kubernetes API verb.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verb {
     /// GET of one object.
     Get,
-    /// GET of many.
+    /// GET of a collection.
     List,
-    /// GET that goes on.
+    /// GET with `watch=true`.
     Watch,
     /// POST.
     Create,
@@ -43,30 +43,30 @@ pub enum Verb {
     Delete,
 }
 
-/// A call as it is remembered and as faults see it.
+/// Summary of a request, as recorded and as passed to the fault injector.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Call {
-    /// What is done.
+    /// API verb.
     pub verb: Verb,
-    /// Plural of the kind.
+    /// Plural resource name, such as `configmaps`.
     pub resource: String,
-    /// Namespace; empty for none or all.
+    /// Namespace; empty for cluster-scoped objects and for requests across all namespaces.
     pub namespace: String,
-    /// Name; empty for many.
+    /// Object name; empty for a collection.
     pub name: String,
-    /// Subresource.
+    /// Subresource, such as `status`.
     pub subresource: Option<String>,
 }
 
 impl Call {
-    /// Whether it changes anything.
+    /// Checks whether this is a write request.
     #[must_use]
     pub fn writes(&self) -> bool {
         !matches!(self.verb, Verb::Get | Verb::List | Verb::Watch)
     }
 }
 
-/// A request, parsed.
+/// A parsed request.
 #[derive(Debug, Clone)]
 pub(in crate::testing) struct Parsed {
     pub(super) verb: Verb,
@@ -75,7 +75,7 @@ pub(in crate::testing) struct Parsed {
     pub(super) namespace: String,
     pub(super) name: String,
     pub(super) subresource: Option<String>,
-    /// The path below that.
+    /// Remainder of the path after the subresource.
     pub(super) beyond: String,
     pub(super) resource_version: u64,
     pub(super) apply: bool,
@@ -110,7 +110,7 @@ impl Parsed {
         }
     }
 
-    /// Whether a list or watch is about the object.
+    /// Checks whether the object matches this list or watch request.
     pub(super) fn wants(&self, key: &Key, object: &Value) -> bool {
         let labels = labels(object);
         key.resource == self.resource
@@ -185,7 +185,7 @@ fn query(text: &str) -> BTreeMap<String, String> {
     pairs.map(|(key, value)| (unescape(key), unescape(value))).collect()
 }
 
-/// Percent-decoding, `+` standing for a space.
+/// Decodes percent escapes, and `+` as a space.
 fn unescape(text: &str) -> String {
     let mut bytes = text.bytes();
     let mut plain = Vec::new();
@@ -202,7 +202,7 @@ fn unescape(text: &str) -> String {
     String::from_utf8_lossy(&plain).into_owned()
 }
 
-/// `a=b`, `a!=b`, `a in (b,c)`, `a notin (b)`, `a`, `!a`, joined by commas.
+/// Parses a label selector: a comma-separated list of `a=b`, `a!=b`, `a in (b,c)`, `a notin (b)`, `a` and `!a`.
 fn requirements(text: &str) -> Vec<Requirement> {
     let mut depth = 0;
     let parts = text.split(|c| {

@@ -1,4 +1,4 @@
-//! Objects, their versions and their changes.
+//! Storage of the fake API server: objects, resource versions and the change history.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::{
     request::{Key, Parsed},
 };
 
-/// A refused request.
+/// Error response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// HTTP status.
@@ -27,7 +27,7 @@ impl Failure {
         Self::new(404, "NotFound", &format!("{} \"{}\" not found", key.resource, key.name))
     }
 
-    /// A fault with the reason that goes with its HTTP status.
+    /// Creates an injected error with the `reason` that matches its HTTP status.
     pub(super) fn injected(code: u16, message: &str) -> Self {
         let reason = match code {
             401 => "Unauthorized",
@@ -65,7 +65,7 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// The watch event that `wanted` gets of it.
+    /// Returns the event, if any, that this change produces for the watch `wanted`.
     pub(super) fn event(&self, wanted: &Parsed) -> Option<Value> {
         let seen = |object: &&Value| wanted.wants(&self.key, object);
         let (old, new) = (self.old.as_ref().filter(seen), self.new.as_ref().filter(seen));
@@ -83,7 +83,7 @@ impl Change {
     }
 }
 
-/// All objects.
+/// All stored objects and their change history.
 #[derive(Debug, Default)]
 pub(super) struct Store {
     objects: BTreeMap<Key, Value>,
@@ -106,7 +106,7 @@ fn meta<'a>(object: &'a Value, field: &str) -> &'a Value {
     object.get("metadata").and_then(|meta| meta.get(field)).unwrap_or(&Value::Null)
 }
 
-/// Custom resources here have a status subresource.
+/// Checks whether the object has a status subresource. In this fake, only Baton's custom resources have one.
 fn has_status(object: &Value) -> bool {
     object.get("apiVersion").and_then(Value::as_str).is_some_and(|version| version.starts_with(crate::api::GROUP))
 }
@@ -141,13 +141,13 @@ impl Store {
         self.objects.iter().filter(|(key, object)| parsed.wants(key, object)).map(|(_, object)| object.clone())
     }
 
-    /// Changes after `version`; `None`: forgotten.
+    /// Returns the changes after `version`, or `None` if they have been compacted.
     pub(super) fn since(&self, version: u64) -> Option<Vec<Change>> {
         let missed = || self.log.iter().filter(|change| change.version > version).cloned().collect();
         (version >= self.compacted).then(missed)
     }
 
-    /// Stores what is given, with the next version.
+    /// Stores an object under the next resource version.
     fn write(&mut self, key: Key, mut object: Value) -> (Value, Change) {
         self.version += 1;
         set_meta(&mut object, "resourceVersion", json!(self.version.to_string()));
@@ -157,7 +157,7 @@ impl Store {
         (object, change)
     }
 
-    /// An update that changes nothing is no change, as in a real API server.
+    /// Updates an object. As in a real API server, an update that changes nothing keeps the resource version.
     fn update(&mut self, key: &Key, old: &Value, mut new: Value) -> Changed {
         for field in ["resourceVersion", "uid", "creationTimestamp", "generation"] {
             set_meta(&mut new, field, meta(old, field).clone());
@@ -208,7 +208,7 @@ impl Store {
 
     pub(super) fn create(&mut self, mut key: Key, mut object: Value) -> Changed {
         if key.name.is_empty() {
-            // The real one makes up letters.
+            // A real API server appends random characters to `generateName`.
             let begun = meta(&object, "generateName").as_str().unwrap_or_default();
             key.name = format!("{begun}{:05}", self.uids + 1);
         }
@@ -233,7 +233,8 @@ impl Store {
         self.update(key, &old, new)
     }
 
-    /// `new` as far as this side of the object may be written.
+    /// Returns the object after a write of `new`. A write to the status subresource changes only the status. A write to
+    /// the main resource leaves a status subresource unchanged.
     fn side(old: &Value, new: &Value, status_only: bool) -> Value {
         let mut result = if status_only { old.clone() } else { new.clone() };
         if status_only {

@@ -1,4 +1,4 @@
-//! That the fake API server behaves like the real one where the shell relies on it.
+//! Checks that the fake API server matches the real one in the behavior on which Baton's Kubernetes adapters rely.
 
 use std::collections::BTreeMap;
 

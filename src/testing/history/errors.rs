@@ -1,4 +1,4 @@
-//! Rows that were not acknowledged: those that a change of the primary explains, and any other.
+//! Classifies unconfirmed inserts by whether a change of primary explains them.
 
 use std::collections::BTreeMap;
 
@@ -6,21 +6,23 @@ use serde::{Deserialize, Serialize};
 
 use super::{Attempt, Gap, History, Outcome};
 
-/// How many rows were refused or got no answer.
+/// Numbers of inserts that were rejected or got no response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Errors {
-    /// Refused in the gap: while their writer had lost the old server and not found the new one.
+    /// Rejected during the gap, that is, between the writer's last confirmed write on the old primary and its first on
+    /// the new one.
     pub refused: u64,
-    /// Of unknown outcome in the gap.
+    /// Unknown outcome during the gap.
     pub unknown: u64,
-    /// Refused at any other time.
+    /// Rejected at any other time.
     pub refused_else: u64,
-    /// Of unknown outcome at any other time.
+    /// Unknown outcome at any other time.
     pub unknown_else: u64,
 }
 
 impl History {
-    /// What was not acknowledged, around `gap`. Each writer has a gap of its own, which is longer.
+    /// Counts the unconfirmed inserts inside and outside `gap`. Each insert is checked against its own writer's gap,
+    /// which is at least as long as `gap`.
     #[must_use]
     pub fn errors(&self, gap: &Gap) -> Errors {
         let mut gaps: BTreeMap<u32, (u64, u64)> = BTreeMap::new();
@@ -69,7 +71,7 @@ mod tests {
             attempt(1, 0, 25, Acknowledged),
             attempt(0, 0, 30, Refused(1290)),
             attempt(1, 1, 40, Acknowledged),
-            // The first writer has not found the new one yet.
+            // Writer 0 has not found the new primary yet.
             attempt(0, 2, 45, Refused(1290)),
             attempt(0, 1, 50, Acknowledged),
             attempt(1, 1, 60, Refused(1290)),
