@@ -1,5 +1,5 @@
-//! The API and the web page as people share them (docs/api-access.md): behind the chart's Service, with TLS, for users with
-//! passwords and then for those whom Kubernetes knows. Whoever asks knows the name of the Service and an authority.
+//! Tests shared access to the API and the web page through the chart's Service with TLS (docs/api-access.md), first
+//! with passwords and then with Kubernetes tokens. Clients know only the Service name and the CA certificate.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -10,26 +10,27 @@ use serde_json::json;
 
 use super::place::{NAMESPACE, Node, attempt, chart, cluster, endpoints, get, install, kubectl, run, until};
 
-/// Service of the API.
+/// Name of the API's Service.
 const SERVICE: &str = "baton-api";
-/// The same with its namespace: the name in the certificate.
+/// Service name with its namespace, as it appears in the certificate.
 const HOST: &str = "baton-api.baton-demo";
-/// The chart's value for that certificate.
+/// Chart value that selects the API's certificate.
 const TLS: &str = "api.tls.secretName=baton-api-tls";
-/// Label of all that the test makes beside the chart.
+/// Value of the `app` label on all objects that the test creates outside the chart.
 const LABEL: &str = "api-test";
-/// Longest time until the operators of an upgrade answer.
+/// Timeout for the operators to respond after a Helm upgrade.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// So often may somebody be wrong with one operator.
+/// Number of failed logins that one operator replica allows a user before throttling.
 const ATTEMPTS: usize = 10;
-/// Asks for the clusters with what is in the servers' image. Its arguments: an authority, the API's name, a user with password.
+/// Script that requests `/api/clusters` using only the tools in the MySQL image. Arguments: the CA certificate, the
+/// API's host name, and Base64-encoded `user:password`.
 const FROM_A_POD: &str = r#"
     printf %s "$1" >/tmp/api-ca.crt
     printf 'GET /api/clusters HTTP/1.0\r\nAuthorization: Basic %s\r\n\r\n' "$3" |
         openssl s_client -quiet -verify_return_error -CAfile /tmp/api-ca.crt -verify_hostname "$2" -connect "$2:3000" 2>&1
     rm /tmp/api-ca.crt"#;
 
-/// Makes an authority in `folder`, and by it a certificate for the API.
+/// Creates a CA in `folder` and issues a certificate for the API.
 async fn certify(folder: &Path) {
     let own = "-subj /CN=ca -keyout @ca.key -out @ca.crt".to_owned();
     let issued = format!(
@@ -43,13 +44,14 @@ async fn certify(folder: &Path) {
     }
 }
 
-/// A user as `htpasswd -B` writes it.
+/// Returns a line for the users file in the format of `htpasswd -B`.
 fn user(name: &str) -> String {
     let hash = bcrypt::hash_with_result(format!("{name}-password"), 5).unwrap();
     format!("{name}:{}\n", hash.format_for_version(Version::TwoY))
 }
 
-/// Makes the Secrets that the chart is told of, and accounts with the built-in roles whose names they have.
+/// Creates the Secrets that the chart values name, and the ServiceAccounts `view` and `edit` with the built-in roles of
+/// the same names.
 async fn prepare(folder: &Path) {
     let file = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
     let named = |name: &str| json!({ "name": name, "labels": { "app": LABEL } });
@@ -61,7 +63,7 @@ async fn prepare(folder: &Path) {
     ];
     for role in ["view", "edit"] {
         items.push(json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": named(role) }));
-        // For the whole cluster: all namespaces are served.
+        // The binding is cluster-wide because the operator watches all namespaces.
         items.push(json!({ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding",
             "metadata": named(&format!("{LABEL}-{role}")),
             "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role },
@@ -71,13 +73,13 @@ async fn prepare(folder: &Path) {
     run("kubectl", &["--namespace", NAMESPACE, "apply", "--server-side", "-f", "-"], &list).await;
 }
 
-/// Removes all of that.
+/// Deletes the objects that `prepare` created.
 async fn remove() {
     let selector = format!("app={LABEL}");
     kubectl(&["delete", "secrets,serviceaccounts,clusterrolebindings", "--selector", &selector]).await;
 }
 
-/// The header by which an account of the namespace is known.
+/// Returns an `Authorization` header with a token for the ServiceAccount.
 async fn bearer(account: &str) -> String {
     format!("Authorization: Bearer {}", kubectl(&["create", "token", account]).await.trim())
 }
@@ -86,20 +88,20 @@ fn url(path: &str) -> String {
     format!("https://{HOST}:3000/{path}")
 }
 
-/// The API as a client has it. Users are words of curl.
+/// A client of the API. Its methods take credentials as curl arguments.
 struct Api {
-    /// With the authority.
+    /// Directory that holds the CA certificate.
     folder: Folder,
-    /// Of the Service.
+    /// Cluster IP of the Service.
     address: String,
-    /// The shop's primary, by which its cluster is called.
+    /// Address of the primary of `shop`. The API uses it as the cluster name.
     primary: String,
-    /// One of its replicas.
+    /// Address of one replica of `shop`.
     replica: String,
 }
 
 impl Api {
-    /// Asks whoever is at `address`, by the name of the Service: status and text of the answer, else why there is none.
+    /// Sends a request to `address` under the Service's host name. Returns the HTTP status and body, or curl's error.
     async fn curl(&self, address: &str, user: &[&str], url: &str) -> Result<(u16, String), String> {
         let (resolve, ca) = (format!("{HOST}:3000:{address}"), self.folder.path().join("ca.crt").display().to_string());
         let limits = ["--silent", "--show-error", "--connect-timeout", "2", "--max-time", "10"];
@@ -114,13 +116,13 @@ impl Api {
         Ok((status.parse().unwrap(), text.to_owned()))
     }
 
-    /// What the Service answers. For a moment it may lead to an operator that is gone.
+    /// Sends a request through the Service. Retries, because the Service may briefly point to a terminated operator.
     async fn ask(&self, user: &[&str], path: &str) -> (u16, String) {
         let url = url(path);
         until("an answer of the Service", PATIENCE, || self.curl(&self.address, user, &url)).await
     }
 
-    /// Whether the Service leads to the operator that leads and to one that does not, and both tell the same cluster.
+    /// Checks that the Service's endpoints are one leader and one standby, and that both report the same cluster.
     async fn is_told_by_both(&self, user: &[&str]) -> Result<(), String> {
         let mut told = Vec::new();
         for address in endpoints(SERVICE).await {
@@ -133,15 +135,16 @@ impl Api {
         if told == wanted { Ok(()) } else { Err(format!("{told:?}")) }
     }
 
-    /// Sees what holds however users are known: `reader` sees everything and changes nothing, and what `power` changes is
-    /// written down with `name`.
+    /// Checks the behavior common to all authentication methods: `reader` can read but not change anything, and changes
+    /// by `power` are recorded with `name` as their author.
     async fn serves(&self, reader: &[&str], power: &[&str], name: &str) {
         until("two operators that tell the same", PATIENCE, || self.is_told_by_both(reader)).await;
         let (code, page) = self.ask(reader, "web/").await;
         assert!(code == 200 && page.contains(&format!("\"clusters/{NAMESPACE}/shop\"")), "{code} {page}");
 
         let replica = &self.replica;
-        // A minute: where this fails between the two, the next test has the server back soon.
+        // The downtime lasts only a minute, so that a failure between these calls does not block the next test for
+        // long.
         for (call, more) in [("begin-downtime", "/somebody/a-test/1m"), ("end-downtime", "")] {
             let path = format!("api/{call}/{}{more}", replica.replace(':', "/"));
             let (code, told) = self.ask(reader, &path).await;
@@ -158,17 +161,18 @@ impl Api {
         }
     }
 
-    /// Sees that nobody gets in without a password, without TLS, or by guessing.
+    /// Checks that the API rejects requests without credentials or without TLS, and throttles password guessing.
     async fn keeps_out(&self, reader: &[&str]) {
         for path in ["api/clusters", "web/"] {
             let (code, told) = self.ask(&[], path).await;
             assert_eq!(code, 401, "{path}: {told}");
         }
         let plain = self.curl(&self.address, reader, &format!("http://{HOST}:3000/api/clusters")).await.unwrap_err();
-        // It was connected, and then there was no HTTP, nothing at all, or a reset.
+        // The TCP connection succeeds. curl then reports a non-HTTP response (1), an empty response (52) or a reset
+        // (56).
         assert!(["(1)", "(52)", "(56)"].iter().any(|code| plain.contains(code)), "{plain}");
 
-        // Each operator counts by itself, so one of them is asked.
+        // Each operator replica counts failed logins separately, so send all attempts to the same one.
         let address = endpoints(SERVICE).await.remove(0);
         let clusters = url("api/clusters");
         let code = async |user: &[&str]| self.curl(&address, user, &clusters).await.unwrap().0;
@@ -184,7 +188,7 @@ impl Api {
 async fn users_share_the_api_and_the_page_behind_the_service() {
     let node = Node::take().await;
     remove().await;
-    // As it is now: who leads next may not know all of it at once.
+    // Read the status before the upgrade, because the next leader may not know all servers immediately.
     let status = cluster().await["status"].clone();
     let replica = status["servers"].as_array().unwrap().iter().find(|server| server["role"] == "Replica").unwrap();
     let [primary, replica] =
@@ -207,7 +211,7 @@ async fn users_share_the_api_and_the_page_behind_the_service() {
 
     install(&chart(), &["api.authentication=Token", TLS]).await;
     let (view, edit) = (bearer("view").await, kubectl(&["create", "token", "edit"]).await);
-    // Who can send no bearer gives the token as the password of any user.
+    // A client that cannot send a bearer token passes the token as the password, with any user name.
     let edit = format!("any:{}", edit.trim());
     api.serves(&["--header", &view], &["--user", &edit], &format!("system:serviceaccount:{NAMESPACE}:edit")).await;
     for (token, wanted) in [("Authorization: Bearer nobody's".to_owned(), 401), (bearer("default").await, 403)] {

@@ -1,5 +1,6 @@
-//! The pod of a primary is evicted, as `kubectl drain` does it, and its label asks for a switchover (docs/switchover.md): Baton
-//! hands over while the server still serves, and clients notice that and no crash.
+//! Evicts the primary's pod as `kubectl drain` does. The pod's label requests a switchover on deletion
+//! (docs/switchover.md). Baton must switch over while the server is still running, so that clients see a switchover
+//! instead of a crash.
 
 use std::time::Duration;
 
@@ -11,28 +12,28 @@ use super::{
     place::{NAMESPACE, Node, endpoints, get, holds, kubectl, run, until},
 };
 
-/// Two servers of its own: a pod that is evicted takes its data along here, and must not come back as an empty primary.
+/// Separate two-server cluster for this test. An evicted pod loses its data here, so it must not be recreated as an
+/// empty primary.
 const CLUSTER: &str = "vase";
-/// Service of its primary.
+/// Name of the Service that points to the primary.
 const SERVICE: &str = "vase-primary";
-/// The pod that is evicted: who has nobody to replicate from starts as the primary.
+/// Pod to evict. It starts as the primary because it has no source to replicate from.
 const OLD: &str = "vase-0";
 const SELECTOR: &str = "app=vase";
-/// How long the server goes on after that, in seconds.
+/// Duration of the `preStop` sleep, for which the server keeps running after the eviction, in seconds.
 const STAYS_S: u64 = 20;
-/// Longest time until both servers are started and followed, and until a pod has ended.
+/// Timeout for the cluster to become ready and for a pod to terminate.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Longest time in which nobody can write, in milliseconds: 3 s are what a switchover may take, the rest is the way of the
-/// clients to the new primary.
+/// Maximum write downtime in milliseconds: 3 s for the switchover, plus time for clients to reach the new primary.
 const PAUSE_MS: f64 = 5000.0;
 
-/// A pod like those of the StatefulSet, with what docs/switchover.md says that it needs.
+/// Builds a pod from the StatefulSet's template, with the settings that docs/switchover.md requires.
 fn pod(like: &Value, name: &str) -> Value {
     let mut spec = like.clone();
     spec["hostname"] = json!(name);
     spec["subdomain"] = json!(CLUSTER);
     spec["terminationGracePeriodSeconds"] = json!(60);
-    // No semi-sync: nobody is left to acknowledge for the one that is left.
+    // Do not use semi-sync, because the surviving server would have no replica to send ACKs.
     let source = format!("{OLD}.{CLUSTER}");
     spec["containers"][0]["env"] =
         json!([{ "name": "SERVICE", "value": CLUSTER }, { "name": "SOURCE_HOST", "value": source }]);
@@ -57,13 +58,13 @@ async fn start() {
     run("kubectl", &["--namespace", NAMESPACE, "apply", "--server-side", "-f", "-"], &list).await;
 }
 
-/// Removes all of it, the cluster first: nobody is to hand over then.
+/// Deletes the test's objects. The MysqlCluster goes first, so that deleting the pods does not trigger a switchover.
 async fn remove() {
     kubectl(&["delete", "mysqlclusters,services", CLUSTER, "--ignore-not-found"]).await;
     kubectl(&["delete", "pods", "--selector", SELECTOR, "--grace-period=1"]).await;
 }
 
-/// The status of the cluster, once clients are led to its primary and the other server could take over.
+/// Returns the cluster status if the Service points to the primary and `FailoverReady` is True.
 async fn ready() -> Result<Value, String> {
     let (cluster, led_to) = (get(&["mysqlcluster", CLUSTER]).await, endpoints(SERVICE).await);
     let status = cluster["status"].clone();
@@ -72,7 +73,7 @@ async fn ready() -> Result<Value, String> {
     if led && holds(&cluster, "FailoverReady") { Ok(status) } else { Err(instead) }
 }
 
-/// The status of the switchover of that name, once it has succeeded.
+/// Returns the status of the MysqlSwitchover `name` if it has succeeded.
 async fn handed_over(name: &str) -> Result<Value, String> {
     let all = get(&["mysqlswitchovers"]).await;
     let asked = all["items"].as_array().unwrap().iter().find(|one| one["metadata"]["name"] == name);

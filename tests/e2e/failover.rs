@@ -1,5 +1,5 @@
-//! A dead primary in a real cluster: another pod takes over, the Service leads there, clients lose nothing,
-//! and the pod that comes back becomes a replica.
+//! Kills the primary in a real Kubernetes cluster. Another pod must be promoted, the Service must point to it, no
+//! confirmed write may be lost, and the restarted pod must become a replica.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use serde_json::Value;
 
 use super::place::{Node, SERVICE, cluster, endpoints, get, kubectl, operators, run, until};
 
-/// Longest time until somebody else is writable.
+/// Timeout for another server to become writable.
 const WRITABLE_DEADLINE: Duration = Duration::from_secs(30);
-/// Longest time until the record is finished.
+/// Timeout for the failover to complete.
 const COMPLETE_DEADLINE: Duration = Duration::from_secs(60);
 
-/// Writers that know nothing but the Service of that name.
+/// Starts writers that connect only through the named Service.
 pub async fn writers(service: &str) -> (Writers, Config) {
     let service = get(&["service", service]).await;
     let address = ServerAddr::new(service["spec"]["clusterIP"].as_str().unwrap(), 3306).unwrap();
@@ -29,7 +29,7 @@ pub async fn writers(service: &str) -> (Writers, Config) {
     (writers, config)
 }
 
-/// Sees that one server took the other's place, and that it has all that clients were told is there.
+/// Asserts that the primary changed exactly once and that the new primary has every confirmed write.
 pub async fn whole(history: &History, config: &Config, new: &ServerAddr) {
     let changes = history.gaps();
     assert_eq!(changes.len(), 1, "one change of the acknowledging server: {changes:?}");
@@ -38,7 +38,7 @@ pub async fn whole(history: &History, config: &Config, new: &ServerAddr) {
     assert!(*acknowledged > 200 && lost.is_empty() && unexpected.is_empty(), "{verdict:?}");
 }
 
-/// Name of the pod at `address`.
+/// Returns the name of the pod at `address`.
 pub async fn pod_of(address: &str) -> String {
     let pods = get(&["pods", "--selector", "app=shop"]).await;
     let here = |pod: &&Value| pod["status"]["podIP"].as_str().is_some_and(|ip| format!("{ip}:3306") == address);
@@ -46,7 +46,7 @@ pub async fn pod_of(address: &str) -> String {
     pod["metadata"]["name"].as_str().unwrap().to_owned()
 }
 
-/// The record of the failover that began this epoch, when it is finished.
+/// Returns the MysqlFailover that started `epoch` if it has succeeded.
 async fn finished(epoch: u64) -> Result<Value, String> {
     let cluster = cluster().await;
     let last = &cluster["status"]["lastFailover"];
@@ -56,13 +56,13 @@ async fn finished(epoch: u64) -> Result<Value, String> {
     Ok(get(&["mysqlfailover", last["record"].as_str().unwrap()]).await)
 }
 
-/// What became of the old primary.
+/// Role of the old primary after its restart.
 enum Fate {
     Replica,
     Quarantined,
 }
 
-/// The fate of the server at `address`, once it is decided.
+/// Returns the role of the old primary at `address` if the operator has decided it.
 async fn returned(address: &str) -> Result<Fate, String> {
     let status = cluster().await["status"].clone();
     let server = status["servers"].as_array().unwrap().iter().find(|server| server["address"] == address);
@@ -76,7 +76,7 @@ async fn returned(address: &str) -> Result<Fate, String> {
     }
 }
 
-/// What the server in a pod says of itself: 1, it refuses all writes.
+/// Returns `@@super_read_only` of the server in `pod`.
 pub async fn read_only(pod: &str) -> String {
     kubectl(&["exec", pod, "--", "mysql", "-NBe", "SELECT @@super_read_only"]).await.trim().to_owned()
 }
@@ -119,7 +119,7 @@ pub async fn kill_primary(node: &Node) {
             };
             until("every row on the old primary too", COMPLETE_DEADLINE, complete).await;
         }
-        // It had written down what nobody was told is committed.
+        // The old primary has errant transactions that were never confirmed to a client.
         Fate::Quarantined => {
             let rebuild = concat!(env!("CARGO_MANIFEST_DIR"), "/dev/demo/rebuild.sh");
             assert_eq!(read_only(&pod).await, "1");

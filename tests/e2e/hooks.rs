@@ -1,5 +1,5 @@
-//! Hooks as a real kubelet meets them: for one whose image is nowhere nobody waits longer than its owner allows, and what a hook
-//! printed, or what was wrong, is in the record.
+//! Tests hooks on a real kubelet. A hook whose image cannot be pulled must delay nothing beyond its timeout. The record
+//! must contain the hook's output or the reason for its failure.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use super::{
     replicas::{LEADER_DEADLINE, two_operators},
 };
 
-/// Nothing listens where it would be pulled from.
+/// Image that cannot be pulled, because no registry listens on localhost.
 const IMAGE: &str = "localhost/missing:1";
-/// Pods of hooks.
+/// Label that selects the pods and Jobs of hooks.
 const HOOKS: &str = "mysql.baton.dev/hook";
-/// How long the hook may take, in seconds.
+/// Hook timeout in seconds.
 const TIMEOUT_S: u64 = 20;
-/// How soon a switchover is over: what may refuse it has that time (docs/hooks.md), and a busy machine some more.
+/// Timeout for a switchover: the timeout of a hook that can veto it (docs/hooks.md), plus a margin for a busy machine.
 const OVER: Duration = Duration::from_secs(TIMEOUT_S + 10);
-/// Longest time until the end of a Job is written down, and until a policy holds.
+/// Timeout for a Job's result to be persisted and for an admission policy change to take effect.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Gives the cluster one hook and waits until Baton knows it.
+/// Sets a single hook on the cluster and waits until the operator has observed it.
 async fn give_hook(node: &Node, on: &str, policy: &str, job: Value) {
     let hook = json!({ "name": "hook", "on": [on], "failurePolicy": policy, "timeout": format!("{TIMEOUT_S}s"),
         "job": job });
@@ -31,12 +31,12 @@ async fn give_hook(node: &Node, on: &str, policy: &str, job: Value) {
         let output = attempt("kubectl", &words, "").await;
         if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
     };
-    // Where there were no Jobs the chart's policy refuses hooks, and a moment longer.
+    // The chart's admission policy rejects hooks while Jobs are disabled, and for a moment after they are enabled.
     until("a hook that may be written", PATIENCE, written).await;
     node.healthy().await;
 }
 
-/// Has the primary hand over; the status of that when it is over.
+/// Requests a switchover and returns its final status.
 async fn switch_over() -> Value {
     let asked = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
         "metadata": { "generateName": "shop-hook-" }, "spec": { "clusterName": "shop", "reason": "a test" } });
@@ -50,14 +50,14 @@ async fn switch_over() -> Value {
     until("the end of the switchover", OVER, over).await
 }
 
-/// The hook in a record, once the record (`phase`) or the hook itself (`outcome`) has come to `end`.
+/// Returns the record's first hook run if the status field at the JSON pointer `place` equals `end`.
 async fn ran(record: &str, place: &str, end: &str) -> Result<Value, String> {
     let status = get(&["mysqlfailover", record]).await["status"].clone();
     let ended = status.pointer(place).is_some_and(|found| found == end);
     if ended { Ok(status["hooks"][0].clone()) } else { Err(status.to_string()) }
 }
 
-/// Whether no pod of a hook runs, or waits for its image.
+/// Checks that all remaining hook pods have failed, so that none is running or waiting for its image.
 async fn at_rest() -> Result<(), String> {
     let pods = get(&["pods", "--selector", HOOKS]).await;
     let open = pods["items"].as_array().unwrap().iter().find(|pod| pod["status"]["phase"] != "Failed");
@@ -72,7 +72,7 @@ fn names_the_image(told: &Value) -> bool {
 async fn a_hook_without_an_image_holds_nothing_up_and_is_explained() {
     let node = Node::take().await;
     install(&chart(), &["jobs.enabled=true"]).await;
-    // A leader from before the upgrade could make no Jobs.
+    // Wait for the rollout, because a leader from before the upgrade cannot create Jobs.
     until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;
 
     let missing = json!({ "image": IMAGE });

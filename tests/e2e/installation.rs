@@ -1,5 +1,5 @@
-//! Installing, upgrading and removing: custom resource definitions are upgraded with the chart, nothing a
-//! user made goes with it, and the plain manifests run as well.
+//! Tests installation, upgrade and removal. CRDs must be upgraded with the chart, uninstalling must keep the user's
+//! objects, and the plain manifests must work too.
 
 use std::{path::Path, time::Duration};
 
@@ -12,7 +12,7 @@ use super::place::{
 
 const CRD: &str = "mysqlclusters.mysql.baton.dev";
 
-/// The chart as an earlier version might have been: without the short name `myc`.
+/// Simulates an earlier chart version by copying the chart and replacing the CRD's short name `myc`.
 fn earlier_chart(folder: &Path) -> String {
     let earlier = folder.join("baton");
     baton::testing::process::run("cp", &["-r", &chart(), &earlier.to_string_lossy()]).unwrap();
@@ -27,7 +27,7 @@ async fn short_names() -> Value {
     get(&["crd", CRD]).await["spec"]["names"]["shortNames"].clone()
 }
 
-/// What must survive: the object, its primary and its reign.
+/// Returns the values that an upgrade must not change: the MysqlCluster's UID, primary and epoch.
 async fn identity() -> [Value; 3] {
     let cluster = cluster().await;
     [cluster["metadata"]["uid"].clone(), cluster["status"]["primary"].clone(), cluster["status"]["epoch"].clone()]
@@ -41,7 +41,7 @@ async fn an_upgrade_brings_new_definitions_and_settings_and_no_failover() {
     install(&earlier_chart(folder.path()), &[]).await;
     assert_eq!(short_names().await, json!(["oldmyc"]));
 
-    // Roles in one namespace take the place of the ClusterRole.
+    // Restricting the operator to one namespace replaces its ClusterRole with Roles.
     let values = [format!("namespaces={{{NAMESPACE}}}"), "lease.tier=Standard".into(), "log.format=text".into()];
     install(&chart(), &values.each_ref().map(String::as_str)).await;
     assert_eq!(short_names().await, json!(["myc"]));
@@ -62,7 +62,7 @@ async fn an_upgrade_brings_new_definitions_and_settings_and_no_failover() {
     node.healthy().await;
 }
 
-/// `manifests/baton.yaml` with the image that this node has.
+/// Returns `manifests/baton.yaml` with the image tag that is loaded on this node.
 fn plain_manifests() -> String {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/manifests/baton.yaml");
     let text = std::fs::read_to_string(file).unwrap();
@@ -101,8 +101,8 @@ async fn removing_keeps_what_users_made_and_plain_manifests_take_over() {
     assert_eq!(identity().await, before);
 }
 
-/// Ends kubectl's say over a definition that is Helm's again: a later upgrade would otherwise conflict
-/// (elsewhere `helm upgrade --force-conflicts` decides that).
+/// Releases kubectl's field ownership of a CRD that Helm manages again. Otherwise a later upgrade would conflict.
+/// Outside this test, `helm upgrade --force-conflicts` resolves that conflict.
 async fn give_back(crd: &str) {
     let nothing = json!({ "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": { "name": crd } });

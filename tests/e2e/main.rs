@@ -1,7 +1,7 @@
-//! Baton as its users run it: installed by its chart into a Kubernetes with a real node, two replicas in
-//! pods, serving MySQL servers that are pods too. `dev/test.sh e2e` starts that node and runs the tests.
+//! End-to-end tests. The Helm chart installs two operator replicas into a Kubernetes cluster with a real node, and the
+//! MySQL servers also run as pods. `dev/test.sh e2e` starts the node and runs the tests.
 //!
-//! The tests share one node and one installation, and run one at a time. Each leaves a healthy cluster behind.
+//! The tests share one node and one installation and run one at a time. Each test must leave the MySQL cluster healthy.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, unreachable_pub)]
 
 mod api;

@@ -1,4 +1,5 @@
-//! The node of the tests: commands on it, and the installation and the servers that they share.
+//! Shared environment of the end-to-end tests: the node, the Helm release, the MySQL servers and helpers to run
+//! commands.
 
 use std::{
     future::Future,
@@ -14,38 +15,38 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-/// Namespace of the operator and of the servers; the demo's, whose scripts then work here too.
+/// Namespace of the operator and the servers. It is the demo's namespace, so that the demo's scripts work here too.
 pub const NAMESPACE: &str = "baton-demo";
-/// Name of the Helm release, and so of the Deployment and the Lease.
+/// Name of the Helm release, which is also the name of the Deployment and the Lease.
 pub const RELEASE: &str = "baton";
-/// Service of the cluster's primary.
+/// Name of the Service that points to the primary.
 pub const SERVICE: &str = "shop-primary";
 
-/// Longest time for one command.
+/// Timeout for one command.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(240);
-/// Longest time until the servers are started and followed.
+/// Timeout for the MySQL cluster to become healthy.
 const HEALTHY_DEADLINE: Duration = Duration::from_secs(180);
 
-/// Only one test at a time works on the node.
+/// Ensures that only one test uses the node at a time.
 static TURN: Mutex<()> = Mutex::const_new(());
 
-/// The chart under test: that of the checkout, or the package that `BATON_CHART` names.
+/// Returns the chart under test: the package that `BATON_CHART` names, or else the chart in this checkout.
 pub fn chart() -> String {
     std::env::var("BATON_CHART").unwrap_or_else(|_| concat!(env!("CARGO_MANIFEST_DIR"), "/charts/baton").to_owned())
 }
 
-/// The node with the chart installed and a healthy cluster of four servers.
+/// Exclusive access to the node, with the chart installed and a healthy cluster of four servers.
 pub struct Node {
     _turn: MutexGuard<'static, ()>,
 }
 
 impl Node {
-    /// Waits for its turn and puts everything in place that is not.
+    /// Waits for exclusive access, then applies the chart, the servers and the MysqlCluster.
     pub async fn take() -> Self {
         Self::with(&chart(), &[]).await
     }
 
-    /// The same with another chart or more values.
+    /// Like `take`, with the given chart and additional values.
     pub async fn with(chart: &str, values: &[&str]) -> Self {
         let turn = TURN.lock().await;
         let node = Self { _turn: turn };
@@ -58,8 +59,8 @@ impl Node {
         node
     }
 
-    /// Waits until one server of four is the primary, clients are led to it, the others follow it, and a
-    /// failover would succeed.
+    /// Waits until one of the four servers is the primary, the Service points to it, the others replicate from it, and
+    /// `FailoverReady` is True.
     pub async fn healthy(&self) {
         let fine = || async {
             acknowledge_all().await;
@@ -90,7 +91,7 @@ fn is_healthy(cluster: &Value) -> bool {
     servers.len() == 4 && servers.iter().all(placed) && holds(cluster, "Ready") && holds(cluster, "FailoverReady")
 }
 
-/// Whether a condition is True, of the wishes that there are now.
+/// Checks whether a condition is True for the current generation of the spec.
 pub fn holds(cluster: &Value, kind: &str) -> bool {
     let now = &cluster["metadata"]["generation"];
     let conditions = cluster["status"]["conditions"].as_array().map(Vec::as_slice).unwrap_or_default();
@@ -98,7 +99,7 @@ pub fn holds(cluster: &Value, kind: &str) -> bool {
     conditions.iter().filter(true_now).any(|condition| condition["type"] == kind)
 }
 
-/// Whom a Service of Baton's leads to, as addresses without ports.
+/// Returns the IP addresses in a Service's EndpointSlices.
 pub async fn endpoints(service: &str) -> Vec<String> {
     let slices = get(&["endpointslices", "--selector", &format!("kubernetes.io/service-name={service}")]).await;
     let slices = slices["items"].as_array().unwrap().iter().flat_map(|slice| slice["endpoints"].as_array());
@@ -106,24 +107,25 @@ pub async fn endpoints(service: &str) -> Vec<String> {
     addresses.map(|address| address.as_str().unwrap().to_owned()).collect()
 }
 
-/// Takes note of every failover, so that none holds back the next.
+/// Acknowledges every failover, so that no cooldown blocks the next one.
 async fn acknowledge_all() {
     let note = "mysql.baton.dev/acknowledged-by=test";
     kubectl(&["annotate", "mysqlfailovers", "--all", "--overwrite", note]).await;
 }
 
-/// The `MysqlCluster`.
+/// Returns the `MysqlCluster` named `shop`.
 pub async fn cluster() -> Value {
     get(&["mysqlcluster", "shop"]).await
 }
 
-/// Changes a wish that costs nothing: whoever leads must answer it.
+/// Sets `failover.keepRecords`. This is a harmless spec change that the leader must observe, which shows that it is
+/// working.
 pub async fn keep_records(count: u32) {
     let patch = format!(r#"{{"spec":{{"failover":{{"keepRecords":{count}}}}}}}"#);
     kubectl(&["patch", "mysqlcluster", "shop", "--type=merge", "--patch", &patch]).await;
 }
 
-/// Objects as JSON.
+/// Runs `kubectl get` and parses its JSON output.
 pub async fn get(what: &[&str]) -> Value {
     let words: Vec<_> = ["get"].iter().chain(what).chain(&["--output", "json"]).copied().collect();
     serde_json::from_str(&kubectl(&words).await).unwrap()
@@ -135,7 +137,7 @@ pub async fn kubectl(words: &[&str]) -> String {
     run("kubectl", &words, "").await
 }
 
-/// Runs a command with `input` and gives what it prints.
+/// Runs a command with `input` on stdin, asserts that it succeeds and returns its stdout.
 pub async fn run(program: &str, words: &[&str], input: &str) -> String {
     let output = attempt(program, words, input).await;
     let said = String::from_utf8_lossy(&output.stderr);
@@ -143,7 +145,7 @@ pub async fn run(program: &str, words: &[&str], input: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Runs a command with `input`, whatever becomes of it.
+/// Runs a command with `input` on stdin and returns its output, regardless of the exit status.
 pub async fn attempt(program: &str, words: &[&str], input: &str) -> Output {
     let mut command = Command::new(program);
     command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -158,7 +160,7 @@ pub async fn attempt(program: &str, words: &[&str], input: &str) -> Output {
     timeout(COMMAND_DEADLINE, work).await.unwrap_or_else(|_| late())
 }
 
-/// Asks until the answer is `Ok`; after `bound`, fails with the last other answer.
+/// Polls `ask` until it returns `Ok`. Panics with the last error after `bound`.
 pub async fn until<T, F: Future<Output = Result<T, String>>>(what: &str, bound: Duration, ask: impl Fn() -> F) -> T {
     let started = Instant::now();
     loop {
@@ -170,7 +172,7 @@ pub async fn until<T, F: Future<Output = Result<T, String>>>(what: &str, bound: 
     }
 }
 
-/// Names of the operator's pods that run and are not being deleted.
+/// Returns the names of the operator pods that are running and not being deleted.
 pub async fn operators() -> Vec<String> {
     let pods = get(&["pods", "--selector", "app.kubernetes.io/instance=baton"]).await;
     let living = |pod: &&Value| pod["metadata"]["deletionTimestamp"].is_null() && pod["status"]["phase"] == "Running";
@@ -178,7 +180,7 @@ pub async fn operators() -> Vec<String> {
     pods.map(|pod| pod["metadata"]["name"].as_str().unwrap().to_owned()).collect()
 }
 
-/// Who holds the Lease: the name of its pod.
+/// Returns the name of the pod that holds the Lease.
 pub async fn leader() -> Option<String> {
     let lease = get(&["lease", RELEASE]).await;
     let holder = lease["spec"]["holderIdentity"].as_str().unwrap_or_default().to_owned();

@@ -10,7 +10,7 @@ async fn image() -> String {
     deployment["spec"]["template"]["spec"]["containers"][0]["image"].as_str().unwrap().to_owned()
 }
 
-/// The epochs that the primary has stored.
+/// Returns the epochs in the primary's `baton.epoch` table.
 async fn stored_epochs() -> String {
     let pod = super::failover::pod_of(cluster().await["status"]["primary"].as_str().unwrap()).await;
     kubectl(&["exec", &pod, "--", "mysql", "-NBe", "SELECT GROUP_CONCAT(epoch ORDER BY epoch) FROM baton.epoch"]).await
@@ -25,7 +25,7 @@ async fn released_installation_fails_over_after_an_upgrade() {
     kill_primary(&node).await;
     let (before, record) = (cluster().await, get(&["mysqlfailover", "shop-1"]).await);
 
-    // As docs/versions.md says.
+    // Upgrade with the command from docs/versions.md.
     let upgrade = ["upgrade", RELEASE, &chart(), "--namespace", NAMESPACE, "--reset-then-reuse-values"];
     run("helm", &[&upgrade[..], &["--set", "image.tag=dev", "--wait", "--timeout", "180s"]].concat(), "").await;
     assert_eq!(image().await, "localhost/baton:dev");

@@ -1,5 +1,5 @@
-//! The operator's two replicas: one leads, both tell how they are, and a leader that is asked to go hands
-//! over without letting the Lease run out.
+//! Tests the two operator replicas. Exactly one is the leader, and both serve health checks and metrics. A leader that
+//! is terminated releases the Lease instead of letting it expire.
 
 use std::{process::Stdio, time::Duration};
 
@@ -12,10 +12,10 @@ use tokio::{
 
 use super::place::{NAMESPACE, Node, RELEASE, attempt, cluster, keep_records, kubectl, leader, operators, until};
 
-/// Longest time for a change of the leader.
+/// Timeout for a change of leader.
 pub const LEADER_DEADLINE: Duration = Duration::from_secs(60);
 
-/// The one metric of `pod` whose line begins with `name`.
+/// Returns the first line of `pod`'s metrics that starts with `name`.
 async fn metric(pod: &str, name: &str) -> String {
     let path = format!("/api/v1/namespaces/{NAMESPACE}/pods/{pod}:9090/proxy/metrics");
     let text = kubectl(&["get", "--raw", &path]).await;
@@ -23,7 +23,7 @@ async fn metric(pod: &str, name: &str) -> String {
     line.unwrap_or_else(|| panic!("{name} is not in: {text}")).to_owned()
 }
 
-/// Who holds the Lease, version by version: names of pods, empty for nobody.
+/// A watch on the Lease that yields the holder's pod name for each update, or an empty string if there is no holder.
 struct Holders {
     lines: Lines<BufReader<ChildStdout>>,
     _watch: Child,
@@ -48,7 +48,8 @@ impl Holders {
     }
 }
 
-/// The two replicas and which of them leads, once an upgrade is over: one that it replaces may still lead.
+/// Waits for the rollout and returns the two operator pods and the leader. Returns an error while a pod from before the
+/// upgrade still holds the Lease.
 pub async fn two_operators() -> Result<(Vec<String>, String), String> {
     kubectl(&["rollout", "status", "deployment", RELEASE, "--timeout=30s"]).await;
     let (pods, leader) = (operators().await, leader().await.unwrap_or_default());
@@ -86,7 +87,7 @@ async fn a_leader_that_is_asked_to_go_hands_over() {
     let [.., released, new] = seen.as_slice() else { panic!("{seen:?}") };
     assert_eq!(released, "", "the old leader gave the Lease up, it did not let it run out: {seen:?}");
 
-    // The new one acts: it sees a new wish and answers it.
+    // Check that the new leader works: it must observe a spec change.
     let generation = || async {
         let cluster = cluster().await;
         let (wanted, seen) = (&cluster["metadata"]["generation"], &cluster["status"]["observedGeneration"]);
@@ -101,7 +102,8 @@ async fn a_leader_that_is_asked_to_go_hands_over() {
     assert_eq!(leads, "baton_leader 1");
 }
 
-/// Whether the operator may do this to `what`, a resource with `#subresource` or `/name`, in the namespace of the tests or elsewhere.
+/// Checks whether the operator's ServiceAccount may apply `verb` to `what` in `namespace`. `what` is a resource,
+/// optionally followed by `#subresource` or `/name`.
 async fn may(namespace: &str, verb: &str, what: &str) -> bool {
     let account = format!("system:serviceaccount:{NAMESPACE}:baton");
     let (what, part) = what.split_once('#').unwrap_or((what, ""));

@@ -1,5 +1,5 @@
-//! Semi-synchronous replication that is disturbed: ackers that die, hang or come uninvited, a timeout that is
-//! changed, a primary that is asked to stop.
+//! Faults in semi-sync replication: semi-sync replicas that crash, hang or are unknown to Baton, a changed timeout, and
+//! SIGTERM to the primary.
 
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// The primary and the acker that has most are dead; the other one lacks rows.
+/// Kills the primary and the most advanced semi-sync replica. The surviving replica lacks confirmed writes.
 async fn dead_with_its_acker(name: &str) -> anyhow::Result<Stage> {
     let mut stage = Stage::new(name, Setup::default()).await?;
     stage.sql(2, &["STOP REPLICA IO_THREAD"]).await?;
@@ -133,7 +133,8 @@ async fn forgotten(name: String) -> anyhow::Result<Report> {
     Ok(report.noting("the primary came back after 8 s, and a person opened it"))
 }
 
-/// It boots read-only, as it should, and nobody was promoted: somebody has to say that it is the primary.
+/// Makes a restarted primary writable, as a DBA would. The server starts read-only, as recommended, and no failover has
+/// replaced it.
 pub async fn open_by_hand(stage: &Stage, index: usize) -> anyhow::Result<()> {
     stage.sql(index, &["SET GLOBAL rpl_semi_sync_source_enabled = ON", "SET GLOBAL read_only = OFF"]).await
 }
@@ -180,7 +181,7 @@ async fn rogue(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { spec, ..Setup::default() }).await?;
     stage.topology.add_server().await?;
     follow(&stage, 3, 0).await?;
-    // On a busy machine a replica that is late is a reason, too.
+    // Wait for both signs. On a busy machine, a replica that responds late can also cause `CannotFence`.
     let told = async |stage: &Stage| {
         let counted = stage.shows("PrimaryWithTooManySemiSyncReplicas").await?;
         Ok(counted && stage.condition("FailoverReady").await?.1 == "CannotFence")
@@ -215,7 +216,7 @@ async fn switched_off(name: String) -> anyhow::Result<Report> {
     stage.sql(2, &off).await?;
     sleep(Duration::from_secs(3)).await;
     stage.strike("part and kill");
-    // The one that does not acknowledge is away: it proves nothing, and is not needed.
+    // Isolate the replica without semi-sync. The failover must not need it, because it cannot have sent any ACK.
     stage.part(&[2], &[0, 1, 3], true)?;
     stage.server_mut(0).crash()?;
     stage.failed_over(0, PATIENCE).await?;
@@ -224,7 +225,7 @@ async fn switched_off(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect::default()).await
 }
 
-/// Its configuration no longer loads what it acknowledged with.
+/// Restarts a replica with a configuration that no longer loads the semi-sync plugins, then kills the primary.
 async fn bare(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { replicas: 3, ..Setup::default() }).await?;
     stage.server_mut(2).drop_options("semi");
@@ -248,7 +249,7 @@ async fn bare(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("before: {ready}; {durable}")))
 }
 
-/// Nobody acknowledges, and commits wait.
+/// Stops the receivers of both replicas, so that commits on the primary wait for a semi-sync ACK.
 async fn waiting(name: &str) -> anyhow::Result<Stage> {
     let mut stage = Stage::new(name, Setup::default()).await?;
     stage.strike("stop the receivers");
@@ -259,7 +260,7 @@ async fn waiting(name: &str) -> anyhow::Result<Stage> {
     Ok(stage)
 }
 
-/// Then the primary is told `first` and asked to stop, and is back once another one has its place.
+/// While commits wait for an ACK, executes `first` on the primary and sends it SIGTERM. Restarts it after the failover.
 async fn asked_to_stop(name: &str, first: &[&str]) -> anyhow::Result<Stage> {
     let mut stage = waiting(name).await?;
     stage.sql(0, first).await?;

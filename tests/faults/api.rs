@@ -1,4 +1,4 @@
-//! The API server is away, or answers wrongly.
+//! Faults in the API server: outages, errors, delays and stale responses.
 
 use std::{
     sync::{
@@ -95,13 +95,13 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Whether the call of this number is among those that were drawn: one of three, in no order that a caller who
-/// repeats the same calls could fall in step with.
+/// Selects about one in three request numbers. The pattern is irregular, so that a client that repeats a sequence of
+/// requests cannot synchronize with it.
 fn one_of_three(number: u32) -> bool {
     (number.wrapping_mul(2_654_435_761) >> 16).is_multiple_of(3)
 }
 
-/// No operator reaches the API server any more.
+/// Cuts all operators off from the API server.
 pub fn lose_api(stage: &Stage) -> anyhow::Result<()> {
     for pod in &stage.pods {
         pod.host.part(&[stage.outside], Cut::Both)?;
@@ -147,7 +147,8 @@ async fn away_and_dead(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("6 s of the pause without the API server; done {took_ms} ms after its return")))
 }
 
-/// Waits, and sees that no replica accepts writes: nobody could write that down.
+/// Checks for `seconds` that no replica becomes writable. The operator must not promote a server while it cannot
+/// persist that decision.
 async fn stay_closed(stage: &Stage, seconds: u64) -> anyhow::Result<()> {
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(seconds) {
@@ -172,7 +173,7 @@ async fn after_intent(name: String) -> anyhow::Result<Report> {
             if call.resource == "mysqlfailovers" && call.verb == Verb::Create {
                 written.store(true, Ordering::Relaxed);
             } else if written.load(Ordering::Relaxed) && call.resource == "mysqlfailovers" && call.writes() {
-                // The record's first status is the last thing that is done.
+                // The write of the record's first status is the last request that succeeds.
                 gone.store(true, Ordering::Relaxed);
             }
             None
@@ -194,7 +195,8 @@ async fn after_intent(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("away for 6 s; done {took_ms} ms after its return")))
 }
 
-/// Calls other than those about the Lease go wrong as `troubles` decides of the call and its number.
+/// Fails over while `troubles` injects faults into all requests except those for the Lease. `troubles` receives each
+/// request and its sequence number.
 async fn wrong<F>(name: String, troubles: F) -> anyhow::Result<Report>
 where
     F: Fn(&Call, u32) -> Option<Trouble> + Clone + Send + 'static,
@@ -228,8 +230,9 @@ where
     stage.judge(Expect { pause_ms: Some(5000.0), ..Expect::default() }).await
 }
 
-/// A call for a record is given up after 2 s, one for the Lease after 0.4 s: the leader loses that, and nobody gets it. What they
-/// asked for is done all the same, when they lead no more; the last of it when another one does.
+/// Delays every request by 5 s once the failover starts. Requests for a record time out after 2 s and those for the
+/// Lease after 0.4 s, so the leader loses the Lease and no replica acquires it. The delayed requests are still executed
+/// after their sender has lost leadership, the last ones when another replica is already the leader.
 async fn slower(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
     let begun = Arc::new(AtomicBool::new(false));
@@ -244,7 +247,7 @@ async fn slower(name: String) -> anyhow::Result<Report> {
     stage.strike("kill");
     stage.server_mut(0).crash()?;
     stage.until("begun", PATIENCE, async |_| Ok(begun.load(Ordering::Relaxed))).await?;
-    // One that is open already would tell at once what changes.
+    // Close the open watches, which would otherwise still deliver changes without delay.
     stage.pods.iter().for_each(|pod| pod.api.cut_watches());
     stay_closed(&stage, 12).await?;
     see_clearly(&stage);
@@ -256,7 +259,8 @@ async fn slower(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("12 s of the pause with a slow API server; done {took_ms} ms after that")))
 }
 
-/// Lists are answered as they are first read from now on, and `blind`: watches tell nothing. How many were read so.
+/// Makes each list request return the result that it first returned. With `blind`, watches also deliver no events.
+/// Returns a counter of the list requests.
 async fn freeze_lists(stage: &Stage, blind: bool) -> Arc<AtomicU32> {
     let read = Arc::new(AtomicU32::new(0));
     for pod in &stage.pods {
@@ -268,7 +272,8 @@ async fn freeze_lists(stage: &Stage, blind: bool) -> Arc<AtomicU32> {
             (lists || watches).then_some(Trouble::Stale)
         });
     }
-    // An ordinary watch goes on where it was cut; one that is gone is begun with a list.
+    // Cut twice. After the first cut, a watch resumes where it stopped. With `blind`, the second cut ends it with 410
+    // Gone, which triggers a new list.
     for _ in 0..2 {
         stage.pods.iter().for_each(|pod| pod.api.cut_watches());
         sleep(Duration::from_secs(1)).await;
@@ -276,7 +281,8 @@ async fn freeze_lists(stage: &Stage, blind: bool) -> Arc<AtomicU32> {
     read
 }
 
-/// Reads the old lists again and again for a while. Nothing is begun that was not begun before.
+/// Makes the operators reread the stale lists repeatedly for `seconds`. Checks that no more than `most` failovers
+/// exist, so that none is started twice.
 async fn look_back(stage: &Stage, seconds: u64, most: usize) -> anyhow::Result<()> {
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(seconds) {
@@ -320,7 +326,8 @@ async fn stale(name: String, dies: bool) -> anyhow::Result<Report> {
 
 async fn stale_after(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
-    // Seen once, so that there are old lists, and then watched as ever.
+    // Make the operators list once, so that the proxy holds lists from before the failover. Then let watches work
+    // normally.
     freeze_lists(&stage, true).await;
     freeze_lists(&stage, false).await;
     stage.ready().await?;

@@ -1,4 +1,4 @@
-//! Replicas of replicas, and a primary that is one.
+//! Faults in chained replication and with co-primaries.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Makes a server that has no source replicate from another.
+/// Configures and starts replication from `source` on a server that has no source.
 pub async fn follow(stage: &Stage, index: usize, source: usize) -> anyhow::Result<()> {
     let options = Options { connect_retry_s: Some(1), ..Options::new(stage.setup.series, 0) };
     for statement in channel(&options, stage.server(source).addr()) {
@@ -45,7 +45,7 @@ pub async fn follow(stage: &Stage, index: usize, source: usize) -> anyhow::Resul
     Ok(())
 }
 
-/// The primary replicates from one of its replicas, too.
+/// Kills a primary that also replicates from one of its replicas.
 async fn co_primary(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
     follow(&stage, 0, 1).await?;
@@ -63,13 +63,13 @@ async fn co_primary(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect::default()).await
 }
 
-/// Makes a replica follow another server.
+/// Points a replica to a different source.
 async fn move_below(stage: &Stage, index: usize, source: usize) -> anyhow::Result<()> {
     let follow = format!("CHANGE REPLICATION SOURCE TO SOURCE_HOST='{}'", stage.server(source).addr().host());
     stage.sql(index, &["STOP REPLICA", &follow, "START REPLICA"]).await
 }
 
-/// Whom a replica receives from.
+/// Returns the index of a replica's source, if its receiver is running.
 async fn source(stage: &Stage, index: usize) -> anyhow::Result<Option<usize>> {
     let words = |text: &str| stage.setup.series.words(text);
     let status = stage.server(index).query(&words("SHOW REPLICA STATUS")).await?;
@@ -96,14 +96,14 @@ async fn intermediate(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("moved after {moved_ms} ms")))
 }
 
-/// 0 <- 1 <- 2 <- 3, and 0 <- 4.
+/// Builds the replication chains 0 <- 1 <- 2 <- 3 and 0 <- 4, where server 0 is the primary.
 async fn chain(name: &str) -> anyhow::Result<Stage> {
     let stage = Stage::new(name, Setup { replicas: 4, ..Setup::default() }).await?;
     move_below(&stage, 2, 1).await?;
     move_below(&stage, 3, 2).await?;
     let linked = async |stage: &Stage| Ok(source(stage, 2).await? == Some(1) && source(stage, 3).await? == Some(2));
     stage.until("linked", PATIENCE, linked).await?;
-    // Baton is to know it, too.
+    // Wait until the cluster status shows the chain too.
     let seen = async |stage: &Stage| {
         let status = stage.status().await?;
         let source_of = |index: usize| {

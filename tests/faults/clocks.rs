@@ -1,5 +1,5 @@
-//! The realtime clock of one process jumps by an hour: no deadline goes by it, and where a server has no other one,
-//! nothing unsafe comes of it.
+//! Steps the wall clock of one process by an hour. The operator's deadlines must not depend on the wall clock.
+//! Deadlines that a MySQL server evaluates have to use it, and a step must not make them unsafe.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -20,13 +20,14 @@ use super::{
 };
 
 const HOUR_MS: i64 = 3_600_000;
-/// How long nothing may come of a jump: longer than a Lease, and than servers wait for each other (5 s).
+/// Observation period after a clock step. It is longer than the Lease duration and than `replica_net_timeout` (5 s).
 const CALM: Duration = Duration::from_secs(10);
-/// Longest pause of writes that is none, and one that has another reason than a busy machine.
+/// Limits for a write pause after a clock step. A pause above `CALM_MS` is reported as slow. A pause above `STALL_MS`
+/// is too long to blame on a busy machine and fails the scenario.
 const CALM_MS: f64 = 500.0;
 const STALL_MS: f64 = 4000.0;
 
-/// Whose clock jumps.
+/// Process whose clock is stepped.
 #[derive(Clone, Copy)]
 enum Whose {
     Primary,
@@ -96,7 +97,7 @@ fn now_ms() -> anyhow::Result<i64> {
     Ok(i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?)
 }
 
-/// Whether a time is as far from ours as a clock was set.
+/// Checks whether `seen_ms` differs from the test's clock by about `by_ms`.
 fn off(seen_ms: i64, by_ms: i64) -> anyhow::Result<bool> {
     Ok((seen_ms - now_ms()? - by_ms).abs() < 10_000)
 }
@@ -109,7 +110,8 @@ async fn server_jumps(stage: &Stage, index: usize, by_ms: i64) -> anyhow::Result
     Ok(())
 }
 
-/// The primary's clock jumps while commits wait: its ackers hang for a moment.
+/// Steps the primary's clock while commits wait for an ACK. The semi-sync replicas are frozen briefly to cause that
+/// wait.
 async fn primary_jumps(stage: &mut Stage, by_ms: i64) -> anyhow::Result<()> {
     for index in [1, 2] {
         stage.server_mut(index).freeze()?;
@@ -123,7 +125,7 @@ async fn primary_jumps(stage: &mut Stage, by_ms: i64) -> anyhow::Result<()> {
     jumped
 }
 
-/// The leader tells its time to people in the Lease.
+/// Steps the leader's clock and waits until the Lease's `renewTime`, which is only informational, shows the step.
 async fn leader_jumps(stage: &Stage, by_ms: i64) -> anyhow::Result<()> {
     clock(stage.leader().await?.clock.as_ref())?.jump(by_ms)?;
     let told = async |stage: &Stage| {
@@ -135,8 +137,8 @@ async fn leader_jumps(stage: &Stage, by_ms: i64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Sees for a while that all stays as it is: nobody else leads, nobody is promoted, no commit stops waiting for its
-/// acknowledgement. Gives the longest pause of writes since the jump.
+/// Checks for a while that the leader does not change, no failover starts, and semi-sync does not fall back to
+/// asynchronous replication. Returns the longest write pause since the clock step.
 async fn calm(stage: &Stage) -> anyhow::Result<f64> {
     let (before, started) = (led_by(stage).await?, Instant::now());
     while started.elapsed() < CALM {
@@ -147,7 +149,7 @@ async fn calm(stage: &Stage) -> anyhow::Result<f64> {
         ensure!(status == "True", "Durable is {status}: {reason}: {message}");
         sleep(Duration::from_millis(100)).await;
     }
-    // How often it was switched off, since nobody acknowledged in time.
+    // Number of times that semi-sync was turned off because no ACK arrived in time.
     let fallbacks = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
                      WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_no_times'";
     let fallbacks = stage.value(0, fallbacks).await?;
@@ -158,7 +160,8 @@ async fn calm(stage: &Stage) -> anyhow::Result<f64> {
     Ok(pause_ms)
 }
 
-/// Who holds the Lease, with the name of that start of the process, and which operators believe that they lead.
+/// Returns the Lease's holder identity, which is unique per process start, and the operators whose metrics say that
+/// they are the leader.
 async fn led_by(stage: &Stage) -> anyhow::Result<(Option<String>, Vec<usize>)> {
     let lease = stage.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
     let mut leading = Vec::new();
@@ -171,8 +174,8 @@ async fn led_by(stage: &Stage) -> anyhow::Result<(Option<String>, Vec<usize>)> {
     Ok((holder(&lease), leading))
 }
 
-/// The leader has claimed the chosen server and written its epoch; the deadline of the claim is a time of that server's
-/// clock, which jumps now.
+/// Steps the candidate's clock after the leader has taken the promotion lock and written the epoch, but before it makes
+/// the server writable. The lock's deadline is evaluated on that server's wall clock.
 async fn claimed(name: String, by_ms: i64) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { clocks: true, ..Setup::default() }).await?;
     stage.pods[0].arm(&["STOP before:Unfence".to_owned()])?;
@@ -185,11 +188,12 @@ async fn claimed(name: String, by_ms: i64) -> anyhow::Result<Report> {
     let record = stage.records().await?.pop().context("no record")?;
     let chosen = record["newPrimary"].as_str().context("nobody was chosen")?;
     let chosen = stage.index_of(chosen).context("a stranger was chosen")?;
-    // On a busy machine a process that stops itself goes on for a moment.
+    // On a busy machine, a process keeps running briefly after it requests SIGSTOP for itself, so the server may
+    // already be writable.
     let late = is_writable(stage.server(chosen)).await?;
     server_jumps(&stage, chosen, by_ms).await?;
     if by_ms < 0 {
-        // The next leader takes over meanwhile.
+        // The standby operator takes over while the old leader is frozen.
         stage.failed_over(0, PATIENCE).await?;
         sleep(Duration::from_secs(6).saturating_sub(froze.elapsed())).await;
     }
@@ -199,7 +203,8 @@ async fn claimed(name: String, by_ms: i64) -> anyhow::Result<Report> {
     let log = std::fs::read_to_string(stage.pods[0].log_file())?;
     let opened = log.lines().any(|line| line.contains("Unfence on ") && line.contains(" done in "));
     ensure!(by_ms > 0 || late || !opened, "the leader that was frozen let clients write; {}", stage.logs());
-    // The server compares when it lets clients write, and before that whether the word came in time.
+    // The server checks two deadlines: first whether the statement arrived in time, then whether the promotion lock is
+    // still valid.
     let refused =
         ["the server stays as it is", "it was too late to unfence"].into_iter().any(|told| log.contains(told));
     let ended = refused || log.contains("the claim has ended");

@@ -1,5 +1,5 @@
-//! The leader is killed (F31), or freezes for longer than its Lease and goes on (F32), before and after every effect
-//! of a failover: `points.rs` lists them. It is killed at those of a switchover, too (S31).
+//! Kills the leader (F31), or freezes it for longer than its Lease and resumes it (F32), before and after every side
+//! effect of a failover. `points.rs` lists the effects. The leader is also killed at the effects of a switchover (S31).
 
 use std::time::Duration;
 
@@ -20,11 +20,11 @@ use super::{
     switchovers::ended,
 };
 
-/// How long a frozen leader stays so: its Lease ends after 3 s.
+/// Time for which the leader stays frozen. Its Lease expires after 3 s.
 const FROZEN: Duration = Duration::from_secs(6);
-/// How soon the leader must have come to the point.
+/// Timeout for the leader to reach the failpoint.
 const REACHED: Duration = Duration::from_secs(20);
-/// Longest pause when a Job was to do it: it has 10 s to start.
+/// Maximum write pause if the failover was assigned to a Job, which has 10 s to start.
 const JOB_MS: f64 = 18_000.0;
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -56,7 +56,7 @@ pub fn scenarios() -> Vec<Scenario> {
     all
 }
 
-/// Part of the scenario's name, and what happens.
+/// Returns the prefix for the scenario's name and a description of the situation.
 fn words(play: Play) -> (&'static str, &'static str) {
     match play {
         Play::Dead => ("", "the primary dies"),
@@ -107,7 +107,7 @@ impl Crash {
             Play::ForcedAsync | Play::SwitchoverAsync => Setup { acks: None, ..setup },
             Play::Short => Setup { acks: Some(2), replicas: 3, ..setup },
             Play::Stalled => volumes(&[1]),
-            // Few, so that the old primary has nothing of its own.
+            // Use a light load, so that the old primary has no errant transactions.
             Play::Rejoin => Setup { writers: 2, rate: 10, ..setup },
             _ => setup,
         }
@@ -151,7 +151,7 @@ impl Crash {
         plays.contains(&self.play)
     }
 
-    /// Where the leader stands still for a moment, while something else happens.
+    /// Returns the failpoint, if any, at which the leader pauses while the scenario injects a second fault.
     fn halts_at(&self) -> Option<&'static str> {
         match self.play {
             Play::Blocked | Play::Short | Play::Back | Play::Errant => Some("before:StopReceiver"),
@@ -167,7 +167,8 @@ impl Crash {
             stage.pods[leader].arm(&["KILL after:Begin".to_owned()])?;
         }
         let halt = self.halts_at().map(|point| format!("STOP {point}"));
-        // Before it stands still, the new primary may have something to apply, too.
+        // For `SwitchoverBehind`, arm the failpoint only during the pause. The target may also have to apply
+        // transactions before the pause, which would trigger the failpoint too early.
         let strike = (self.play != Play::SwitchoverBehind).then(|| self.strike());
         stage.pods[fails].arm(&halt.into_iter().chain(strike).collect::<Vec<_>>())
     }
@@ -176,7 +177,7 @@ impl Crash {
         format!("{} {}", self.signal, self.point)
     }
 
-    /// What makes the failover necessary; a disk stalls until what is given is dropped.
+    /// Triggers the failover or switchover. A stalled disk stays frozen until the returned guard is dropped.
     async fn hurt(&self, stage: &mut Stage) -> anyhow::Result<Option<Frozen>> {
         match self.play {
             Play::Stalled => return Ok(Some(Frozen::now(stage, 0).await?)),
@@ -188,7 +189,7 @@ impl Crash {
         Ok(None)
     }
 
-    /// What happens besides while the leader stands still.
+    /// Injects the second fault while the leader is paused, then resumes the leader.
     async fn worsen(&self, stage: &mut Stage, leader: usize) -> anyhow::Result<()> {
         let Some(point) = self.halts_at() else { return Ok(()) };
         frozen(stage, leader, point).await?;
@@ -213,7 +214,7 @@ impl Crash {
         stage.pods[leader].signal(Signal::Continue)
     }
 
-    /// Waits for the strike, and for the end of the failover after it.
+    /// Waits until the leader hits the failpoint, and then until the failover or switchover ends.
     async fn struck(&self, stage: &mut Stage, leader: usize, fails: usize, starts: u32) -> anyhow::Result<()> {
         let kills = self.signal == "KILL";
         let struck = async |stage: &Stage| {
@@ -261,7 +262,7 @@ impl Crash {
     fn expect(&self) -> Expect {
         let pause_ms = match self.play {
             Play::Job => Some(JOB_MS),
-            // One after the other.
+            // Two leaders fail in succession.
             Play::TakeOver => Some(2.0 * LEADER_MS),
             Play::Stalled => Some(STALL_MS + LEADER_MS),
             _ => Some(LEADER_MS),
@@ -269,7 +270,7 @@ impl Crash {
         let waits = matches!(self.play, Play::Backlog | Play::Blocked | Play::Short | Play::Back | Play::Errant);
         let failovers = match self.play {
             Play::RolledBack => (0, 0),
-            // The next leader may have the old primary go on.
+            // The next leader may roll the switchover back.
             _ if self.hands_over() => (0, 1),
             _ if self.given_up() => (0, 0),
             _ => (1, 1),

@@ -1,4 +1,4 @@
-//! Disks that are full: file systems of their own on loop devices.
+//! Faults caused by full disks. The affected servers have their own loop-mounted file systems.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,9 +13,9 @@ use super::{
     stalls::detect_only,
 };
 
-/// Longest pause of writes when a disk stalls or is full, in milliseconds: goal of issue 4 (p99).
+/// Target (p99) for the write pause when a disk stalls or is full, in milliseconds.
 pub const STALL_MS: f64 = 10_000.0;
-/// Size of a small disk in MiB: the template and a little.
+/// Size of a small disk in MiB, slightly more than the template data directory.
 const SMALL: u32 = 260;
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -63,13 +63,13 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// These servers, by their ids, have a small disk of their own.
+/// Returns a setup in which the servers with these IDs (index + 1) each have a small disk.
 pub fn volumes(ids: &[u32]) -> Setup {
     let volumes: BTreeMap<u32, u32> = ids.iter().map(|id| (*id, SMALL)).collect();
     Setup { volumes, ..Setup::default() }
 }
 
-/// Fills a server's disk to the last byte.
+/// Fills a server's disk completely.
 fn fill(stage: &Stage, index: usize) -> anyhow::Result<()> {
     stage.server(index).run_beside(&["sh", "-c", "cat /dev/zero >{data}/filler 2>/dev/null; true"])?;
     Ok(())
@@ -86,13 +86,13 @@ async fn full_primary(name: String) -> anyhow::Result<Report> {
     fill(&stage, 0)?;
     stage.failed_over(0, PATIENCE).await?;
     free(&stage, 0)?;
-    // InnoDB ends MySQL when it cannot make the next file of its redo log.
+    // Restart the server: InnoDB aborts when it cannot create the next redo log file.
     stage.bring_back(0).await?;
     stage.judge(Expect::default()).await
 }
 
-/// Fills a server's disk once every file of its redo log has its size: MySQL then only waits for space where it
-/// writes its binary log, tries again once a minute, and answers all the while.
+/// Fills a server's disk after all redo log files have reached their final size. MySQL then does not abort. It waits
+/// for space to write the binary log, retries once a minute, and keeps answering queries.
 async fn fill_with_redo_left(stage: &mut Stage, index: usize) -> anyhow::Result<()> {
     let other = ["sh", "-c", "find '{data}/#innodb_redo' -type f ! -size 1024k | wc -l"];
     let settled = async |stage: &Stage| Ok(stage.server(index).run_beside(&other)?.trim() == "0");
@@ -101,7 +101,8 @@ async fn fill_with_redo_left(stage: &mut Stage, index: usize) -> anyhow::Result<
     fill(stage, index)
 }
 
-/// Who waits for space is interrupted by the fence, and MySQL ends itself then (`binlog_error_action=ABORT_SERVER`).
+/// Fills the primary's disk so that commits hang. Fencing interrupts the sessions that wait for space, which makes
+/// MySQL abort (`binlog_error_action=ABORT_SERVER`).
 async fn full_and_hanging(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, volumes(&[1])).await?;
     fill_with_redo_left(&mut stage, 0).await?;
@@ -114,7 +115,8 @@ async fn full_and_hanging(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect::default()).await
 }
 
-/// Nothing is done while a person decides: it answers, and commits once there is space again.
+/// Fills the primary's disk with `stalledPrimary: DetectOnly`. The operator must not act. The primary keeps answering
+/// queries and resumes commits once there is space.
 async fn full_and_left(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, detect_only()).await?;
     fill_with_redo_left(&mut stage, 0).await?;
@@ -152,20 +154,20 @@ async fn full_acker(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect::default()).await
 }
 
-/// What a server has executed and what it has received.
+/// Returns the executed and the received GTID set of a replica.
 async fn sets(stage: &Stage, index: usize) -> anyhow::Result<(String, String)> {
     let received = "SELECT RECEIVED_TRANSACTION_SET FROM performance_schema.replication_connection_status";
     let server = stage.server(index);
     Ok((server.value("SELECT @@gtid_executed").await?, server.value(received).await?))
 }
 
-/// The relay log of server 1 has space, so it receives and acknowledges all the while; what it received it cannot
-/// commit.
+/// Fills the data disk of server 1. Its relay log is on another disk, so it keeps receiving transactions and sending
+/// ACKs, but its applier cannot commit.
 async fn applier_waits(name: &str, setup: Setup) -> anyhow::Result<Stage> {
     let more = vec!["--max-connections=500", "--relay-log=../relay"];
-    // Few rows: what waits is to be applied before the end.
+    // Use a light load, because the backlog must be applied before the scenario ends.
     let mut stage = Stage::new(name, Setup { more, writers: 4, rate: 25, ..setup }).await?;
-    // A table that cannot grow is an error at once.
+    // Preallocate space. Failing to extend a table causes an immediate error instead of a wait.
     stage.sql(0, &["ALTER TABLE app.writes AUTOEXTEND_SIZE = 16M"]).await?;
     fill_with_redo_left(&mut stage, 1).await?;
     let applier = "SELECT SERVICE_STATE FROM performance_schema.replication_applier_status";
@@ -181,7 +183,7 @@ async fn applier_waits(name: &str, setup: Setup) -> anyhow::Result<Stage> {
 }
 
 async fn full_applier(name: String) -> anyhow::Result<Report> {
-    // The server with index 1, by the end of its address.
+    // Prefer the server with index 1, whose IP address ends in `.2`.
     let spec = json!({ "promotion": { "rules": [{ "match": { "host": "*.2" }, "rule": "Prefer" }] } });
     let mut stage = applier_waits(&name, Setup { replicas: 3, spec, ..volumes(&[2]) }).await?;
     stage.strike("kill");
@@ -199,7 +201,8 @@ async fn full_applier(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("it had applied everything {:.0} s after there was space", healed_ms as f64 / 1000.0)))
 }
 
-/// The other replica answers, and lacks rows that were acknowledged.
+/// Kills the primary when only the replica with the full disk has received all confirmed writes. The other replica is
+/// reachable but lacks some.
 async fn full_and_only(name: String) -> anyhow::Result<Report> {
     let mut stage = applier_waits(&name, volumes(&[2])).await?;
     stage.sql(2, &["STOP REPLICA IO_THREAD"]).await?;

@@ -1,5 +1,5 @@
-//! Whether what happened explains itself: why clients cannot write, within seconds (I6), and why what was done or left
-//! undone was (I11).
+//! Checks that the operator explains itself. A condition must state within seconds why clients cannot write (I6), and
+//! every action or refusal must have a recorded reason (I11).
 
 use std::time::Duration;
 
@@ -10,11 +10,12 @@ use tokio::time::Instant;
 
 use super::stage::Stage;
 
-/// How late a machine that is busy says why clients cannot write.
+/// Extra time that a busy machine is allowed for reporting why clients cannot write.
 const LATE: Duration = Duration::from_secs(1);
 
 impl Stage {
-    /// Sees that pauses of writes since the fault are explained within `told_s`, and conditions and records at all.
+    /// Checks that each long write pause since the fault was explained within `told_s` seconds, and that all conditions
+    /// and records contain their reasons.
     pub async fn explained(&self, history: &History, told_s: Option<u64>) -> anyhow::Result<()> {
         let at = |us: u64| self.since.1 + Duration::from_micros(us.saturating_sub(self.since.0));
         let pauses = if told_s.is_some() { history.pauses(self.since.0) } else { Vec::new() };
@@ -37,7 +38,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Since when it is said that clients cannot write, or that something is wrong, and since when it is not.
+    /// Returns the time of each write of the `Ready` condition, and whether it reported a problem with a message.
     fn told(&self) -> Vec<(Instant, bool)> {
         let told = self.written().into_iter().filter(|one| one.call.resource == "mysqlclusters").filter_map(|one| {
             let ready =
@@ -48,7 +49,8 @@ impl Stage {
     }
 }
 
-/// Whether a pause is short, or was explained in time; `told`: since when it is, or is not.
+/// Checks that a pause was short or was explained within `bound`. `told` lists the status writes and whether each
+/// reported a problem.
 fn in_time(start: Instant, end: Instant, bound: Duration, told: &[(Instant, bool)]) -> bool {
     let until = start + bound + LATE;
     let before = told.iter().rfind(|(at, _)| *at <= start).is_some_and(|(_, told)| *told);
@@ -59,13 +61,14 @@ fn says(text: &Value) -> bool {
     text.as_str().is_some_and(|text| !text.trim().is_empty())
 }
 
-/// Whether a condition has a reason, and a message unless all is well.
+/// Checks that a condition has a reason, and also a message if it reports a problem.
 fn explains(condition: &Value) -> bool {
     let well = if condition["type"] == "Reconciling" || condition["type"] == "Stalled" { "False" } else { "True" };
     says(&condition["reason"]) && (condition["status"] == well || says(&condition["message"]))
 }
 
-/// What a record lacks: what caused it, what was seen, why each server was chosen or not, why it ended so.
+/// Returns the explanations that a record lacks: the cause, the evidence, the reason for each candidate's verdict, the
+/// chosen server, or the reason for a failure.
 fn unexplained(record: &Value) -> Vec<&'static str> {
     let (cause, status) = (&record["spec"]["cause"], &record["status"]);
     let all =

@@ -1,4 +1,4 @@
-//! A person replaces a primary that lives.
+//! Forced failovers and switchovers of a running primary while clients stay connected to it.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::{
     stage::{PATIENCE, SHOP, Setup, Stage},
 };
 
-/// How long clients stay with the old primary after that.
+/// Time for which clients keep using the old primary after it is replaced.
 const STUCK: Duration = Duration::from_secs(5);
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -45,7 +45,7 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 impl Stage {
-    /// Asks for a failover as a person does, to a certain server or to any.
+    /// Requests a forced failover, as a user would. `to` optionally selects the new primary.
     pub async fn force(&self, name: &str, to: Option<usize>) -> anyhow::Result<()> {
         let mut spec = json!({ "clusterName": SHOP, "cause": { "analysis": "Forced", "reason": name } });
         if let Some(to) = to {
@@ -56,7 +56,7 @@ impl Stage {
         Ok(self.kubernetes.apply("MysqlFailover", request).await?)
     }
 
-    /// How many transactions a server has committed of its own.
+    /// Returns the GTIDs that originated on a server.
     async fn own(&self, index: usize) -> anyhow::Result<String> {
         let uuid = self.server(index).value("SELECT @@server_uuid").await?;
         let question = format!(
@@ -65,7 +65,7 @@ impl Stage {
         Ok(self.server(index).value(&question).await?)
     }
 
-    /// What a server committed of its own and the new primary had not when it was chosen.
+    /// Returns the GTIDs that originated on a server and that the new primary did not have when it was chosen.
     async fn committed_late(&self, index: usize) -> anyhow::Result<String> {
         let record = self.records().await?.pop().context("no record")?;
         let had = record["promotedSet"].as_str().context("it does not say what the new primary had")?;
@@ -74,7 +74,7 @@ impl Stage {
     }
 }
 
-/// Whether an ordinary client can write, as the writers do.
+/// Checks whether the writers' unprivileged account can insert a row.
 async fn takes_a_row(server: &Server) -> bool {
     let row = "INSERT INTO app.writes (run, writer, seq) VALUES (0, 0, 0)";
     let insert = async {
@@ -84,23 +84,23 @@ async fn takes_a_row(server: &Server) -> bool {
     timeout(Duration::from_secs(1), insert).await.is_ok_and(|inserted| inserted.is_ok())
 }
 
-/// How a primary is replaced that lives.
+/// Way in which the running primary is replaced.
 #[derive(PartialEq)]
 enum How {
-    /// It is asked to.
+    /// A switchover.
     HandsOver,
     Forced,
-    /// Its clients may do what `offline_mode` and `read_only` forbid others.
+    /// A forced failover while clients have privileges that bypass `offline_mode` and `read_only`.
     ForcedAbove,
 }
 
-/// All clients stay with the old primary.
+/// Replaces the primary while all clients keep connecting to the old one.
 async fn stuck(name: String, setup: Setup, how: How) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, setup).await?;
     let hands_over = how == How::HandsOver;
     if how == How::ForcedAbove {
         stage.sql(0, &["GRANT SUPER, CONNECTION_ADMIN ON *.* TO 'app'@'%'"]).await?;
-        // Rights count from the next connection on.
+        // Kill the clients' connections, because global privileges only apply to new connections.
         let clients = "SELECT GROUP_CONCAT(ID) FROM information_schema.PROCESSLIST WHERE USER = 'app'";
         for id in stage.server(0).value(clients).await?.split(',') {
             stage.sql(0, &[&format!("KILL {id}")]).await?;
@@ -132,7 +132,8 @@ async fn stuck(name: String, setup: Setup, how: How) -> anyhow::Result<Report> {
     }
     let writers = stage.writers.as_ref().context("nobody writes")?;
     writers.stick(None);
-    // Offline mode does not keep those out: until it refuses writes they write to the old primary alone.
+    // `offline_mode` does not block privileged clients. Until `super_read_only` is set, they can commit writes that
+    // only the old primary has.
     let lossy = how == How::ForcedAbove;
     let report = stage.judge(Expect { told_s: None, lossy, ..Expect::default() }).await?;
     Ok(report.noting(format!("refused {refused} times; {} s of it are the pause", STUCK.as_secs())))

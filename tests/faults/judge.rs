@@ -1,7 +1,13 @@
-//! What must hold in the end (docs/safety.md): nothing acknowledged is lost (I1), what was not answered is everywhere
-//! or nowhere, and stays so (I2), no two servers acknowledged in turns (I3), the servers have the same transactions
-//! or are quarantined (I5), clients can write again or are told why not (I6), epochs grow (I8), the Service leads to
-//! the one writable server (I9), what was decided explains itself (I11).
+//! Checks the invariants of docs/safety.md at the end of a scenario:
+//!
+//! - No confirmed write is lost (I1).
+//! - A write with an unknown outcome exists on all servers or on none, and that does not change (I2).
+//! - Two servers never confirmed writes alternately (I3).
+//! - All servers have the same transactions, or are quarantined (I5).
+//! - Clients can write again, or a condition says why not (I6).
+//! - Epochs increase (I8).
+//! - The Service points to the only writable server (I9).
+//! - Every decision has a recorded reason (I11).
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -22,13 +28,14 @@ use super::{
     writes::Writes,
 };
 
-/// Rows that must be acknowledged in the end.
+/// Number of rows that must be confirmed at the end of a scenario.
 const ALIVE_ROWS: u64 = 40;
-/// How soon it is said why clients cannot write, in seconds (I6).
+/// Seconds within which a condition must explain why clients cannot write (I6).
 const TOLD_S: u64 = 5;
-/// Longest pause of writes when the leader is lost with the primary, in milliseconds: goal of issue 4 (p99).
+/// Target (p99) for the write pause when the leader fails together with the primary, in milliseconds.
 pub const LEADER_MS: f64 = 5000.0;
-/// The same for each kind of fault, by the word that it is struck with: the first that fits counts.
+/// Target for the write pause by kind of fault, in milliseconds. The first keyword that occurs in the fault's name
+/// applies.
 const GOALS: [(&str, f64); 7] = [
     ("kill", CRASH_MS),
     ("freeze", HANG_MS),
@@ -49,26 +56,29 @@ fn a_fault_has_the_goal_of_its_kind() {
     assert!(goal_ms("lock").is_none() && goal_ms("").is_none());
 }
 
-/// What a scenario expects beyond what always holds.
+/// Expectations of a scenario in addition to the invariants.
 pub struct Expect {
-    /// Fewest and most failovers that succeed.
+    /// Minimum and maximum number of successful failovers.
     pub failovers: (usize, usize),
-    /// Longest pause of writes after the fault, in milliseconds; `None`: the goal for such a fault. A longer one is
-    /// reported and nothing more, unless `BATON_STRICT` is set: this machine's speed is no subject of the scenarios.
+    /// Maximum write pause after the fault, in milliseconds. `None` uses the target for the kind of fault. A longer
+    /// pause is only reported, because the scenarios do not test the machine's speed. With `BATON_STRICT=1` it fails
+    /// the scenario.
     pub pause_ms: Option<f64>,
-    /// Writes wait for what the scenario withholds, or for what replicas have to apply first: there is no goal for that.
+    /// Disables the limit on the write pause, because writes wait for something that the scenario withholds or for
+    /// replicas to apply a backlog.
     pub waits: bool,
-    /// How soon it is said why clients cannot write, in seconds. `None`: there is no API server to write that to, or it
-    /// is the clients' own doing.
+    /// Seconds within which a condition must explain why clients cannot write. `None` skips the check, for scenarios in
+    /// which the status cannot be written or the clients cause the pause themselves.
     pub told_s: Option<u64>,
-    /// Servers that are not there in the end.
+    /// Indexes of the servers that the final checks skip, for example because they are down or broken.
     pub down: Vec<usize>,
-    /// Rows may be lost, because commits waited for nobody or no longer.
+    /// Whether confirmed writes may be lost, because semi-sync was off or commits stopped waiting for ACKs.
     pub lossy: bool,
 }
 
 impl Expect {
-    /// The leader is lost as well: another one has to lead first.
+    /// Returns the expectations for a scenario in which the leader fails too, so that another replica must first
+    /// acquire the Lease.
     pub fn of_another_leader() -> Self {
         Self { pause_ms: Some(LEADER_MS), told_s: Some(2 * TOLD_S), ..Self::default() }
     }
@@ -80,15 +90,15 @@ impl Default for Expect {
     }
 }
 
-/// What was seen.
+/// Measurements of a scenario.
 pub struct Report {
     pub pause_ms: f64,
     pub acknowledged: u64,
     pub lost: usize,
     pub failovers: usize,
-    /// To the API server since the fault.
+    /// Writes to the API server since the fault.
     pub writes: Writes,
-    /// Slower than expected.
+    /// Whether the write pause exceeded its limit.
     pub slow: bool,
     pub note: String,
 }
@@ -101,7 +111,7 @@ impl Report {
 }
 
 impl Stage {
-    /// Ends the writers and judges.
+    /// Stops the writers and checks the invariants and `expect`.
     pub async fn judge(mut self, expect: Expect) -> anyhow::Result<Report> {
         let judged = self.judged(&expect).await;
         let logs = self.logs();
@@ -162,7 +172,8 @@ impl Stage {
         self.kubernetes.state_of(super::stage::SHOP).await
     }
 
-    /// How many failovers succeeded; every record has an epoch of its own, and the newest counts.
+    /// Waits for all records to finish and returns the number of successful failovers. Checks that each record has a
+    /// distinct epoch and that none exceeds the cluster's epoch.
     async fn epochs(&self) -> anyhow::Result<usize> {
         let done = async |stage: &Self| {
             let records = stage.records().await?;
@@ -181,12 +192,12 @@ impl Stage {
         Ok(records.iter().filter(|record| record["phase"] == "Succeeded").count())
     }
 
-    /// The one server that takes writes, which the Service leads to.
+    /// Waits until exactly one server is writable and the Service points to it. Returns its address.
     async fn one_writable(&self, down: &[usize]) -> anyhow::Result<ServerAddr> {
         let started = Instant::now();
         loop {
             let mut writable = Vec::new();
-            // Who is being fenced ends connections, the judge's too.
+            // Fencing a server kills its connections, including the test's, so retry after an error.
             let mut unknown = None;
             for (index, server) in self.topology.servers.iter().enumerate().filter(|(index, _)| !down.contains(index)) {
                 match is_writable(server).await {
@@ -207,7 +218,8 @@ impl Stage {
         }
     }
 
-    /// Waits until every server has what the primary has, or is quarantined and takes no writes. Gives the former.
+    /// Waits until every server either has the primary's transactions or is quarantined and read-only. Returns the
+    /// servers that match the primary.
     async fn converged(&self, primary: &ServerAddr, down: &[usize]) -> anyhow::Result<Vec<ServerAddr>> {
         let mut all_the_same = Vec::new();
         let primary = self.index_of(&primary.to_string()).context("an unknown primary")?;
@@ -217,7 +229,8 @@ impl Stage {
             }
             let same = async |stage: &Self| {
                 if executed(server).await? == executed(stage.server(primary)).await? {
-                    // An old primary is let in again when it follows.
+                    // Also wait for `offline_mode` to be turned off, which happens when an old primary replicates
+                    // again.
                     return Ok(!is_offline(server).await?);
                 }
                 Ok(quarantined(&stage.status().await?, server.addr()) && !is_writable(server).await?)
@@ -234,7 +247,7 @@ impl Stage {
     }
 }
 
-/// Whether the cluster's status says that the server is quarantined, or has transactions of its own.
+/// Checks whether the cluster status reports the server as quarantined or as having errant transactions.
 pub fn quarantined(status: &Value, addr: &ServerAddr) -> bool {
     let analyses = status["analyses"].as_array().cloned().unwrap_or_default();
     let errant = |one: &Value| one["code"] == "ErrantTransactions" && one["server"] == addr.to_string();
@@ -246,13 +259,13 @@ pub fn quarantined(status: &Value, addr: &ServerAddr) -> bool {
     server.is_some_and(|server| server["problems"].to_string().contains("quarantined"))
 }
 
-/// Whether only administrators are let in.
+/// Checks whether `offline_mode` is on.
 async fn is_offline(server: &Server) -> anyhow::Result<bool> {
     let known = server.series().version().has_super_read_only();
     Ok(known && server.value("SELECT @@global.offline_mode").await? == "1")
 }
 
-/// Whether ordinary clients can write.
+/// Checks whether unprivileged clients can write.
 pub async fn is_writable(server: &Server) -> anyhow::Result<bool> {
     let question = if server.series().version().has_super_read_only() {
         "SELECT NOT @@global.super_read_only AND NOT @@global.read_only AND NOT @@global.offline_mode"
@@ -262,7 +275,7 @@ pub async fn is_writable(server: &Server) -> anyhow::Result<bool> {
     Ok(server.value(question).await? == "1")
 }
 
-/// What a replica says of its threads.
+/// Formats the replication state of a server for error messages.
 async fn replication(server: &Server) -> String {
     let rows = server.query(&server.series().words("SHOW REPLICA STATUS")).await.unwrap_or_default();
     let told = ["Running", "Error", "_State", "_Set", "Host"];

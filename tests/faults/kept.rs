@@ -1,4 +1,4 @@
-//! Semi-synchronous replication that Baton keeps as its owner wants it.
+//! Faults in clusters where Baton manages semi-sync (`durability.mode: SemiSync`).
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Baton keeps lossless semi-sync with one acknowledgement.
+/// Returns a setup in which Baton manages lossless semi-sync with one required ACK.
 pub fn kept(replicas: u32) -> Setup {
     let spec = json!({ "durability": { "mode": "SemiSync", "acks": 1 } });
     Setup { spec, replicas, ..Setup::default() }
@@ -56,7 +56,7 @@ async fn mended(name: String) -> anyhow::Result<Report> {
     stage.sql(0, &["SET GLOBAL rpl_semi_sync_source_timeout = 1000"]).await?;
     let repaired = async |stage: &Stage| Ok(stage.value(0, variable).await? == lossless);
     let repaired_ms = stage.until("repaired", PATIENCE, repaired).await?;
-    // What is seldom looked at is looked at again by then.
+    // Wait until the settings that are probed less often have been read again.
     sleep(Duration::from_secs(3)).await;
     ensure!(stage.condition("Durable").await?.0 == "True", "not durable");
     stage.strike("kill");
@@ -70,7 +70,7 @@ async fn mended(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("repaired after {repaired_ms} ms")))
 }
 
-/// Which replicas acknowledge, of three.
+/// Returns the indexes of the three replicas on which semi-sync is active.
 async fn acking(stage: &Stage) -> anyhow::Result<Vec<usize>> {
     let active = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
                   WHERE VARIABLE_NAME = 'Rpl_semi_sync_replica_status'";
@@ -83,7 +83,8 @@ async fn acking(stage: &Stage) -> anyhow::Result<Vec<usize>> {
     Ok(all)
 }
 
-/// One more replica than acknowledges; gives the two that do, and the other.
+/// Starts three replicas, of which Baton makes two semi-sync replicas. Returns the indexes of those two and of the
+/// third.
 async fn two_of_three(name: &str) -> anyhow::Result<(Stage, Vec<usize>, usize)> {
     let stage = Stage::new(name, kept(3)).await?;
     let settled = async |stage: &Stage| Ok(acking(stage).await?.len() == 2);
@@ -108,7 +109,7 @@ async fn stray(name: String) -> anyhow::Result<Report> {
     ensure!(enabled == "0", "it acknowledges again after its next restart");
     stage.ready().await?;
     stage.strike("part and kill");
-    // It proves nothing, and is not needed.
+    // Isolate the replica without semi-sync. The failover must not need it, because it no longer sends ACKs.
     let others: Vec<_> = (0..4).filter(|index| *index != other).collect();
     stage.part(&[other], &others, true)?;
     stage.server_mut(0).crash()?;
@@ -146,14 +147,15 @@ async fn deputy(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("server {other} acknowledged after {pause_ms} ms")))
 }
 
-/// Servers 0 and 1 are in one zone, 2 and 3 in one each.
+/// Kills both servers in the primary's zone. Servers 0 and 1 share a zone, and servers 2 and 3 each have their own.
 async fn zone_lost(name: String) -> anyhow::Result<Report> {
     let spec = json!({
         "durability": { "mode": "SemiSync", "acks": 1, "zones": 2 },
         "queries": { "zone": "SELECT ELT(@@server_id, 'a', 'a', 'b', 'c')" },
     });
     let mut stage = Stage::new(&name, Setup { spec, ..kept(3) }).await?;
-    // When they start all three acknowledge. Server 1 must neither do so nor be counted any more.
+    // All three replicas start with semi-sync enabled. Wait until Baton has disabled it on server 1 and removed that
+    // server from the persisted semi-sync replicas.
     let away = async |stage: &Stage| {
         let counted = stage.status().await?["semiSync"]["ackers"].as_array().map_or(0, Vec::len);
         Ok(counted == 2 && acking(stage).await? == [2, 3])
@@ -165,7 +167,7 @@ async fn zone_lost(name: String) -> anyhow::Result<Report> {
         stage.server_mut(index).crash()?;
     }
     stage.failed_over(0, PATIENCE).await?;
-    // Server 1 first: from the old primary it would get what that has alone.
+    // Restart server 1 first. Otherwise it would replicate the old primary's errant transactions.
     for index in [1, 0] {
         stage.bring_back(index).await?;
     }

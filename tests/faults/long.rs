@@ -1,4 +1,4 @@
-//! Statements that take seconds and transactions of many rows, under way when the primary dies.
+//! Kills the primary during or just after slow DDL and large transactions.
 
 use std::time::Duration;
 
@@ -16,11 +16,12 @@ use super::{
     stage::{PATIENCE, Setup, Stage},
 };
 
-/// Rows of the large table: 2 to the power of this, 200 bytes each.
+/// The large table has 2 to the power of this many rows, of 200 bytes each.
 const DOUBLINGS: u32 = 18;
-/// How much of a large transaction a replica has received when the primary dies, in bytes.
+/// Bytes of the large transaction that a replica must have received before the primary is killed.
 const PART: u64 = 5_000_000;
-/// Packets of the primary that are lost meanwhile, in percent: else all of it is there within moments.
+/// Packet loss on the primary's link during the large transaction, in percent. Without it, the whole transaction would
+/// arrive almost instantly.
 const LOSS: u32 = 10;
 const DDL: &str = "ALTER TABLE app.big ADD COLUMN more INT NOT NULL DEFAULT 7, ALGORITHM=COPY";
 const BIG: &str = "INSERT INTO app.big (pad) SELECT pad FROM app.big";
@@ -57,7 +58,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// A table whose change takes seconds, on all servers.
+/// Sets up a cluster with a table that takes seconds to alter or copy, and waits until all servers have it.
 async fn large(name: &str) -> anyhow::Result<Stage> {
     let stage = Stage::new(name, Setup { writers: 4, rate: 25, ..Setup::default() }).await?;
     let create = "CREATE TABLE app.big (id INT UNSIGNED AUTO_INCREMENT PRIMARY KEY, pad CHAR(200) NOT NULL)";
@@ -74,7 +75,7 @@ async fn large(name: &str) -> anyhow::Result<Stage> {
     Ok(stage)
 }
 
-/// A statement on the primary; gives whether its client was told that it is done.
+/// Starts a statement on the primary. The returned task yields whether the client saw it succeed.
 async fn begin(stage: &Stage, statement: &'static str) -> anyhow::Result<JoinHandle<bool>> {
     let mut session = stage.server(0).connect(Account::Baton).await?;
     Ok(tokio::spawn(async move { session.query_drop(statement).await.is_ok() }))
@@ -100,7 +101,8 @@ async fn altering(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect::default()).await
 }
 
-/// The client was told that it is done, so it is there in the end, however long that takes.
+/// Kills the primary after `statement` was confirmed but before the replicas have applied it. The new primary must have
+/// it, however long applying takes.
 async fn applied(name: String, statement: &'static str, shows: &'static str) -> anyhow::Result<Report> {
     let mut stage = large(&name).await?;
     let before = stage.server(0).value(shows).await?;

@@ -1,8 +1,9 @@
-//! Real faults: real MySQL servers and operators, each in a network namespace of its own, a real API server
-//! behind a proxy that misbehaves, writers that remember what they were told, and a judge in the end.
+//! Fault injection tests. Real MySQL servers and operators run in separate network namespaces, with a real API server
+//! behind a fault-injecting proxy. Writers record the outcome of every insert, and the invariants are checked at the
+//! end.
 //!
-//! `make test-faults` runs all of them, `make test-faults FAULTS=F01,F05` some; `make test` runs a few.
-//! Each prints a line: what was seen, for docs/reliability.md.
+//! `make test-faults` runs all scenarios, `make test-faults FAULTS=F01,F05` runs a selection, and `make test` runs a
+//! few. Each scenario prints a table row for docs/reliability.md.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test")]
 #![allow(missing_docs, unreachable_pub, clippy::print_stdout, clippy::print_stderr, reason = "a test that reports")]
 
@@ -85,8 +86,8 @@ mod gate {
     }
 }
 
-/// Takes minutes: `BATON_FAULTS` names some of them, by name or by the part before the dash, `BATON_TIMES` says how
-/// often each is played.
+/// Runs the fault scenarios, which takes minutes. `BATON_FAULTS` selects scenarios by full name or by the part before
+/// the first dash. `BATON_TIMES` sets the number of runs of each.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes: make test-faults"]
 async fn every_fault_is_survived() {
@@ -95,7 +96,7 @@ async fn every_fault_is_survived() {
     scenario::run(all(), |name| scenario::wants(&wanted, name), times).await;
 }
 
-/// Takes hours: `BATON_SOAK_HOURS`. `BATON_SEED` says which noise comes when.
+/// Runs the soak test for `BATON_SOAK_HOURS` hours. `BATON_SEED` determines the sequence of faults.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes hours: make soak"]
 async fn noise_causes_no_failover() {

@@ -1,4 +1,4 @@
-//! Networks that part the servers, or the servers from the operators.
+//! Network faults between the servers, or between the servers and the operators.
 
 use std::time::Duration;
 
@@ -19,12 +19,12 @@ use super::{
 };
 
 const NONE: (usize, usize) = (0, 0);
-/// Kilobits per second of a slow link. Eight writers would take about four times as much, as each row goes to two replicas: it is
-/// always full. Some 10 kB of theirs and two looks of 5 kB are under way then, and come 0.1 to 0.2 s late. That is within the
-/// 300 ms in which a look must be answered, and twice that, for a commit's events and its answer, mostly within the 500 ms after
-/// which a writer leaves.
+/// Bandwidth of a slow link in kbit/s. Eight writers would need about four times as much, because each row goes to two
+/// replicas, so the link is always saturated. About 10 kB of writes and two probes of 5 kB are then in flight and
+/// arrive 0.1 to 0.2 s late. That is within the probe timeout of 300 ms. A commit is delayed twice, for its binary log
+/// events and for its response, which is usually within the writers' timeout of 500 ms.
 const SLOW_KBIT: u32 = 800;
-/// Who answers sooner has no slow link, in milliseconds.
+/// Minimum median insert latency that shows that the link is really slow, in milliseconds.
 const SLOW_MS: f64 = 40.0;
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -82,7 +82,7 @@ async fn sides(name: String) -> anyhow::Result<Report> {
     leader.host.part(&ackers, Cut::Both)?;
     stage.strike("part");
     stage.unpromoted(6).await?;
-    // Now the leader loses the API server too, and the other side leads.
+    // Now cut the leader off from the API server too, so that the standby on the replicas' side takes over.
     let far: Vec<_> = ackers.into_iter().chain([stage.outside]).collect();
     leader.host.part(&far, Cut::Both)?;
     let lost = Instant::now();
@@ -154,7 +154,7 @@ async fn lossy(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect { failovers: NONE, pause_ms: Some(2000.0), ..Expect::default() }).await
 }
 
-/// How long the rows took that were acknowledged since the fault, in milliseconds.
+/// Returns the latencies of the confirmed inserts since the fault, in milliseconds.
 fn took(stage: &Stage) -> anyhow::Result<Sample> {
     let history = stage.writers.as_ref().context("nobody writes here")?.history();
     let told = |one: &&Attempt| one.outcome == Outcome::Acknowledged && one.start_us >= stage.since.0;

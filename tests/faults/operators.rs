@@ -1,4 +1,5 @@
-//! The operator freezes at some points of a failover, or believes that it leads.
+//! Faults in the operator: a leader that crashes, is cut off or freezes during a failover, and a standby that wrongly
+//! believes it is the leader.
 
 use std::time::{Duration, Instant};
 
@@ -71,7 +72,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// The leader is to freeze at `point`.
+/// Sets up a cluster whose leader will freeze at the failpoint `point`.
 async fn set(name: &str, point: &str) -> anyhow::Result<Stage> {
     let mut stage = Stage::new(name, Setup::default()).await?;
     ensure!(stage.leader().await?.number == 0, "another operator leads");
@@ -80,7 +81,7 @@ async fn set(name: &str, point: &str) -> anyhow::Result<Stage> {
     Ok(stage)
 }
 
-/// Waits until the leader has frozen.
+/// Waits until the leader is frozen.
 pub async fn frozen(stage: &Stage, leader: usize, point: &str) -> anyhow::Result<()> {
     let struck = async |stage: &Stage| Ok(stage.pods[leader].is_frozen());
     stage.until(&format!("frozen {point}"), Duration::from_secs(10), struck).await?;
@@ -118,13 +119,14 @@ async fn deaf(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect::of_another_leader()).await
 }
 
-/// The candidate dies while the leader stands still at `point`.
+/// Kills the promotion candidate while the leader is frozen at `point`.
 async fn candidate(name: String, point: &'static str) -> anyhow::Result<Report> {
     let mut stage = set(&name, point).await?;
     stage.server_mut(0).crash()?;
     frozen(&stage, 0, point).await?;
     let addresses = [1, 2].map(|index| stage.server(index).addr().to_string());
-    // Who was chosen is in the record, or not written down yet: then the first of equals.
+    // The record names the candidate unless the choice is not persisted yet. In that case assume the first of the
+    // equivalent replicas.
     let record = stage.records().await?.pop().context("no record")?;
     let chosen = record["newPrimary"].as_str().unwrap_or(&addresses[0]);
     let chosen = stage.index_of(chosen).context("a stranger was chosen")?;
@@ -134,7 +136,8 @@ async fn candidate(name: String, point: &'static str) -> anyhow::Result<Report> 
     sleep(Duration::from_secs(4)).await;
     stage.server_mut(chosen).restart().await?;
     if point == "after:Unfence" {
-        // It boots read-only, as it should, and only one replica is left: nobody can be promoted but that one.
+        // The candidate restarts read-only, as recommended. Only one other replica is left, so no other server can be
+        // promoted, and a user must make the candidate writable.
         let named = async |stage: &Stage| {
             let records = stage.records().await?;
             Ok(records.iter().any(|record| record["message"].as_str().is_some_and(|told| told.contains("open it"))))
@@ -152,7 +155,7 @@ async fn candidate(name: String, point: &'static str) -> anyhow::Result<Report> 
     Ok(report.noting("the chosen server was away for 4 s"))
 }
 
-/// The old primary is reachable again while the leader stands still at `point`.
+/// Makes the old primary reachable again while the leader is frozen at `point`.
 async fn back(name: String, point: &'static str) -> anyhow::Result<Report> {
     let stage = set(&name, point).await?;
     stage.host(0).cut(Cut::Both)?;
@@ -208,7 +211,8 @@ async fn unwatched(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("6 s of the pause without an operator; done {took_ms} ms after that")))
 }
 
-/// All that is on one machine is out of reach at once; nobody is told.
+/// Cuts off the leader and the primary at the same time, as if their shared host had failed. Their peers receive no FIN
+/// or RST.
 async fn cut_off(name: String, gone: bool) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
     let leader = stage.leader().await?;

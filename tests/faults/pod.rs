@@ -1,5 +1,5 @@
-//! One replica of the operator: a process on a host of its own, its way to the API server, and somebody who
-//! starts it again when it ends, as a kubelet does.
+//! Simulates an operator pod: a process in its own network namespace with its own API server proxy. The process is
+//! restarted when it exits, as a kubelet would do.
 
 use std::{
     net::Ipv4Addr,
@@ -20,28 +20,28 @@ use baton::testing::{
 };
 use tokio::time::sleep;
 
-/// How soon a process that ended is started again.
+/// Interval at which an exited process is detected and restarted.
 const RESTART: Duration = Duration::from_millis(500);
 
-/// One replica.
+/// One operator replica.
 pub struct Pod {
     pub number: usize,
     pub host: Host,
     pub api: ApiProxy,
-    /// When it has one of its own.
+    /// Adjustable wall clock of the process, if it has one.
     pub clock: Option<Clock>,
     namespace: String,
     folder: PathBuf,
     args: Vec<String>,
     operator: Mutex<Option<Operator>>,
-    /// It is set up to leave failovers to Jobs.
+    /// Whether the operator is configured with a Job image, so that it can delegate failovers to Jobs.
     jobs: bool,
     rests: AtomicBool,
     starts: AtomicU32,
 }
 
 impl Pod {
-    /// Starts a replica, and keeps it running until the pod is dropped.
+    /// Starts an operator replica and keeps restarting it until the pod is dropped.
     pub async fn start(
         number: usize,
         (host, outside): (Host, Ipv4Addr),
@@ -94,7 +94,7 @@ impl Pod {
             format!("KUBECONFIG={}", self.folder.join(format!("kubeconfig-{}", self.number)).display()),
         ];
         environment.push(format!("BATON_STRIKE={}", self.strikes().display()));
-        // No kubelet runs it.
+        // The image name is arbitrary, because no kubelet runs the Jobs.
         environment.extend(self.jobs.then(|| "BATON_JOB_IMAGE=baton".to_owned()));
         environment.extend(self.clock.iter().flat_map(Clock::environment));
         self.starts.fetch_add(1, Ordering::Relaxed);
@@ -108,22 +108,22 @@ impl Pod {
         self.folder.join(format!("strikes-{}", self.number))
     }
 
-    /// Lets it strike itself, from now on, each once: a signal and a point, as `KILL before:Claim`.
+    /// Arms failpoints, each of which fires once. An entry is a signal and a point, such as `KILL before:Claim`.
     pub fn arm(&self, strikes: &[String]) -> anyhow::Result<()> {
         Ok(std::fs::write(self.strikes(), strikes.join("\n"))?)
     }
 
-    /// Whether it is left as it is when it ends.
+    /// Sets whether the process stays down after it exits.
     pub fn rest(&self, rests: bool) {
         self.rests.store(rests, Ordering::Relaxed);
     }
 
-    /// Its log, of all starts.
+    /// Returns the path of the log file, which covers all starts.
     pub fn log_file(&self) -> PathBuf {
         self.folder.join(format!("operator-{}.log", self.number))
     }
 
-    /// How often it was started.
+    /// Returns the number of times that the process was started.
     pub fn starts(&self) -> u32 {
         self.starts.load(Ordering::Relaxed)
     }
@@ -132,25 +132,25 @@ impl Pod {
         Ok(self.operator().as_mut().expect("it was started").signal(signal)?)
     }
 
-    /// Ends it at once, and leaves it so.
+    /// Kills the process and disables restarts.
     pub fn kill(&self) -> anyhow::Result<()> {
         self.rest(true);
         self.signal(Signal::Kill)
     }
 
-    /// What `/proc/PID/NAME` says, or nothing.
+    /// Returns the contents of `/proc/PID/NAME`, or an empty string.
     pub fn proc(&self, name: &str) -> String {
         let pid = self.operator().as_ref().map_or(0, Operator::pid);
         std::fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default()
     }
 
-    /// Whether it is stopped by a signal.
+    /// Checks whether the process is stopped by a signal.
     pub fn is_frozen(&self) -> bool {
         self.proc("stat").rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
     }
 }
 
-/// Who holds a Lease.
+/// Returns the holder identity of a Lease, if it has a holder.
 pub fn holder(lease: &kube::core::DynamicObject) -> Option<String> {
     lease.data.pointer("/spec/holderIdentity")?.as_str().filter(|holder| !holder.is_empty()).map(str::to_owned)
 }

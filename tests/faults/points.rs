@@ -1,60 +1,63 @@
-//! Every effect on the world, and in which play the leader is killed (F31) and frozen (F32) before and after it. The
-//! list is held against the program: its types, its ports, what its failovers ask for, and what their records say.
+//! Lists every side effect of the operator and the situation in which the leader is killed (F31) and frozen (F32)
+//! before and after it. Tests check this list against the operator's types, its port traits, the actions in the
+//! failover code and the steps in real records.
 
 use baton::core::recovery::Recovery;
 use serde_json::Value;
 
-/// What happens to the cluster in which the leader fails.
+/// Situation in which the leader fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Play {
     /// The primary is killed.
     Dead,
-    /// The same, and no replica has applied what it received.
+    /// The primary is killed while every replica has unapplied transactions in its relay log.
     Backlog,
-    /// The same, where Baton keeps semi-sync.
+    /// The primary is killed in a cluster where Baton manages semi-sync.
     Kept,
-    /// The same, and the old primary is back.
+    /// Like `Kept`, and the old primary restarts after the failover.
     Rejoin,
-    /// The same as `Dead`, and an acker dies while receivers are stopped: too few are left to fence.
+    /// The primary is killed, and a semi-sync replica dies while the receivers are being stopped. Too few replicas
+    /// remain to fence the old primary.
     Blocked,
-    /// The same with W=2 of 3 ackers: enough to fence, too few to acknowledge.
+    /// Like `Blocked`, with three semi-sync replicas and two required ACKs. Enough replicas remain to fence the old
+    /// primary, but too few to send ACKs to a new one.
     Short,
-    /// The same as `Blocked`, and the primary, which was cut off, is back: all is as before.
+    /// Like `Blocked`, but the primary was only cut off and becomes reachable again. The failover is rolled back.
     Back,
-    /// The primary is killed, and while receivers are stopped every replica gets a transaction of its own.
+    /// The primary is killed, and every replica gets an errant transaction while the receivers are being stopped.
     Errant,
-    /// A person replaces a living primary.
+    /// A user forces a failover of a running primary.
     Forced,
-    /// The same, asynchronous.
+    /// Like `Forced`, with asynchronous replication.
     ForcedAsync,
-    /// A person has a healthy primary hand over.
+    /// A user requests a switchover of a healthy primary.
     Switchover,
-    /// The same, asynchronous.
+    /// Like `Switchover`, with asynchronous replication.
     SwitchoverAsync,
-    /// The same, and the server that is to take over still lacks something when writes stop.
+    /// Like `Switchover`, but the target still lacks transactions when writes are blocked.
     SwitchoverBehind,
-    /// The same, and that one dies when writes have stopped: the old primary goes on.
+    /// Like `Switchover`, but the target dies after writes are blocked. The old primary becomes writable again.
     RolledBack,
-    /// A Job is to carry the failover out, and its pod never starts.
+    /// The failover is assigned to a Job whose pod never starts.
     Job,
-    /// The primary and the leader that began die; it is the next leader that fails.
+    /// The primary dies, and so does the leader that started the failover. The failpoint is in the next leader.
     TakeOver,
-    /// The disk of the primary stalls: it answers, and its commits hang.
+    /// The primary's disk stalls. It answers queries, but its commits hang.
     Stalled,
 }
 
-/// Where the leader fails at an effect.
+/// Test coverage of an effect.
 #[derive(Debug, Clone, Copy)]
 pub enum At {
-    /// There.
+    /// The leader fails at the effect in this situation.
     In(Play),
-    /// Nowhere: no failover asks for it.
+    /// Not covered, because no failover uses the effect.
     NotAsked,
-    /// Nowhere, for this reason.
+    /// Not covered, for the given reason.
     Never(&'static str),
 }
 
-/// All effects, by their names at [`passing`](../../src/app/strike.rs).
+/// All effects, under the names that they pass to [`passing`](../../src/app/strike.rs).
 pub const EFFECTS: [(&str, At); 54] = [
     ("Begin", At::In(Play::Dead)),
     ("TakeOver", At::In(Play::TakeOver)),
@@ -112,10 +115,12 @@ pub const EFFECTS: [(&str, At); 54] = [
     ("DisableEvents", At::NotAsked),
 ];
 
-/// Where a failover differs whose old primary answers: it is fenced, again and again while its commits hang.
+/// Effects that are also tested with a stalled primary. It is still reachable, so it is fenced, repeatedly for as long
+/// as its commits hang.
 pub const OF_A_STALL: [(&str, Play); 2] = [("Fence", Play::Stalled), ("Unfence", Play::Stalled)];
 
-/// What a switchover goes through besides, in this order, and then what only some do.
+/// Effects that are tested in a switchover: first those of every switchover, in order, then those that occur only in
+/// some.
 pub const OF_A_SWITCHOVER: [(&str, Play); 17] = [
     ("Begin", Play::Switchover),
     ("Claim", Play::Switchover),
@@ -140,7 +145,7 @@ fn asked(effect: &str) -> bool {
     EFFECTS.iter().any(|(name, at)| *name == effect && !matches!(at, At::NotAsked))
 }
 
-/// What a record says was done, and the list says never is.
+/// Returns the steps and the phase in a record that the list omits or marks as unused by failovers.
 pub fn unlisted(record: &Value) -> Vec<String> {
     let steps = record["steps"].as_array().into_iter().flatten().filter_map(|step| step["step"].as_str());
     let phase = record["phase"].as_str().map(|phase| format!("Save:{phase}"));
@@ -166,7 +171,7 @@ mod tests {
     const PORTS: &str = include_str!("../../crates/baton-engine/src/ports.rs");
     const WORLD: &str = include_str!("../../src/app/world.rs");
 
-    /// Takes the names of an enum's variants instead of a value.
+    /// A deserializer that captures the variant names of an enum instead of producing a value.
     struct Names<'a>(&'a mut &'static [&'static str]);
 
     impl<'de> Deserializer<'de> for Names<'_> {
@@ -198,7 +203,7 @@ mod tests {
         names
     }
 
-    /// The port that an effect of the machine goes through.
+    /// Returns the name of the port method that executes an effect of the state machine.
     fn port(effect: &Effect) -> Option<&'static str> {
         Some(match effect {
             Effect::Begin => "begin",
@@ -211,7 +216,8 @@ mod tests {
         })
     }
 
-    /// Methods of the ports that change something: what is awaited, and no rest and no mere reading.
+    /// Returns the port methods that have side effects: all async methods except `sleep_ms` and the read-only
+    /// `history`.
     fn ports() -> BTreeSet<&'static str> {
         let methods = PORTS.split("    fn ").skip(1).filter(|method| {
             let head = method.split(['{', ';']).next().unwrap_or_default();
@@ -220,7 +226,7 @@ mod tests {
         methods.filter_map(|method| method.split('(').next()).collect()
     }
 
-    /// Names in quotes that a port passes with.
+    /// Returns the failpoint names that occur as string literals in the implementation of a port method.
     fn passed(method: &str) -> Vec<&'static str> {
         let body = WORLD.split(&format!("async fn {method}(")).nth(1).unwrap_or_default();
         let body = body.split("\n    }\n").next().unwrap_or_default();
@@ -258,7 +264,7 @@ mod tests {
         assert_eq!(port(&Effect::Finish), None);
     }
 
-    /// What no failover asks for is not to be found where failovers are made.
+    /// Checks that the failover code does not mention any effect that the list marks as unused.
     #[test]
     fn what_is_not_asked_for_is_not_in_the_sources() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/baton-core/src/recovery");

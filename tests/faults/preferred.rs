@@ -1,4 +1,5 @@
-//! The owner's rules want a replica that lacks what another one has: it gets that from there, and is promoted.
+//! The promotion rules select a replica that is behind another one. It must fetch the missing transactions from that
+//! replica and then be promoted.
 
 use anyhow::ensure;
 use serde_json::json;
@@ -26,7 +27,8 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// By `rule` server 2 is to be the primary. What is written last has server 1 alone, beside the primary that dies.
+/// Kills the primary when only server 1 has received its last writes. The query `rule` makes server 2 the promotion
+/// candidate.
 async fn catches_up(name: String, rule: &'static str) -> anyhow::Result<Report> {
     let spec = json!({ "queries": { "promotionRule": rule } });
     let mut stage = Stage::new(&name, Setup { spec, ..Setup::default() }).await?;

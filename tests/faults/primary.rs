@@ -1,4 +1,4 @@
-//! The primary dies or hangs.
+//! Faults in which the primary crashes, hangs or is cut off.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use super::{
     stage::{PATIENCE, Setup, Stage},
 };
 
-/// Longest pause of writes when a process dies, and when it hangs or is cut off, in milliseconds: goals of
-/// which the time that clients wait for an answer is a part.
+/// Targets for the write pause after a crash (`CRASH_MS`) and after a hang or partition (`HANG_MS`), in milliseconds.
+/// They include the clients' own timeouts.
 pub const CRASH_MS: f64 = 1200.0;
 pub const HANG_MS: f64 = 2500.0;
 
@@ -51,7 +51,8 @@ pub fn scenarios() -> Vec<Scenario> {
         }),
         scenario("F03-5.6", 120, "the same, MySQL 5.6.24, asynchronous", move |name| woken(name, old(Series::Mysql56))),
         scenario("F03-mariadb", 120, "the same, MariaDB 10.11 with semi-sync, where commits wait", |name| {
-            // A receiver that stops tells its source, and waits that long for one that hangs: else for 5 s.
+            // A stopping MariaDB receiver contacts its source and waits this long if the source hangs. The default is 5
+            // s.
             let more = vec!["--max-connections=500", "--rpl-semi-sync-slave-kill-conn-timeout=1"];
             woken(name, Setup { series: Series::MariaDb1011, more, ..Setup::default() })
         }),
@@ -77,7 +78,7 @@ async fn killed(name: String, setup: Setup) -> anyhow::Result<Report> {
     stage.judge(Expect { lossy, ..Expect::default() }).await
 }
 
-/// Of three replicas one must not become the primary and one is in another zone.
+/// Fails over with three replicas, of which queries mark one as `must_not` and place one in another zone.
 async fn asked(name: String) -> anyhow::Result<Report> {
     let only = 2;
     let spec = json!({ "promotion": { "within": "Zone" }, "queries": {
@@ -108,7 +109,8 @@ async fn twice(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect { failovers: (2, 2), ..Expect::default() }).await
 }
 
-/// Nobody who answers names the new primary when the operators start: the status does.
+/// Restarts the operators after a failover and then kills the new primary. The spec lists only the dead first primary,
+/// so the operators can learn the new primary only from the status.
 async fn found(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { replicas: 3, named: 1, ..Setup::default() }).await?;
     let all = async |stage: &Stage| Ok(stage.status().await?["servers"].as_array().is_some_and(|all| all.len() == 4));
@@ -172,7 +174,8 @@ async fn long(name: String) -> anyhow::Result<Report> {
         stage.server_mut(primary).thaw()?;
         sleep(Duration::from_secs(5)).await;
     }
-    // The second hang may be one that Baton waits out: the first was not long ago.
+    // Baton may wait out the second hang instead of failing over, because a failover for the first one starts a
+    // cooldown.
     stage.judge(Expect { failovers: (0, 2), waits: true, ..Expect::default() }).await
 }
 

@@ -1,4 +1,4 @@
-//! Replicas that are not what they seem: broken relay logs, backlogs, transactions of their own, purged logs.
+//! Faults in replicas: corrupt relay logs, applier backlogs, errant transactions, purged binary logs and lost data.
 
 use std::time::Duration;
 
@@ -72,7 +72,7 @@ async fn die(stage: &mut Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Overwrites what a stopped applier would read next.
+/// Corrupts the relay log at the position that the stopped applier would read next.
 async fn break_relay_log(stage: &Stage, index: usize) -> anyhow::Result<()> {
     let status = stage.server(index).query(&stage.setup.series.words("SHOW REPLICA STATUS")).await?;
     let file: String = status.first().and_then(|row| row.get("Relay_Log_File")).context("no relay log")?;
@@ -86,7 +86,7 @@ async fn corrupt(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { writers: 2, replicas: 3, ..Setup::default() }).await?;
     stage.sql(1, &["STOP REPLICA SQL_THREAD"]).await?;
     stage.writes_go_on().await?;
-    // Same sets: both have received all there is.
+    // Cut off the writers, so that all replicas receive every transaction and have the same GTID set.
     stage.host(0).part(&[stage.outside], Cut::Inbound)?;
     sleep(Duration::from_millis(700)).await;
     break_relay_log(&stage, 1).await?;
@@ -98,8 +98,9 @@ async fn corrupt(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect { down: vec![1], ..Expect::default() }).await
 }
 
-/// The relay logs of two replicas are broken; a third one is sound, and lacks rows that were acknowledged. Gives what
-/// it lacks once the failover was refused.
+/// Kills the primary when two replicas have corrupt relay logs and the intact third one lacks confirmed writes. Waits
+/// until the failover is refused. Returns the GTIDs that the intact replica lacks and the milliseconds until the
+/// refusal.
 async fn refused(name: &str) -> anyhow::Result<(Stage, String, u128)> {
     let mut stage = Stage::new(name, Setup { writers: 2, replicas: 3, ..Setup::default() }).await?;
     stage.sql(3, &["STOP REPLICA IO_THREAD"]).await?;
@@ -116,7 +117,8 @@ async fn refused(name: &str) -> anyhow::Result<(Stage, String, u128)> {
     let refused = async |stage: &Stage| Ok(stage.records().await?.last().is_some_and(|one| one["phase"] == "Refused"));
     let told_ms = stage.until("refused", PATIENCE, refused).await?;
     stage.unpromoted(5).await?;
-    // The sound one may have got meanwhile what another one had applied before its relay log was broken.
+    // Also subtract the executed set. The intact replica may since have fetched transactions that another replica had
+    // applied before its relay log was corrupted.
     let received = "SELECT RECEIVED_TRANSACTION_SET FROM performance_schema.replication_connection_status";
     let (all, sound) = (stage.server(1).value(received).await?, stage.server(3).value(received).await?);
     let missing = format!("SELECT GTID_SUBTRACT(GTID_SUBTRACT('{all}', '{sound}'), @@gtid_executed)");
@@ -125,7 +127,8 @@ async fn refused(name: &str) -> anyhow::Result<(Stage, String, u128)> {
     Ok((stage, missing, told_ms))
 }
 
-/// The primary is back with all there is; broken relay logs are fetched from it anew.
+/// After the refused failover, restarts the old primary, which has all transactions. The replicas discard their corrupt
+/// relay logs and fetch the transactions again.
 async fn all_corrupt(name: String) -> anyhow::Result<Report> {
     let (mut stage, missing, told_ms) = refused(&name).await?;
     let record = stage.records().await?.pop().unwrap_or_default();
@@ -145,7 +148,8 @@ async fn all_corrupt(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("{reason}; refused after {told_ms} ms: {message}")))
 }
 
-/// The owner would rather lose them than wait. Broken relay logs are thrown away.
+/// After the refused failover, sets `failover.dataLoss: Accept`. The transactions in the corrupt relay logs are given
+/// up.
 async fn accepted(name: String) -> anyhow::Result<Report> {
     let (mut stage, missing, _) = refused(&name).await?;
     let cluster = stage.kubernetes.get("MysqlCluster", SHOP).await?.context("there is no MysqlCluster")?;
@@ -182,7 +186,7 @@ async fn backlog(name: String) -> anyhow::Result<Report> {
 
 async fn laggard(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup { replicas: 3, ..Setup::default() }).await?;
-    // Its applier waits for the lock, and it receives nothing more.
+    // Block the applier of server 3 with a lock, then stop its receiver.
     let mut session = stage.server(3).connect(Account::Baton).await?;
     session.query_drop("FLUSH TABLES WITH READ LOCK").await?;
     sleep(Duration::from_secs(1)).await;
@@ -210,7 +214,7 @@ async fn received_more(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect::default()).await
 }
 
-/// A transaction that only this replica has.
+/// Creates an errant transaction on a replica.
 pub async fn stray(stage: &Stage, index: usize) -> anyhow::Result<()> {
     let create = format!("CREATE DATABASE stray{index}");
     stage.sql(index, &["SET GLOBAL super_read_only = OFF", &create, "SET GLOBAL super_read_only = ON"]).await
@@ -245,8 +249,8 @@ async fn errant(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("ErrantTransactions after {told_ms} ms")))
 }
 
-/// Its binary log ends with that transaction, which has a higher number than any of the primary: by its position it has
-/// everything.
+/// Gives a MariaDB replica an errant transaction with a higher sequence number than any on the primary. That
+/// transaction is the last in its binary log, so its GTID position wrongly suggests that it has applied everything.
 async fn errant_mariadb(name: String) -> anyhow::Result<Report> {
     let more = vec!["--max-connections=500", "--gtid-strict-mode=OFF"];
     let setup = Setup { series: Series::MariaDb1011, replicas: 3, more, ..Setup::default() };
@@ -301,7 +305,8 @@ async fn reset(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect { down: vec![1], ..Expect::default() }).await
 }
 
-/// A new disk: the server as it was when it was installed, with another UUID and without a source.
+/// Simulates a disk replacement: restarts a server on a fresh data directory, with a new UUID and no replication
+/// source.
 async fn wipe(stage: &mut Stage, index: usize) -> anyhow::Result<()> {
     sleep(Duration::from_millis(500)).await;
     let template = stage.server(index).series().folder()?.join("template");
@@ -313,7 +318,7 @@ async fn wipe(stage: &mut Stage, index: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether the cluster's status says that the server has nothing.
+/// Checks whether the cluster status reports that the server has no transactions.
 async fn shown_empty(stage: &Stage, index: usize) -> anyhow::Result<bool> {
     let (status, addr) = (stage.status().await?, stage.server(index).addr().to_string());
     let mut servers = status["servers"].as_array().into_iter().flatten();
@@ -332,7 +337,8 @@ async fn wiped(name: String) -> anyhow::Result<Report> {
     let (_, reason, message) = stage.condition("Replicating").await?;
     let addr = stage.server(1).addr().to_string();
     ensure!(reason == "NotReplicating" && message.contains(&addr), "{reason}: {message}");
-    // Ready without it: the others have all that it may have acknowledged.
+    // `FailoverReady` must be True without the wiped replica, because the other servers have everything for which it
+    // may have sent an ACK.
     stage.ready().await?;
     stage.writes_go_on().await?;
     die(&mut stage).await?;
@@ -343,7 +349,8 @@ async fn wiped(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("told {told_ms} ms after it answered")))
 }
 
-/// What it acknowledged since it was last looked at may have been on it alone, and on the primary that is gone.
+/// Wipes a semi-sync replica while the primary dies. Writes for which it sent an ACK since its last probe may have
+/// existed only on these two servers, so no other replica may be promoted.
 async fn wiped_with_primary(name: String) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
     stage.strike("kill both");

@@ -1,4 +1,4 @@
-//! Scenarios: how they are named, chosen, run and reported.
+//! Defines, selects, runs and reports fault scenarios.
 
 use std::{collections::BTreeMap, panic::AssertUnwindSafe, time::Duration};
 
@@ -11,17 +11,18 @@ use super::{judge::Report, writes::Writes};
 
 type Run = Box<dyn Fn(String) -> LocalBoxFuture<'static, anyhow::Result<Report>>>;
 
-/// One scenario.
+/// A fault scenario.
 pub struct Scenario {
-    /// Number of the fault in the list of faults, and a word when there are several of it.
+    /// ID of the fault, such as `F01`, with a suffix for variants.
     pub name: String,
-    /// What is expected, in one line.
+    /// One-line description of the fault and the expected result.
     pub expects: String,
     budget: Duration,
     run: Run,
 }
 
-/// A scenario; it may take `budget_s` seconds from the start of its servers to the judge's word, twice that beside others.
+/// Defines a scenario. `budget_s` is its expected maximum duration, from starting the servers to the final checks. The
+/// timeout is twice that, to allow for concurrent tests.
 pub fn scenario<F>(name: &str, budget_s: u64, expects: &str, run: impl Fn(String) -> F + 'static) -> Scenario
 where
     F: Future<Output = anyhow::Result<Report>> + 'static,
@@ -34,14 +35,13 @@ where
     }
 }
 
-/// Whether `wanted`, a list with commas, names the scenario; an empty one names all.
+/// Checks whether the comma-separated list `wanted` selects the scenario. An empty list selects all.
 pub fn wants(wanted: &str, name: &str) -> bool {
     let mut words = wanted.split(',').map(str::trim).filter(|word| !word.is_empty()).peekable();
     words.peek().is_none() || words.any(|word| name == word || name.split('-').next() == Some(word))
 }
 
-/// Runs those that are `wanted` one after the other, each so many `times`, prints what came of them, and fails when
-/// one failed.
+/// Runs the `wanted` scenarios in sequence, `times` times each, and prints the results. Panics if any run failed.
 pub async fn run(all: Vec<Scenario>, wanted: impl Fn(&str) -> bool, times: usize) {
     let chosen: Vec<_> = all.into_iter().filter(|scenario| wanted(&scenario.name)).collect();
     assert!(!chosen.is_empty(), "no scenario is named so");

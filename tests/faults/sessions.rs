@@ -1,4 +1,5 @@
-//! Servers that are alive and in trouble: no connection left, locked, another password.
+//! Faults in which the primary is running but hard to use: `max_connections` reached, a global read lock, or a changed
+//! password.
 
 use std::time::Duration;
 

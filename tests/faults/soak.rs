@@ -1,6 +1,6 @@
-//! Noise without cause for a failover, for hours: packets lost and held up, replicas restarted, operators cut
-//! off, an API server that comes and goes. Nothing must be failed over, nothing written while it is calm, and
-//! the operators' memory must not grow.
+//! Soak test that injects faults that do not justify a failover for hours: packet loss, brief link outages, replica
+//! restarts, isolated operators and API server outages. No failover may start, the operators must not write to the API
+//! server during quiet intervals, and their memory use must not grow.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,25 +14,25 @@ use super::{
     writes::differences,
 };
 
-/// How long one kind of noise goes on.
+/// Duration of a round of packet loss or link outages.
 const NOISE: Duration = Duration::from_secs(8);
-/// Rounds of noise between two calm intervals.
+/// Number of fault rounds between two quiet intervals.
 const ROUNDS: u32 = 12;
-/// How long things may settle before a calm interval counts.
+/// Time to let the cluster settle before a quiet interval.
 const SETTLE: Duration = Duration::from_secs(20);
-/// How long a calm interval is.
+/// Duration of a quiet interval.
 const CALM: Duration = Duration::from_secs(30);
-/// Growth of memory that is none: in KiB, and as a part of what there was.
+/// Tolerated memory growth: `GROWTH_KIB` KiB or 1/`GROWTH_PART` of the earlier usage, whichever is larger.
 const GROWTH_KIB: u64 = 2048;
 const GROWTH_PART: u64 = 10;
-/// A process that was sampled so often has lived long enough to tell.
+/// Number of samples after which a process has run long enough to evaluate its memory growth.
 const LONG: usize = 12;
 
-/// Numbers that look random and are the same with every run of a seed.
+/// Seeded pseudo-random number generator.
 struct Dice(u64);
 
 impl Dice {
-    /// A number from `low` to `high`.
+    /// Returns a number from `low` to `high`, inclusive.
     fn roll(&mut self, low: u64, high: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         low + (self.0 >> 33) % (high - low + 1)
@@ -43,7 +43,7 @@ impl Dice {
     }
 }
 
-/// Memory of each process in KiB over time, by pod and start.
+/// Resident memory samples of each operator process in KiB, by pod number and start count.
 type Memory = BTreeMap<(usize, u32), Vec<u64>>;
 
 fn sample(stage: &Stage, memory: &mut Memory) {
@@ -101,7 +101,7 @@ async fn noise(stage: &mut Stage, dice: &mut Dice) -> anyhow::Result<&'static st
     Ok(["loss", "pauses of links", "restart of a replica", "operator cut off", "API server away"][kind as usize])
 }
 
-/// What the operators write to the API server while nothing happens, besides the Lease.
+/// Runs a quiet interval and returns the number of API server writes in it, excluding Lease renewals.
 async fn calm(stage: &mut Stage, memory: &mut Memory) -> anyhow::Result<usize> {
     stage.heal()?;
     stage.ready().await?;
@@ -127,7 +127,7 @@ async fn calm(stage: &mut Stage, memory: &mut Memory) -> anyhow::Result<usize> {
     Ok(writes.len())
 }
 
-/// Makes noise for so many hours, as `seed` has it, and says what came of it.
+/// Runs the soak test for `hours` with the faults that `seed` determines, and prints the results.
 pub async fn run(hours: f64, seed: u64) {
     println!("seed {seed}");
     let result = soak(Duration::from_secs_f64(hours * 3600.0), Dice(seed)).await;
@@ -171,8 +171,8 @@ async fn soak(length: Duration, mut dice: Dice) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Operators whose memory grew from the second third to the last one, in each process that lived long enough to
-/// tell, and in any case in the one of each operator that lived longest.
+/// Returns the processes whose mean memory use grew from the second third of their samples to the last third. Evaluates
+/// every process with enough samples, and always the longest-lived process of each operator.
 fn judge_memory(memory: &Memory, operators: usize) -> anyhow::Result<Vec<String>> {
     let mut grown = Vec::new();
     for number in 0..operators {

@@ -1,4 +1,4 @@
-//! What a scenario is played on: servers, two operators, a cluster that they serve, and writers.
+//! Environment of a fault scenario: MySQL servers, two operator replicas, a MysqlCluster and writers.
 
 use std::{collections::BTreeMap, net::Ipv4Addr, path::Path, sync::Arc, time::Duration};
 
@@ -18,40 +18,40 @@ use tokio::time::{Instant, sleep};
 
 use super::pod::{Pod, holder};
 
-/// Name of the cluster.
+/// Name of the MysqlCluster.
 pub const SHOP: &str = "shop";
-/// Name of the Service that leads to its primary.
+/// Name of the Service that points to the primary.
 const SERVICE: &str = "shop-primary";
-/// How long anything may take that is not a subject of the scenario.
+/// Timeout for everything whose duration the scenario does not test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a cluster has to be well before a fault.
+/// Time for which the cluster must be `FailoverReady` before a fault.
 const STEADY: Duration = Duration::from_secs(2);
 
-/// What a scenario wants.
+/// Configuration of a scenario's environment.
 pub struct Setup {
     pub series: Series,
     pub replicas: u32,
-    /// Semi-sync, lossless, with so many acknowledgements.
+    /// Number of required ACKs for lossless semi-sync, or `None` for asynchronous replication.
     pub acks: Option<u32>,
-    /// Merged into the cluster's spec.
+    /// Additional fields for the MysqlCluster's spec.
     pub spec: Value,
-    /// So many servers are named, the primary first; Baton finds the others.
+    /// Number of servers that the spec lists, starting with the primary. Baton discovers the others.
     pub named: usize,
-    /// 0: nobody writes.
+    /// Number of writers; 0 means no load.
     pub writers: u32,
-    /// Rows per second and writer.
+    /// Rows per second for each writer.
     pub rate: u32,
-    /// Options of every server.
+    /// Additional command-line options for every server.
     pub more: Vec<&'static str>,
-    /// Servers with a file system of their own, and its size in MiB.
+    /// Servers with their own file system, as a map from server ID to size in MiB.
     pub volumes: BTreeMap<u32, u32>,
-    /// The operators leave failovers to Jobs, which nobody runs here.
+    /// Whether the operators can delegate failovers to Jobs. Nothing runs those Jobs in these tests.
     pub jobs: bool,
-    /// Every server and operator has a clock of its own.
+    /// Whether each server and operator has its own adjustable wall clock.
     pub clocks: bool,
 }
 
-/// The servers of every scenario that names none: those of `BATON_SERIES`, or the newest.
+/// Returns the default server series: the one in `BATON_SERIES`, or else the newest MySQL.
 fn series() -> Series {
     let name = std::env::var("BATON_SERIES").unwrap_or_default();
     if name.is_empty() {
@@ -70,7 +70,7 @@ impl Default for Setup {
             named: usize::MAX,
             writers: 8,
             rate: 50,
-            // Clients that give up on a commit leave its connection behind.
+            // A client that times out on a commit leaves its connection open on the server.
             more: vec!["--max-connections=500"],
             volumes: BTreeMap::new(),
             jobs: false,
@@ -84,7 +84,7 @@ impl Setup {
         Options {
             place: Place::Network,
             semi_sync_acks: self.acks,
-            // As Baton would set them: else it restarts receivers while a scenario begins.
+            // Use the values that Baton enforces. Otherwise it would restart the receivers just as the scenario starts.
             heartbeat_ms: Some(500),
             net_timeout_s: Some(5),
             connect_retry_s: Some(1),
@@ -96,9 +96,9 @@ impl Setup {
     }
 }
 
-/// The servers, the operators, the writers.
+/// The running servers, operators and writers of a scenario.
 pub struct Stage {
-    // In the order in which they end.
+    // Fields are dropped in declaration order, which is the required shutdown order.
     pub pods: Vec<Arc<Pod>>,
     pub writers: Option<Writers>,
     pub topology: Topology,
@@ -106,18 +106,18 @@ pub struct Stage {
     pub config: Config,
     pub setup: Setup,
     pub outside: Ipv4Addr,
-    /// When the newest fault happened: on the writers' clock, and on ours.
+    /// Time of the latest fault, on the writers' clock and as an `Instant`.
     pub since: (u64, Instant),
-    /// What it was.
+    /// Name of the latest fault.
     pub fault: String,
-    /// When what was lost was let back.
+    /// Time at which the first failed server was restarted.
     pub returned: Option<Instant>,
     name: String,
     _folder: Folder,
 }
 
 impl Stage {
-    /// Sets everything up and waits until it runs well.
+    /// Starts the environment and waits until the cluster is ready for failover.
     pub async fn new(name: &str, setup: Setup) -> anyhow::Result<Self> {
         let namespace = format!("faults-{}-{}", name.to_lowercase().replace([':', '.'], "-"), std::process::id());
         let crds = Path::new(env!("CARGO_MANIFEST_DIR")).join("crds");
@@ -136,7 +136,7 @@ impl Stage {
             let clock = setup.clocks.then(|| Clock::new(folder.path(), &format!("clock-{number}"))).transpose()?;
             pods.push(Pod::start(number, place, &kubernetes, folder.path(), setup.jobs, clock).await?);
             if number == 0 {
-                // The first leads.
+                // Ensure that operator 0 becomes the leader.
                 let led = |lease: &kube::core::DynamicObject| holder(lease).is_some();
                 kubernetes.wait("Lease", "baton", "held", PATIENCE, led).await?;
             }
@@ -161,7 +161,7 @@ impl Stage {
         Ok(stage)
     }
 
-    /// Applies the cluster as it was set up, with `more` in its spec.
+    /// Applies the MysqlCluster from the setup, with the additional spec fields in `more`.
     pub async fn configure(&self, more: &Value) -> anyhow::Result<()> {
         let mut spec = json!({
             "detection": { "tier": "Fast", "replicationSettings": "Enforce" },
@@ -188,8 +188,8 @@ impl Stage {
         Ok(())
     }
 
-    /// Waits until a failover would succeed, and has been so for a while: right after a connection was made
-    /// anew the primary counts it twice (F15-again).
+    /// Waits until `FailoverReady` has been True continuously for a while. The delay is needed because the primary
+    /// briefly counts a reconnected semi-sync replica twice (see scenario F15-again).
     pub async fn ready(&self) -> anyhow::Result<()> {
         let ready = |object: &_| condition(object, "FailoverReady");
         let mut since = Instant::now();
@@ -207,7 +207,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Remembers that the fault happens now.
+    /// Records the name and the time of the fault that the caller injects now.
     pub fn strike(&mut self, what: &str) {
         let at_us = self.writers.as_ref().map_or(0, |writers| writers.mark(what));
         (self.since, self.fault) = ((at_us, Instant::now()), what.to_owned());
@@ -225,7 +225,7 @@ impl Stage {
         self.server(index).host().expect("every server has a host")
     }
 
-    /// Addresses of hosts: of servers by their index.
+    /// Returns the IP addresses of the servers with these indexes.
     pub fn ips(&self, indices: &[usize]) -> Vec<Ipv4Addr> {
         indices.iter().map(|index| self.host(*index).address()).collect()
     }
@@ -238,13 +238,13 @@ impl Stage {
         self.topology.servers.iter().position(|server| server.addr().to_string() == addr)
     }
 
-    /// `status` of the cluster.
+    /// Returns the status of the MysqlCluster.
     pub async fn status(&self) -> anyhow::Result<Value> {
         let found = self.kubernetes.get("MysqlCluster", SHOP).await?.context("there is no MysqlCluster")?;
         Ok(found.data.get("status").cloned().unwrap_or_default())
     }
 
-    /// Every record of a primary that was replaced, by epoch.
+    /// Returns all MysqlFailovers except those for intermediate primaries, sorted by epoch.
     pub async fn objects(&self) -> anyhow::Result<Vec<Value>> {
         let records = self.kubernetes.list("MysqlFailover").await?.into_iter().map(|record| record.data);
         let mut all: Vec<_> = records.filter(|record| record["spec"]["role"] != "IntermediatePrimary").collect();
@@ -252,7 +252,7 @@ impl Stage {
         Ok(all)
     }
 
-    /// `status` of each of them that has one.
+    /// Returns the status of each MysqlFailover of a primary that has a status, sorted by epoch.
     pub async fn records(&self) -> anyhow::Result<Vec<Value>> {
         Ok(self
             .objects()
@@ -262,21 +262,21 @@ impl Stage {
             .collect())
     }
 
-    /// The primary that the cluster's status names.
+    /// Returns the index of the primary according to the cluster status.
     pub async fn primary(&self) -> anyhow::Result<usize> {
         let status = self.status().await?;
         let addr = status["primary"].as_str().unwrap_or_default();
         self.index_of(addr).with_context(|| format!("the primary is {addr:?}"))
     }
 
-    /// Addresses that the Service of the primary leads to.
+    /// Returns the addresses to which the primary's Service points.
     pub async fn routed(&self) -> anyhow::Result<Vec<String>> {
         let slices = self.kubernetes.list("EndpointSlice").await?;
         let endpoints = slices.iter().filter_map(|slice| slice.data["endpoints"].as_array()).flatten();
         Ok(endpoints.filter_map(|one| one["addresses"][0].as_str().map(str::to_owned)).collect())
     }
 
-    /// The pod that holds the Lease.
+    /// Returns the pod that holds the Lease.
     pub async fn leader(&self) -> anyhow::Result<Arc<Pod>> {
         let lease = self.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
         let holder = holder(&lease).context("nobody leads")?;
@@ -284,18 +284,19 @@ impl Stage {
         Ok(Arc::clone(self.pods.iter().find(name).context("a stranger leads")?))
     }
 
-    /// Rows acknowledged until now.
+    /// Returns the number of confirmed writes so far.
     pub fn acknowledged(&self) -> u64 {
         self.writers.as_ref().map_or(0, |writers| writers.history().counts().0)
     }
 
-    /// Sees that clients can write.
+    /// Checks that clients can write, by waiting for 50 more confirmed rows.
     pub async fn writes_go_on(&self) -> anyhow::Result<()> {
         let writers = self.writers.as_ref().context("nobody writes here")?;
         if writers.acknowledged(50, PATIENCE).await { Ok(()) } else { bail!("nobody can write; {}", self.logs()) }
     }
 
-    /// Statements on a server, one after the other, given in the words of the newest MySQL.
+    /// Executes statements in order on a server. They are written for the newest MySQL and translated to the server's
+    /// series.
     pub async fn sql(&self, index: usize, statements: &[&str]) -> anyhow::Result<()> {
         for statement in statements {
             self.server(index).query(&self.setup.series.words(statement)).await?;
@@ -303,12 +304,13 @@ impl Stage {
         Ok(())
     }
 
-    /// The first value of an answer; the question is given in the same words.
+    /// Executes a query written for the newest MySQL and returns the first value of its result.
     pub async fn value(&self, index: usize, question: &str) -> anyhow::Result<String> {
         Ok(self.server(index).value(&self.setup.series.words(question)).await?)
     }
 
-    /// Cuts two groups of servers apart; each server reaches us, and its own group.
+    /// Partitions the servers in `one` from those in `other` and, with `pods_with_other`, from the operators. Every
+    /// server can still reach the test process and its own group.
     pub fn part(&self, one: &[usize], other: &[usize], pods_with_other: bool) -> anyhow::Result<()> {
         let mut far = self.ips(other);
         if pods_with_other {
@@ -320,7 +322,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Ends all cuts.
+    /// Restores the network links of all servers and operators.
     pub fn heal(&self) -> anyhow::Result<()> {
         for server in &self.topology.servers {
             server.host().expect("every server has a host").heal()?;
@@ -331,13 +333,13 @@ impl Stage {
         Ok(())
     }
 
-    /// Whether an analysis of that code is shown.
+    /// Checks whether the cluster status contains an analysis with this code.
     pub async fn shows(&self, code: &str) -> anyhow::Result<bool> {
         let status = self.status().await?;
         Ok(status["analyses"].as_array().is_some_and(|all| all.iter().any(|analysis| analysis["code"] == code)))
     }
 
-    /// Status, reason and message of a condition.
+    /// Returns the status, reason and message of a cluster condition.
     pub async fn condition(&self, kind: &str) -> anyhow::Result<(String, String, String)> {
         let status = self.status().await?;
         let conditions = status["conditions"].as_array().cloned().unwrap_or_default();
@@ -346,7 +348,7 @@ impl Stage {
         Ok((text("status"), text("reason"), text("message")))
     }
 
-    /// Where the operators' logs are kept, and what they wrote, for whoever looks into it.
+    /// Saves the operators' logs and API server writes for debugging, and returns a text with the paths of the logs.
     pub fn logs(&self) -> String {
         let kept = std::env::temp_dir().join("baton-faults");
         let _made = std::fs::create_dir_all(&kept);

@@ -1,4 +1,4 @@
-//! A disk of the primary that stalls: it answers, and nothing on it ends.
+//! Faults in which the primary's disk stalls. The server answers queries, but no disk write completes.
 
 use std::time::Duration;
 
@@ -21,9 +21,9 @@ use super::{
     stage::{PATIENCE, Setup, Stage},
 };
 
-/// Longest time until clients can write after a person forced it, in milliseconds.
+/// Maximum time until the new primary is writable in a forced failover, in milliseconds.
 const FORCED_MS: u64 = 3000;
-/// Commits that wait for the disk and are not given up.
+/// Number of commits that wait for the stalled disk without a client timeout.
 const PATIENT: usize = 4;
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -58,12 +58,13 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// The primary has a disk of its own, and a person decides what is done when it stalls.
+/// Returns a setup in which the primary has its own disk and a stall is only reported (`stalledPrimary: DetectOnly`).
 pub fn detect_only() -> Setup {
     Setup { spec: json!({ "failover": { "stalledPrimary": "DetectOnly" } }), ..volumes(&[1]) }
 }
 
-/// A file system that is frozen; it is thawed when dropped, or nothing on it could ever end.
+/// Guard of a frozen file system. Thaws it when dropped, because processes that are blocked on it could otherwise never
+/// exit.
 pub struct Frozen {
     mount: String,
     folder: String,
@@ -94,7 +95,7 @@ async fn stalled(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect::default()).await
 }
 
-/// A commit that is waited for as long as it takes, unlike those of the writers: whether it was acknowledged.
+/// An insert whose client, unlike the writers, waits indefinitely. `answer` yields whether the commit was confirmed.
 struct Patient {
     row: usize,
     answer: JoinHandle<bool>,
@@ -112,7 +113,8 @@ impl Patient {
         Ok(all)
     }
 
-    /// Sees that what was acknowledged is on the primary; how many were.
+    /// Checks that the current primary has each of these inserts that was confirmed. Returns the number of confirmed
+    /// ones.
     async fn kept(all: Vec<Self>, stage: &Stage) -> anyhow::Result<usize> {
         let mut acknowledged = 0;
         for Self { row, answer } in all {
@@ -126,7 +128,7 @@ impl Patient {
     }
 }
 
-/// The disk is well again while the leader stands still at `point` of the failover.
+/// Thaws the stalled disk while the leader is frozen at `point` of the failover.
 async fn healed(name: String, point: &'static str) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, volumes(&[1])).await?;
     let leader = stage.leader().await?.number;
@@ -156,7 +158,8 @@ async fn healed(name: String, point: &'static str) -> anyhow::Result<Report> {
     )))
 }
 
-/// Nobody waits for what hangs: it is fenced at once, and clients write again right after that.
+/// Forces a failover of a stalled primary. The operator must not wait for the hung server: fencing must finish at once,
+/// and the new primary must be writable soon after.
 async fn forced(name: String, setup: Setup) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, setup).await?;
     let frozen = Frozen::now(&stage, 0).await?;

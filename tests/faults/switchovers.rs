@@ -1,4 +1,4 @@
-//! A person has a healthy primary hand over, and something goes wrong meanwhile, or nothing.
+//! Switchovers of a healthy primary, with and without a fault during the switchover.
 
 use std::time::Duration;
 
@@ -17,11 +17,12 @@ use super::{
     stage::{SHOP, Setup, Stage},
 };
 
-/// Longest pause of writes while all goes well, in milliseconds: goal of a planned switchover (p99).
+/// Target (p99) for the write pause of a switchover without faults, in milliseconds.
 pub const BLOCK_MS: f64 = 500.0;
-/// The same where the primary waits a second for a statement: a writer leaves it after half of that, for two seconds or more.
+/// Maximum write pause when the primary blocks for a second behind a running statement, in milliseconds. A writer times
+/// out after half a second and then avoids that server for at least two seconds.
 const HELD_MS: f64 = 3500.0;
-/// How soon it is told what came of it.
+/// Timeout for a switchover to report its result.
 const TOLD: Duration = Duration::from_secs(30);
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -69,7 +70,7 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 impl Stage {
-    /// Asks for a switchover as a person does.
+    /// Creates a MysqlSwitchover to the server `to`, as a user would.
     pub async fn hand_over(&self, name: &str, to: usize) -> anyhow::Result<()> {
         let spec = json!({ "clusterName": SHOP, "to": self.server(to).addr().to_string(), "reason": name });
         let request = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
@@ -77,7 +78,7 @@ impl Stage {
         Ok(self.kubernetes.apply("MysqlSwitchover", request).await?)
     }
 
-    /// What the switchover of that name came to: its status.
+    /// Waits for the MysqlSwitchover `name` to finish and returns its status.
     pub async fn handed_over(&self, name: &str) -> anyhow::Result<Value> {
         let status = async |stage: &Self| {
             let found = stage.kubernetes.get("MysqlSwitchover", name).await?.context("it is gone")?;
@@ -93,7 +94,7 @@ impl Stage {
     }
 }
 
-/// Sees that a switchover ended so, and says why unless it went well.
+/// Checks that a switchover ended in `phase` and, unless it succeeded, has a message.
 pub fn ended(status: &Value, phase: &str) -> anyhow::Result<()> {
     ensure!(status["phase"] == phase, "expected {phase}: {status}");
     let says = status["message"].as_str().is_some_and(|message| !message.is_empty());
@@ -124,7 +125,8 @@ async fn there_and_back(name: String) -> anyhow::Result<Report> {
     stage.judge(Expect { failovers: (2, 2), ..Expect::default() }).await
 }
 
-/// The statement is begun before the switchover is asked for, or `late`: when all that is checked before was found well.
+/// Requests a switchover while a long write runs on the primary. The write starts before the request or, if `late`,
+/// after the preflight checks have passed.
 async fn busy(name: String, late: bool) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
     let leader = stage.leader().await?.number;
@@ -138,7 +140,7 @@ async fn busy(name: String, late: bool) -> anyhow::Result<Report> {
     let long = "UPDATE app.writes SET seq = seq + SLEEP(12) LIMIT 1";
     let statement = tokio::spawn(async move { session.query_drop(long).await });
     if late {
-        // Younger than what is looked for.
+        // Keep the statement too young for the check for long-running statements.
         sleep(Duration::from_millis(300)).await;
         stage.pods[leader].signal(Signal::Continue)?;
     } else {
@@ -169,7 +171,7 @@ async fn behind(name: String) -> anyhow::Result<Report> {
     Ok(report.noting(format!("told: {}", status["message"].as_str().unwrap_or_default())))
 }
 
-/// Server `who` dies right after the old primary has stopped writing; 2 is to take over.
+/// Kills server `who` just after writes are blocked on the old primary. The target of the switchover is server 2.
 async fn dies(name: String, who: usize) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
     let leader = stage.leader().await?.number;
@@ -188,8 +190,8 @@ async fn dies(name: String, who: usize) -> anyhow::Result<Report> {
     stage.judge(Expect { failovers, ..Expect::default() }).await
 }
 
-/// Nothing can be written down and no Lease renewed from the moment in which the old primary refuses writes; 2 is to take over,
-/// and lacks what was written last when it is `behind`.
+/// Cuts off the API server just after writes are blocked on the old primary, so that the leader can neither persist the
+/// record nor renew its Lease. The target is server 2. If `behind`, it lacks the latest writes.
 async fn unheard(name: String, behind: bool) -> anyhow::Result<Report> {
     let mut stage = Stage::new(&name, Setup::default()).await?;
     let leader = stage.leader().await?.number;
@@ -199,7 +201,8 @@ async fn unheard(name: String, behind: bool) -> anyhow::Result<Report> {
     stage.hand_over("drill", 2).await?;
     if behind {
         frozen(&stage, leader, "after:Claim").await?;
-        // It had caught up, or nobody would ask the old primary for anything.
+        // Partition the target only now. It must catch up first, or the operator would never block writes on the old
+        // primary.
         stage.part(&[0], &[2], false)?;
         stage.writes_go_on().await?;
         stage.pods[leader].signal(Signal::Continue)?;
@@ -212,7 +215,7 @@ async fn unheard(name: String, behind: bool) -> anyhow::Result<Report> {
     stage.writes_go_on().await?;
 
     stage.heal()?;
-    // Whoever leads next does not begin it again.
+    // The next leader must not restart the switchover.
     ended(&stage.handed_over("drill").await?, "RolledBack")?;
     stage.ready().await?;
     stage.hand_over("again", 1).await?;
@@ -222,8 +225,8 @@ async fn unheard(name: String, behind: bool) -> anyhow::Result<Report> {
     Ok(report.noting(format!("it accepted writes again {back_ms} ms after the loss")))
 }
 
-/// Watches until somebody else could take the Lease, and tells after how many milliseconds the old primary accepted writes
-/// again. Nobody else may: it could not be written down.
+/// Observes the servers until the Lease expires, and returns the milliseconds until the old primary was writable again.
+/// Fails if another server becomes writable, because that promotion could not have been persisted.
 async fn given_back(stage: &Stage) -> anyhow::Result<u128> {
     let (lost, over) = (Instant::now(), lease_ends(stage).await?);
     let mut back_ms = None;
@@ -240,7 +243,7 @@ async fn given_back(stage: &Stage) -> anyhow::Result<u128> {
     back_ms.with_context(|| format!("the Lease is over, and the old primary still refuses writes; {}", stage.logs()))
 }
 
-/// When the Lease ends as it was last renewed.
+/// Returns the time at which the Lease expires unless it is renewed.
 async fn lease_ends(stage: &Stage) -> anyhow::Result<Timestamp> {
     let lease = stage.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
     let spec = &lease.data["spec"];

@@ -1,4 +1,5 @@
-//! Servers whose certificates are no good any more: alive, and nobody is to replace them for that.
+//! Faults in which server certificates become invalid. The servers are still running, so this alone must not cause a
+//! failover.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -14,10 +15,10 @@ use super::{
     stage::{PATIENCE, Setup, Stage},
 };
 
-/// How long a certificate is good that expires in a scenario.
+/// Validity period of a certificate that expires during a scenario.
 const VALID: Duration = Duration::from_secs(5);
 
-/// What is wrong with the certificate.
+/// Defect of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Wrong {
     Expired,
@@ -46,7 +47,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// An authority and what it certifies.
+/// A certificate authority and the certificates that it has issued, in a temporary directory.
 struct Authority(Folder);
 
 impl Authority {
@@ -66,7 +67,7 @@ impl Authority {
         self.0.path().join(name)
     }
 
-    /// `@` stands for the folder.
+    /// Runs `openssl`. A leading `@` in an argument is replaced with the CA's directory.
     fn openssl(&self, words: &str) -> anyhow::Result<()> {
         let word = |word: &str| match word.strip_prefix('@') {
             Some(name) => self.file(name).display().to_string(),
@@ -77,8 +78,8 @@ impl Authority {
         Ok(())
     }
 
-    /// A server's certificate, at the same place as the one before it. One that expires is good for [`VALID`]: no server
-    /// would load it after that.
+    /// Issues a server certificate, overwriting the previous one. A certificate that should expire is valid for
+    /// [`VALID`], because a server would not load one that has already expired.
     fn certify(&self, host: &str, wrong: Option<Wrong>) -> anyhow::Result<()> {
         let valid = if wrong == Some(Wrong::Expired) { VALID } else { Duration::from_secs(86_400) };
         let name = if wrong == Some(Wrong::Name) { "203.0.113.1" } else { host };
@@ -97,7 +98,7 @@ impl Authority {
     }
 }
 
-/// Everybody uses TLS and checks who the other is: replicas, and Baton.
+/// Sets up a cluster in which the replicas and Baton use TLS and verify the server's identity.
 async fn verified(name: &str) -> anyhow::Result<(Stage, Authority)> {
     let (mut stage, authority) = (Stage::new(name, Setup::default()).await?, Authority::new()?);
     let servers = 0..stage.topology.servers.len();
@@ -108,9 +109,9 @@ async fn verified(name: &str) -> anyhow::Result<(Stage, Authority)> {
         for (option, file) in &options {
             stage.sql(index, &[&format!("SET GLOBAL ssl_{option} = '{file}'")]).await?;
         }
-        // When it starts anew.
+        // Keep the certificate after a restart.
         stage.server_mut(index).add_options(options.map(|(option, file)| format!("--ssl-{option}={file}")));
-        // Who resumes a session does not ask for the certificate again.
+        // Disable the session cache, because a client that resumes a TLS session does not verify the certificate again.
         stage.sql(index, &["SET GLOBAL ssl_session_cache_mode = OFF", "ALTER INSTANCE RELOAD TLS"]).await?;
     }
     let file = authority.file("ca.pem");
@@ -133,7 +134,7 @@ async fn verified(name: &str) -> anyhow::Result<(Stage, Authority)> {
     for index in servers {
         let plain = stage.server(index).value(&sessions("= 'TCP/IP'")).await?;
         let encrypted = stage.server(index).value(&sessions("= 'SSL/TLS'")).await?;
-        // Ours, which asks, is not encrypted.
+        // The only unencrypted session must be the test's own.
         ensure!(plain == "1" && encrypted != "0", "{plain} plain sessions, {encrypted} by TLS");
     }
     Ok((stage, authority))
@@ -145,19 +146,19 @@ fn sessions(kind: &str) -> String {
     )
 }
 
-/// Ends Baton's sessions: each is to be made anew.
+/// Kills Baton's sessions on a server, which forces it to reconnect.
 async fn hang_up(stage: &Stage, index: usize) -> anyhow::Result<()> {
     let list =
         "SELECT GROUP_CONCAT(id) FROM information_schema.processlist WHERE user = 'baton' AND id <> CONNECTION_ID()";
     let ids = stage.server(index).value(list).await?;
     for id in ids.split(',').filter(|id| !id.is_empty()) {
-        // One may have ended by itself.
+        // The session may already have ended.
         let _ended = stage.server(index).query(&format!("KILL {id}")).await;
     }
     Ok(())
 }
 
-/// Gives servers another certificate, and lets Baton see it once it is no good.
+/// Installs a defective certificate on `servers`, waits until it would have expired, and forces Baton to reconnect.
 async fn present(stage: &Stage, authority: &Authority, servers: &[usize], wrong: Wrong) -> anyhow::Result<()> {
     for index in servers {
         authority.certify(stage.server(*index).addr().host(), Some(wrong))?;
@@ -170,7 +171,7 @@ async fn present(stage: &Stage, authority: &Authority, servers: &[usize], wrong:
     Ok(())
 }
 
-/// Waits until it is said what is wrong with the primary.
+/// Waits until `Ready` is False with the reason `TlsMismatch`, and returns the elapsed milliseconds.
 async fn told(stage: &Stage) -> anyhow::Result<u128> {
     let told = async |stage: &Stage| {
         let (status, reason, _) = stage.condition("Ready").await?;
@@ -179,7 +180,7 @@ async fn told(stage: &Stage) -> anyhow::Result<u128> {
     stage.until("told that TLS fails", PATIENCE, told).await
 }
 
-/// Sees that every replica that is left still checks who its source is.
+/// Checks that every remaining replica still uses TLS and verifies its source's certificate.
 async fn still_checked(stage: &Stage) -> anyhow::Result<()> {
     let status = "SELECT CONCAT_WS(' ', SSL_ALLOWED, SSL_VERIFY_SERVER_CERTIFICATE) \
                   FROM performance_schema.replication_connection_configuration";

@@ -1,4 +1,4 @@
-//! What a scenario waits for, and what must not happen meanwhile.
+//! Helpers that wait for a cluster state, or check that something does not happen for a while.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::stage::{PATIENCE, SHOP, Stage};
 
 impl Stage {
-    /// Waits until `holds`, and tells how long it took in milliseconds.
+    /// Waits until `holds` returns true, and returns the elapsed milliseconds.
     pub async fn until(
         &self,
         what: &str,
@@ -34,7 +34,7 @@ impl Stage {
         }
     }
 
-    /// Waits until this server is said to be the one that would be promoted.
+    /// Waits until the `FailoverReady` condition predicts that this server would be promoted.
     pub async fn foretold(&self, index: usize) -> anyhow::Result<()> {
         let wanted = format!("{} would be promoted", self.server(index).addr());
         let told = async |stage: &Self| Ok(stage.condition("FailoverReady").await?.2.contains(&wanted));
@@ -55,7 +55,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Waits, and sees that nothing is failed over meanwhile.
+    /// Checks for `seconds` that no failover starts.
     pub async fn quiet(&self, seconds: u64) -> anyhow::Result<()> {
         let before = self.records().await?;
         let started = Instant::now();
@@ -69,7 +69,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Waits, and sees that nobody is promoted meanwhile, whatever is tried.
+    /// Checks for `seconds` that no server is promoted. Failovers may start and fail.
     pub async fn unpromoted(&self, seconds: u64) -> anyhow::Result<()> {
         let before = self.promotions().await?;
         let started = Instant::now();

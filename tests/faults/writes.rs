@@ -1,4 +1,4 @@
-//! What the operators write to the API server: counted, and listed with what each write changed.
+//! Counts the operators' writes to the API server and lists what each one changed.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,38 +11,39 @@ use tokio::time::{Instant, sleep};
 
 use super::stage::{PATIENCE, Stage};
 
-/// Without a write for this long everything is as it was: ordinary ones come a second after each other.
+/// Time without writes after which the cluster counts as settled. Routine writes follow each other at intervals of a
+/// second.
 const QUIET: Duration = Duration::from_secs(3);
-/// Longest value that is listed, in characters.
+/// Maximum length of a value in the list of changes, in characters.
 const VALUE_MAX: usize = 120;
 
-/// Writes since the fault, the Lease aside.
+/// Numbers of API server writes since the fault, excluding Lease renewals.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Writes {
-    /// To objects until the fault was dealt with.
+    /// Object writes before the first failed server was restarted.
     pub failover: usize,
-    /// To objects after that: what was lost comes back.
+    /// Object writes after the first failed server was restarted.
     pub after: usize,
-    /// Events.
+    /// Writes of Events.
     pub events: usize,
 }
 
 impl Stage {
-    /// Starts a server again that was lost.
+    /// Restarts a failed server and records the time of the first such restart.
     pub async fn bring_back(&mut self, index: usize) -> anyhow::Result<()> {
         self.returned.get_or_insert_with(Instant::now);
         self.server_mut(index).restart().await?;
         Ok(())
     }
 
-    /// All writes of all operators until now, the oldest first.
+    /// Returns the writes of all operators so far, oldest first.
     pub fn written(&self) -> Vec<Written> {
         let mut all: Vec<_> = self.pods.iter().flat_map(|pod| pod.api.writes()).collect();
         all.sort_by_key(|one| one.at);
         all
     }
 
-    /// Waits until nothing is written any more.
+    /// Waits until the operators have stopped writing.
     pub async fn settled(&self) {
         let started = Instant::now();
         let rests = |all: &[Written]| all.last().is_none_or(|last| last.at.elapsed() > QUIET);
@@ -51,7 +52,7 @@ impl Stage {
         }
     }
 
-    /// Counts what was written since the fault.
+    /// Counts the writes since the fault.
     pub fn counted(&self) -> Writes {
         let mut count = Writes::default();
         for one in self.written().iter().filter(|one| one.at >= self.since.1) {
@@ -64,7 +65,8 @@ impl Stage {
         count
     }
 
-    /// What was written since the fault, a line each: when, what, and what was different from the write before it.
+    /// Formats the writes since the fault: the time, the request, and the differences from the previous write of the
+    /// same object.
     pub fn listed(&self) -> Vec<String> {
         let mut before = BTreeMap::<(String, String), Value>::new();
         let mut lines = Vec::new();
@@ -95,7 +97,7 @@ fn named(call: &Call) -> String {
     format!("{verb} {resource}/{name}{part}")
 }
 
-/// Says what differs, the bookkeeping of the API server aside.
+/// Appends the differences between two JSON values to `said`, ignoring `metadata`.
 pub fn differences(place: &str, old: &Value, new: &Value, said: &mut Vec<String>) {
     let parts = |value: &Value| match value {
         Value::Object(parts) => parts.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),

@@ -1,4 +1,5 @@
-//! Cases for rules whose absence breaks no invariant by itself: each tells whether its rule holds.
+//! Checks for safety rules whose removal does not break an invariant by itself. Each function returns whether its rule
+//! is in effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +28,7 @@ use baton::{
     },
 };
 
-/// Each of two replicas has a transaction of the primary that the other one lacks: nobody is promoted.
+/// Checks that no replica is promoted if each of two replicas has a transaction from the primary that the other lacks.
 pub fn two_sets_that_each_have_something() -> bool {
     let mut cluster = Cluster::primary_and_replicas(2);
     for (name, numbers) in [("r1", "1-100:102"), ("r2", "1-101")] {
@@ -42,7 +43,8 @@ pub fn two_sets_that_each_have_something() -> bool {
     !assess(&cluster.look(), Some(&addr("p")), &policy(), None).ready
 }
 
-/// A primary that refused one look, and whose replicas lost it.
+/// Checks that a single refused probe of the primary does not trigger a failover, even if the replicas have lost their
+/// source.
 pub fn one_failed_look() -> bool {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
@@ -57,7 +59,7 @@ pub fn one_failed_look() -> bool {
     analyse(&cluster.snapshot, &policy()).iter().all(|analysis| !analysis.calls_for_failover())
 }
 
-/// The outcome of a ballot over replicas with what each executed and received, `r1` with the rule Must.
+/// Runs candidate selection on replicas given as name, executed set and received set. `r1` has the promotion rule Must.
 fn outcome(replicas: &[(&str, &str, &str)]) -> Result<Chosen, NoCandidate> {
     let mut cluster = Cluster::primary_and_replicas(replicas.len());
     let set = |numbers: &str| -> GtidSet {
@@ -90,35 +92,36 @@ fn outcome(replicas: &[(&str, &str, &str)]) -> Result<Chosen, NoCandidate> {
     decision.outcome
 }
 
-/// One replica executed more, the other received more.
+/// Checks that the replica that received more transactions wins over the one that executed more.
 pub fn what_was_only_received() -> bool {
     outcome(&[("r1", "1-100", "1-100"), ("r2", "1-90", "1-101")]).is_ok_and(|chosen| chosen.set.count() == 101)
 }
 
-/// The preferred replica lacks what another one has.
+/// Checks that the promoted GTID set is the largest one, even if the preferred replica is behind.
 pub fn a_preferred_server_that_is_behind() -> bool {
     outcome(&[("r1", "1-100", "1-100"), ("r2", "1-101", "1-101")]).is_ok_and(|chosen| chosen.set.count() == 101)
 }
 
-/// The only replica that answers has nothing, and the primary had.
+/// Checks that an empty replica is not promoted if the primary had transactions, even if it is the only reachable one.
 pub fn a_server_without_transactions() -> bool {
     outcome(&[("r1", "", "")]).is_err()
 }
 
-/// A Job whose renewal was answered late acts no longer than others wait.
+/// Checks that a Job whose lease renewal was answered late stops acting before another executor may take over.
 pub fn a_renewal_that_took_long() -> bool {
     let (started, answered) = (Mono(1000), Mono(1900));
     let until = Right::claimed(Timing::FAST, started, answered).until();
     until.is_none_or(|until| until < started.plus_ms(Timing::FAST.lease_ms()))
 }
 
-/// A Job that renewed its claim a moment ago keeps what it has.
+/// Checks that a Job's executor lease cannot be taken over until its full duration has passed since the last renewal.
 pub fn a_claim_that_is_alive() -> bool {
     let hold = Hold { version: "1".to_owned(), patience_ms: 3000, reason: String::new() };
     !overdue(&hold, Mono(1000), Mono(3999)) && overdue(&hold, Mono(1000), Mono(4000))
 }
 
-/// A new primary whose process is gone, the third within the block period.
+/// Checks that three failovers within the cooldown period block the next one, even if the new primary's process is
+/// known to be dead.
 pub fn one_failover_after_the_other() -> bool {
     let past = |name: &str, age_ms| Past {
         name: name.to_owned(),
@@ -136,7 +139,7 @@ pub fn one_failover_after_the_other() -> bool {
     gone(&history).is_some()
 }
 
-/// A primary that came back closed, while a replica has a transaction that it lacks.
+/// Checks that a primary that restarted read-only is not made writable while a replica has a transaction that it lacks.
 pub fn a_closed_primary_that_lacks_something() -> bool {
     let found = |more: bool| {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
@@ -161,7 +164,7 @@ pub fn a_closed_primary_that_lacks_something() -> bool {
     matches!(found(true), Some(Reopening::Held(..)))
 }
 
-/// Whether the owner who wants that has this server overwritten.
+/// Checks whether a quarantined server would be rebuilt if the policy enables rebuilds.
 fn is_rebuilt(one: &Quarantined, saved: bool) -> bool {
     let mut policy = policy();
     policy.failover.rebuild = true;
@@ -182,7 +185,7 @@ fn is_rebuilt(one: &Quarantined, saved: bool) -> bool {
     rebuild::wanted(&scene).is_ok()
 }
 
-/// What only the old primary has is not saved yet.
+/// Checks that an old primary is not rebuilt before its errant transactions are exported.
 pub fn a_rebuild_before_the_export() -> bool {
     let one = Quarantined {
         server: addr("x"),
@@ -196,7 +199,8 @@ pub fn a_rebuild_before_the_export() -> bool {
     !is_rebuilt(&one, false)
 }
 
-/// The old primary waited for no replica: clients may have been told of what it has alone.
+/// Checks that an old primary without semi-sync is not rebuilt, because its errant transactions may have been confirmed
+/// to clients.
 pub fn a_rebuild_that_discards_what_was_acknowledged() -> bool {
     let mut cluster = Cluster::primary_and_replicas(2);
     let old = &mut cluster.server("p").observation;

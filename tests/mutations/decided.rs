@@ -1,4 +1,4 @@
-//! What a real server refuses by itself, whoever asks for it.
+//! Checks for safety rules that a real MySQL server enforces itself, regardless of which operator sends the statement.
 
 use baton::{
     core::{gtid::GtidSet, rebuild::Plan, time::Mono},
@@ -14,14 +14,15 @@ use tokio::runtime::Runtime;
 
 use super::setup::{clock, options};
 
-/// Time for all that is asked, in milliseconds.
+/// Timeout for the rebuild attempt, in milliseconds.
 const BUDGET_MS: u64 = 10_000;
 
 async fn primary() -> Topology {
     Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap()
 }
 
-/// Who claimed it sleeps, and lets clients in when another one leads: it stays closed.
+/// Checks that a server stays read-only if the leader pauses past the deadline of its promotion lock and then tries to
+/// make it writable. Another replica could be the leader by then.
 pub fn a_claim_that_has_ended() -> bool {
     Runtime::new().unwrap().block_on(async {
         let topology = primary().await;
@@ -36,7 +37,8 @@ pub fn a_claim_that_has_ended() -> bool {
     })
 }
 
-/// Another server has the address of the one that was to be overwritten, and serves clients: nothing is done to it.
+/// Checks that a rebuild leaves a server untouched if its UUID is not the planned one, as when another server has taken
+/// over the address and is serving clients.
 pub fn a_server_that_was_not_judged() -> bool {
     Runtime::new().unwrap().block_on(async {
         let topology = primary().await;
@@ -52,7 +54,7 @@ pub fn a_server_that_was_not_judged() -> bool {
         let cloner = Cloner::connect(server.addr(), &options(), &clock()).await.unwrap();
         let result = cloner.overwrite(&plan, &options(), Mono(u64::MAX), BUDGET_MS).await;
         assert!(result.is_err(), "it cannot be its own donor");
-        // To refuse its clients comes first, to discard what it has last.
+        // A rebuild sets `offline_mode` first and discards data last, so this shows whether it began at all.
         server.value("SELECT @@global.offline_mode").await.unwrap() == "0"
     })
 }

@@ -1,4 +1,5 @@
-//! Carries a recovery out on servers that do what they are asked, but for what a case says.
+//! Runs the recovery state machine against fake servers on which every action succeeds, unless the test overrides the
+//! result.
 
 use std::{collections::VecDeque, ops::ControlFlow};
 
@@ -9,15 +10,17 @@ use baton::core::{
     time::Mono,
 };
 
-/// How long it is carried out, in milliseconds.
+/// Simulated duration of a run, in milliseconds.
 const LONG_MS: u64 = 1500;
-/// How long leadership is sure at any moment, in milliseconds.
+/// Remaining validity of leadership at every step, in milliseconds.
 const SURE_MS: u64 = 2000;
 
-/// What comes of an effect, or what the case tells by it; `None`: it succeeds.
+/// A test's reaction to an effect. `Continue` supplies the resulting event, `Break` ends the run with a verdict, and
+/// `None` lets the effect succeed.
 pub type Said = Option<ControlFlow<bool, Event>>;
 
-/// What the case told, if it did in time. Servers have what `seen` shows, refuse writes and receive nothing.
+/// Runs the machine and returns the verdict from `say`, or `None` if there was none in time. After each action, a
+/// server reports its state in `seen`, but read-only and with its receivers stopped.
 pub fn drive(machine: &mut Machine, seen: &Snapshot, mut say: impl FnMut(&Effect) -> Said) -> Option<bool> {
     let gate = |now: Mono| Gate { now, leader_until: now.plus_ms(SURE_MS) };
     let mut now = seen.at;

@@ -1,4 +1,4 @@
-//! An operator that did not run for a while, in the middle of making sure that a primary is dead.
+//! Pauses the operator while it is confirming that the primary is dead.
 
 use std::sync::atomic::Ordering;
 
@@ -10,10 +10,11 @@ use tokio::{
 
 use super::task::Task;
 
-/// How long the operator does not run, in milliseconds: its leadership lasts longer.
+/// Length of the pause in milliseconds. It is shorter than the validity of leadership.
 const GAP_MS: u64 = 1500;
 
-/// A primary that did not answer two looks before the gap, and nobody has looked at it since: it may be back.
+/// Checks that a pause of the operator does not count as downtime of the primary. The primary missed two probes before
+/// the pause and was not probed since, so it may have recovered.
 pub fn a_death_that_only_a_gap_made_long() -> bool {
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
@@ -26,7 +27,7 @@ pub fn a_death_that_only_a_gap_made_long() -> bool {
         task.world.skipped_ms.fetch_add(GAP_MS, Ordering::Relaxed);
         sleep(Duration::from_millis(200)).await;
         let begun = task.begun();
-        // It stays away: then it is replaced.
+        // If the primary stays unreachable, a failover must start.
         task.look(100).await;
         assert!(task.begun() > 0, "nothing begins at all");
         begun == 0

@@ -1,4 +1,4 @@
-//! A real server that hung for longer than there was time for what it was told.
+//! Sends a statement to a real server that hangs past the statement's deadline.
 
 use baton::testing::{
     series::Series,
@@ -8,7 +8,7 @@ use tokio::runtime::Runtime;
 
 use super::hung::{BUDGET, did};
 
-/// It does nothing of that when it is back.
+/// Checks that the server does not execute the expired statement when it resumes.
 pub fn a_word_that_waited_for_a_real_server() -> bool {
     Runtime::new().unwrap().block_on(async {
         let mut topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();

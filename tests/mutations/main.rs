@@ -1,9 +1,9 @@
-//! The tests of the tests: each safety rule of `crates/baton-core/src/rules.rs` is switched off in turn, and seeds of the
-//! simulation are run until one breaks an invariant. A rule that nothing misses is a hole in the simulation
-//! or no rule. `make mutations` runs this and writes docs/safety-rules.md.
+//! Mutation tests for the safety rules in `crates/baton-core/src/rules.rs`. Each rule is disabled in turn, and
+//! simulation seeds run until one violates an invariant. If nothing detects a disabled rule, either the simulation has
+//! a gap or the rule is unnecessary. `make mutations` runs this test and writes docs/safety-rules.md.
 //!
-//! `BATON_RULE=Quorum` tries one rule alone, `BATON_SEEDS=n` at most so many seeds for each; with
-//! `BATON_SEED=n` that seed is shown with that rule off.
+//! `BATON_RULE=Quorum` tests a single rule. `BATON_SEEDS=n` limits the number of seeds per rule. `BATON_SEED=n` with
+//! `BATON_RULE` prints the log of that seed with that rule disabled.
 #![allow(
     missing_docs,
     unreachable_pub,
@@ -41,23 +41,23 @@ use world::{
     scenario::{AIMED_FROM, MORE_FROM},
 };
 
-/// Seeds that are tried for each rule, unless it is said otherwise.
+/// Default number of seeds to try per rule.
 const SEEDS: usize = 3000;
-/// How often each aim is tried.
+/// Number of seeds to try for each targeted simulation scenario.
 const ROUNDS: u64 = 12;
-/// Characters of an invariant's words that are told.
+/// Number of characters of a violation message to include in the report.
 const WORDS: usize = 90;
 
-/// Rules that no seed misses: others stand behind them.
+/// Rules whose removal no seed detects, because another mechanism provides the same protection.
 const COVERED: &[(Rule, &str)] = &[
     (Rule::GiveUpRestores, "no seed: housekeeping stands behind it"),
     (Rule::ClaimEnds, "no seed: `ServerDeadline` stands behind it; `tests/mysql/reign.rs` on real servers"),
 ];
 
-/// A rule, the name of a case, and whether it tells that the rule holds.
+/// A rule, the name of its dedicated check, and the check, which returns whether the rule is in effect.
 type Case = (Rule, &'static str, fn() -> bool);
 
-/// Rules that are shown by a case of their own.
+/// Rules that have a dedicated check.
 const CASES: &[Case] = &[
     (Rule::GapVoids, "gap::a_death_that_only_a_gap_made_long", gap::a_death_that_only_a_gap_made_long),
     (Rule::InTime, "late::a_word_that_waited_for_a_real_server", late::a_word_that_waited_for_a_real_server),
@@ -90,14 +90,14 @@ const CASES: &[Case] = &[
     (Rule::EmptyIsReset, "cases::a_server_without_transactions", cases::a_server_without_transactions),
 ];
 
-/// What noticed that a rule was off.
+/// The seed that detected a disabled rule, with the number of seeds tried and the violation message.
 struct Caught {
     seed: u64,
     tried: usize,
     words: String,
 }
 
-/// Seeds in the order in which they are tried: those that once failed, some that are aimed, then new ones.
+/// Returns the seeds in search order: regression seeds, then seeds of targeted scenarios, then general ones.
 fn seeds() -> impl Iterator<Item = u64> {
     let kept = include_str!("../../crates/baton-engine/tests/simulation/seeds.txt")
         .lines()
@@ -111,7 +111,7 @@ fn seeds() -> impl Iterator<Item = u64> {
     kept.into_iter().chain(aimed).chain((1..).flat_map(|number| [MORE_FROM + number, number]))
 }
 
-/// The first words of a broken rule, without what differs from seed to seed.
+/// Shortens a violation message for the report table.
 fn words(failure: &str) -> String {
     let plain = failure.replace("-0000-0000-0000-000000000000", "").replace('|', "/");
     plain.chars().take(WORDS).collect()
@@ -122,7 +122,7 @@ fn failure(seed: u64) -> Option<String> {
     outcome.unwrap_or_else(|_| Some("a panic".to_owned()))
 }
 
-/// The first seed that fails with the rule off, and not with it on.
+/// Finds the first seed that fails with the rule disabled and passes with it enabled.
 fn search(rule: Rule, most: usize) -> Option<Caught> {
     seeds().take(most).enumerate().find_map(|(tried, seed)| {
         switch_off(Some(rule));
@@ -133,7 +133,7 @@ fn search(rule: Rule, most: usize) -> Option<Caught> {
     })
 }
 
-/// Whether a case tells that its rule is off.
+/// Returns whether a dedicated check detects that its rule is disabled.
 fn noticed(rule: Rule, holds: fn() -> bool) -> bool {
     assert!(holds(), "{}: the case fails with all rules on", rule.name());
     switch_off(Some(rule));
@@ -142,7 +142,7 @@ fn noticed(rule: Rule, holds: fn() -> bool) -> bool {
     !held
 }
 
-/// The seed of `BATON_SEED` with its log, the rule of `BATON_RULE` off.
+/// Runs one seed with the named rule disabled and prints its log.
 fn one(rule: &str, seed: u64) {
     switch_off(Rule::ALL.iter().copied().find(|known| known.name() == rule));
     let outcome = run(seed, true);

@@ -1,4 +1,4 @@
-//! A failover whose first write, that nobody is routed to the old primary, is refused.
+//! A failover in which the API server rejects the removal of the old primary from the Service.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -17,7 +17,7 @@ use baton::{
 
 use super::drive::drive;
 
-/// Clients are let in nowhere else as long as they may be routed to the old primary.
+/// Checks that the new primary is not made writable while clients may still be routed to the old one.
 pub fn a_route_that_cannot_be_withdrawn() -> bool {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();

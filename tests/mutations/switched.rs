@@ -1,4 +1,5 @@
-//! Switchovers and failovers in which something does not go as it should: each case tells whether its rule holds.
+//! Checks for safety rules that apply when a step of a switchover or failover fails. Each public function returns
+//! whether its rule is in effect.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -19,12 +20,12 @@ use baton::{
 
 use super::drive::drive;
 
-/// Longest time in which nobody can write, in milliseconds.
+/// Maximum time for which the switchover may block writes, in milliseconds.
 const MAX_BLOCK_MS: u64 = 500;
-/// How often the record cannot be written.
+/// Number of times that persisting the record fails.
 const REFUSED: u32 = 2;
 
-/// A healthy cluster whose primary `p` waits for so many of its replicas.
+/// Returns a healthy cluster whose primary `p` waits for `wait_count` semi-sync ACKs.
 fn cluster(wait_count: u32) -> Cluster {
     let mut cluster = Cluster::primary_and_replicas(2);
     if wait_count > 0 {
@@ -34,7 +35,7 @@ fn cluster(wait_count: u32) -> Cluster {
     cluster
 }
 
-/// `p` is to hand over to `r1`.
+/// Returns the state machine of a switchover from `p` to `r1`.
 fn begun(cluster: &Cluster) -> Machine {
     let cause = Cause { analysis: SWITCHOVER.to_owned(), server: addr("p"), reason: String::new() };
     let mut machine = Machine::new(&cluster.snapshot, &policy(), cause, Epoch(7), "a", cluster.snapshot.at);
@@ -45,7 +46,7 @@ fn begun(cluster: &Cluster) -> Machine {
     machine
 }
 
-/// What is asked of which server.
+/// Returns the server and the action name if the effect is an action on a server.
 fn asked(effect: &Effect) -> Option<(&str, &'static str)> {
     match effect {
         Effect::Act(server, action, _) => Some((server.host(), action.name())),
@@ -53,13 +54,13 @@ fn asked(effect: &Effect) -> Option<(&str, &'static str)> {
     }
 }
 
-/// `r1` does not answer.
+/// Returns the event for an action to which `r1` did not respond.
 fn unanswered(kind: FailureKind) -> Event {
     let failure = Failure { at: Mono(0), kind, message: "no answer".to_owned() };
     Event::Acted(addr("r1"), Err(ActionError::Contact { server: addr("r1"), failure }))
 }
 
-/// Nobody knows yet whether the old primary refuses writes: no other server is opened.
+/// Checks that no other server is made writable while it is unknown whether the old primary has blocked writes.
 pub fn a_primary_that_may_accept_writes() -> bool {
     let (cluster, mut waits) = (cluster(1), false);
     let told = drive(&mut begun(&cluster), &cluster.snapshot, |effect| match asked(effect)? {
@@ -73,7 +74,7 @@ pub fn a_primary_that_may_accept_writes() -> bool {
     waits && told.is_none()
 }
 
-/// The last transaction of the old primary gets to nobody: that one is opened again.
+/// Checks that the old primary is made writable again if its last transaction reaches no replica.
 pub fn a_transaction_that_is_missing() -> bool {
     let mut cluster = cluster(0);
     let mut machine = begun(&cluster);
@@ -86,7 +87,8 @@ pub fn a_transaction_that_is_missing() -> bool {
     told == Some(true)
 }
 
-/// The new primary does not say whether its epoch is written, and `r2` may have that: the old one is not opened again.
+/// Checks that the old primary is not made writable again if the epoch write on the target gets no response. `r2` may
+/// already have replicated that epoch.
 pub fn an_epoch_that_may_be_written() -> bool {
     let (cluster, mut said) = (cluster(1), false);
     let told = drive(&mut begun(&cluster), &cluster.snapshot, |effect| match asked(effect)? {
@@ -100,8 +102,9 @@ pub fn an_epoch_that_may_be_written() -> bool {
     said && told.is_none()
 }
 
-/// The record says that the old primary is dead. That is back, the new one is gone, and nothing can be written down for a while:
-/// whoever leads next would make another one the primary beside it.
+/// Checks that the old primary is made writable only after the record no longer marks it as dead. Otherwise the next
+/// leader would promote a second primary. In this case the old primary has returned, the target is down, and the first
+/// attempts to persist the record fail.
 pub fn a_record_that_says_it_is_dead() -> bool {
     let mut cluster = cluster(0);
     let mut record = begun(&cluster).record().clone();
@@ -123,7 +126,8 @@ pub fn a_record_that_says_it_is_dead() -> bool {
     told == Some(true)
 }
 
-/// The new primary of a failover dies as it lets clients in, and nobody else may be promoted: it is waited for.
+/// Checks that a failover does not give up if its candidate dies while being made writable and no other replica is
+/// eligible. Clients may have written to the candidate, so the failover must wait for it.
 pub fn a_server_that_may_have_been_written_to() -> bool {
     let mut cluster = cluster(0);
     cluster.fail("p", FailureKind::Refused);

@@ -1,4 +1,4 @@
-//! One writer: which address it tries next, and what it makes of every answer.
+//! A single writer: chooses the next address to try and classifies each server response.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -17,35 +17,36 @@ use crate::{
     testing::history::{Attempt, Outcome, RowId},
 };
 
-/// How long an address whose connection failed is left for last, as client libraries do. Writers differ
-/// by [`AVOIDED_STEP_US`], so that they do not all wait for a hanging server at the same time.
+/// Time for which an address is tried last after a connection failure, as in common client libraries. Each writer adds
+/// a multiple of [`AVOIDED_STEP_US`], so that the writers do not all block on a hung server at once.
 const AVOIDED_US: u64 = 2_000_000;
-/// See [`AVOIDED_US`].
+/// Offset between the writers for [`AVOIDED_US`].
 const AVOIDED_STEP_US: u64 = 150_000;
-/// Rest after an address that does not take writes.
+/// Pause after an address has failed or rejected a write.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
-/// The same when the connection is kept: trying again costs one statement.
+/// Shorter pause for pooled connections, where a retry costs only one statement.
 const POOLED_PAUSE: Duration = Duration::from_millis(10);
-/// Errors of a server that surely committed nothing: read-only (1290, 1792, 1836), offline (3032),
-/// denied (1044, 1045, 1142, 1227), unknown database or table (1049, 1146), connections used up (1040, 1203).
+/// MySQL errors that guarantee that nothing was committed: read-only (1290, 1792, 1836), offline mode (3032), access
+/// denied (1044, 1045, 1142, 1227), unknown database or table (1049, 1146), too many connections (1040, 1203) and
+/// locked account (3118).
 const REFUSALS: [u16; 13] = [1040, 1044, 1045, 1049, 1142, 1146, 1203, 1227, 1290, 1792, 1836, 3032, 3118];
 
-/// One writer's connection: the session, and the server behind it.
+/// A writer's connection and the index of the server that it reached.
 struct Session {
     conn: Conn,
     server: u16,
 }
 
-/// One writer: the next row, and what it knows about addresses.
+/// State of one writer.
 struct Writer {
     shared: Arc<Shared>,
     id: u32,
     seq: u64,
-    /// Index of the address in use or tried next.
+    /// Index of the address that is in use or is tried next.
     current: usize,
-    /// Connections that are kept, by address.
+    /// Pooled connections, by address index.
     idle: Vec<Option<Session>>,
-    /// Until when each address is left for last, in microseconds of the run.
+    /// For each address, the time until which it is tried last, in microseconds since the start of the run.
     avoided_until_us: Vec<u64>,
 }
 
@@ -72,7 +73,8 @@ pub(super) async fn write(shared: Arc<Shared>, id: u32) {
             None => (false, true),
         };
         if failed && was_idle && !inserted {
-            // It had been ended meanwhile: a new one tells more.
+            // The pooled connection may have been closed while idle. Retry with a new one before treating the address
+            // as failed.
             continue;
         }
         if failed {
@@ -84,7 +86,8 @@ pub(super) async fn write(shared: Arc<Shared>, id: u32) {
 }
 
 impl Writer {
-    /// Opens the connections that are kept. An address that does not answer gets its own when it is tried.
+    /// Fills the pool with one connection per address. An address that is unreachable now is connected when it is next
+    /// tried.
     async fn connect_everywhere(&mut self) {
         for index in 0..self.idle.len() {
             self.current = index;
@@ -96,14 +99,15 @@ impl Writer {
         self.current = 0;
     }
 
-    /// Spreads the writers over the time between two rows, so that they do not all write, and later look for
-    /// the new primary, at the same moments.
+    /// Returns a start delay that spreads the writers over one insert interval, so that they do not all write, or
+    /// search for the new primary, at the same instant.
     fn first_wait(&self) -> Duration {
         let Config { rate, writers, .. } = self.shared.config;
         Duration::from_secs(u64::from(self.id)).checked_div(rate.saturating_mul(writers)).unwrap_or_default()
     }
 
-    /// Whether rows were inserted, and whether the connection failed in the end.
+    /// Inserts rows until an insert fails or the writers are stopped. Returns whether any row was inserted and whether
+    /// the connection failed.
     async fn insert_until_failure(&mut self, mut session: Session, due: &mut Instant) -> (bool, bool) {
         let mut inserted = false;
         while !self.shared.stop.is_cancelled() {
@@ -130,7 +134,7 @@ impl Writer {
         self.shared.config.addresses.get(self.current).cloned()
     }
 
-    /// Opens a session at the current address and asks who answers there.
+    /// Connects to the current address and identifies the server behind it.
     async fn open(&mut self) -> Option<Session> {
         let config = &self.shared.config;
         let addr = self.address()?;
@@ -155,7 +159,7 @@ impl Writer {
         u16::try_from(position).unwrap_or(u16::MAX)
     }
 
-    /// Inserts the next row and remembers the outcome.
+    /// Inserts the next row and records the outcome.
     async fn insert(&mut self, session: &mut Session) -> Outcome {
         self.seq += 1;
         let row = RowId { writer: self.id, seq: self.seq };
@@ -186,7 +190,8 @@ impl Writer {
     }
 }
 
-/// The next address in turn that is not avoided now, else the one that is avoided for the shortest time.
+/// Returns the next address in round-robin order that is not being avoided. If all are, returns the one whose avoidance
+/// ends first.
 fn next_address(avoided_until_us: &[u64], current: usize, now_us: u64) -> usize {
     let count = avoided_until_us.len().max(1);
     let in_turn = (1..=count).map(|step| (current + step) % count);

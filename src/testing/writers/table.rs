@@ -1,4 +1,4 @@
-//! The writers' table: made before a run, compared with what they were told after it.
+//! Creates the writers' table before a run and compares its rows with the recorded outcomes afterwards.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -11,48 +11,48 @@ use crate::{
     testing::history::{History, RowId, Verdict},
 };
 
-/// How long the statements before and after a run may take.
+/// Timeout for the statements before and after a run.
 const SETUP_DEADLINE: Duration = Duration::from_secs(30);
 
-/// Why a step before or after a run failed.
+/// Error while setting up or checking a run.
 #[derive(Debug, thiserror::Error)]
 pub enum WriterError {
-    /// A server's answer, or none.
+    /// The server returned an error or the connection failed.
     #[error("{server} refused or broke off")]
     Mysql {
-        /// Which server.
+        /// Server address.
         server: ServerAddr,
-        /// Why.
+        /// Error from the server or the driver.
         #[source]
         source: Error,
     },
-    /// No answer in time.
+    /// The server did not respond in time.
     #[error("{server} did not answer in time")]
     Late {
-        /// Which server.
+        /// Server address.
         server: ServerAddr,
     },
-    /// No server takes writes.
+    /// No server accepts writes.
     #[error("no address takes writes")]
     NotWritable {
-        /// What the last one said.
+        /// Error from the last address that was tried.
         #[source]
         last: Option<Box<WriterError>>,
     },
 }
 
-/// Reads the rows of the run from `addr` and compares them with `history`, after the writers have ended.
+/// Reads the run's rows from `addr` and compares them with `history`. Call this after the writers have stopped.
 ///
 /// # Errors
-/// When they cannot be read within 30 s.
+/// Fails if the rows cannot be read within 30 s.
 pub async fn check(config: &Config, addr: &ServerAddr, history: &History) -> Result<Verdict, WriterError> {
     Ok(history.check(&rows(config, addr, history.run).await?))
 }
 
-/// The rows of `run` that `addr` has.
+/// Returns the rows of `run` that exist on `addr`.
 ///
 /// # Errors
-/// When they cannot be read within 30 s.
+/// Fails if the rows cannot be read within 30 s.
 pub async fn rows(config: &Config, addr: &ServerAddr, run: u64) -> Result<BTreeSet<RowId>, WriterError> {
     let mut session = connect(config, addr, SETUP_DEADLINE).await?;
     let statement = format!("SELECT writer, seq FROM {}.writes WHERE run = {run}", config.database);
@@ -60,7 +60,7 @@ pub async fn rows(config: &Config, addr: &ServerAddr, run: u64) -> Result<BTreeS
     Ok(rows.into_iter().map(|(writer, seq)| RowId { writer, seq }).collect())
 }
 
-/// Makes database and table on the address that takes writes.
+/// Creates the database and the table on the first address that accepts writes.
 pub(super) async fn prepare(config: &Config) -> Result<(), WriterError> {
     let deadline = Instant::now() + SETUP_DEADLINE;
     loop {
@@ -87,7 +87,8 @@ async fn create(config: &Config, addr: &ServerAddr) -> Result<(), WriterError> {
             "CREATE TABLE IF NOT EXISTS {database}.writes (run BIGINT UNSIGNED NOT NULL, writer INT UNSIGNED NOT NULL, \
              seq BIGINT UNSIGNED NOT NULL, PRIMARY KEY (run, writer, seq)) ENGINE=InnoDB"
         ),
-        // A read-only server takes the two above without a word when both are there already.
+        // Check that the server is writable. A read-only server accepts the two statements above if both objects
+        // already exist.
         format!("DELETE FROM {database}.writes WHERE run = 0"),
     ] {
         bounded(addr, SETUP_DEADLINE, session.query_drop(statement)).await?;
@@ -111,7 +112,7 @@ pub(super) async fn bounded<T>(
     }
 }
 
-/// How the writers reach `addr`: TCP, no TLS, nothing asked at connect.
+/// Returns the writers' options to connect to `addr`: TCP, no TLS, and no setup queries from the driver.
 pub(super) fn options(config: &Config, addr: &ServerAddr) -> OptsBuilder {
     OptsBuilder::default()
         .ip_or_hostname(addr.host())
