@@ -1,4 +1,5 @@
-//! A cluster whose object was deleted and made anew, or moved: its servers tell how many reigns there were.
+//! Tests a MysqlCluster that was deleted and recreated, or moved. The operator must recover the current epoch from the
+//! servers.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! The resources, the admission policies and the Kubernetes adapters, against a real API server.
+//! Tests the CRDs, the admission policies and the Kubernetes adapters against a real API server.
 
 mod admission;
 mod cel;

@@ -1,4 +1,5 @@
-//! orchestrator's API on real servers: it tells the tree, moves a replica, hands over, and says why it does not.
+//! Tests the orchestrator-compatible API on real servers: showing the topology, relocating replicas, switching over,
+//! and the reasons for refusals.
 
 use std::path::Path;
 
@@ -7,19 +8,19 @@ use serde_json::Value;
 
 use super::scene::{API_SERVER, Scene, curl, free_address, servers, servers_of};
 
-/// What the API answers.
+/// Calls the API and parses the JSON response.
 fn get(scene: &Scene, path: &str) -> Value {
     get_from(&scene.api, scene, path)
 }
 
-/// The same of another replica of the operator.
+/// Calls the API of the operator replica at the address `api`.
 fn get_from(api: &str, scene: &Scene, path: &str) -> Value {
     let url = format!("http://{api}/api/{path}");
     let told = curl(&["-s", "-m", "60", &url]).unwrap_or_default();
     serde_json::from_str(&told).unwrap_or_else(|error| panic!("{path}: {error}: {told:?}\n{}", scene.log_tail()))
 }
 
-/// `host:port` of a server that is told.
+/// Formats an instance key from a response as `host:port`.
 fn address(key: &Value) -> String {
     format!("{}:{}", key["Hostname"].as_str().unwrap_or_default(), key["Port"])
 }
@@ -154,7 +155,7 @@ async fn what_clients_register_counts_at_once() {
     }
 }
 
-/// One more replica of the operator, which finds that another one leads; and where its API is.
+/// Starts a standby operator replica. Returns the process and its API address.
 fn standby(scene: &Scene, logs: &Folder) -> (Operator, String) {
     let [health, metrics, admin, api] = [(); 4].map(|()| free_address());
     let args = ["operator", "--lease-tier", "Standard", "--namespace", scene.namespace(), "--admin-address", &admin];
@@ -195,7 +196,7 @@ async fn a_replica_of_the_operator_that_does_not_lead_has_done_what_it_is_asked(
     scene.until("the same audit everywhere", same).await;
 
     let [first, last] = [&primary, &other].map(|server| server.replace(':', "/"));
-    // On a busy machine the next look takes longer than an answer waits for it.
+    // Poll for the new source. On a busy machine, the API can respond before the next probe has observed the change.
     let follows = |source: &str| address(&get_from(&api, &scene, &format!("instance/{last}"))["MasterKey"]) == source;
     has_done(&format!("relocate/{last}/{server}"));
     scene.until("below the replica", async || follows(&replica)).await;

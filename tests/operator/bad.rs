@@ -1,4 +1,5 @@
-//! What people get wrong: a condition with the reason and a hint, and nothing else suffers.
+//! Tests configuration mistakes. Each must produce a condition with a reason and a hint, and must not affect other
+//! clusters.
 
 use std::{io::Write, net::TcpListener, thread, time::Duration};
 
@@ -7,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::scene::{API_SERVER, Scene, condition, servers};
 
-/// A listener that says `words` to everybody and then nothing.
+/// Starts a listener that sends `words` to each client and then stays silent.
 fn says(words: &'static [u8]) -> ServerAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -70,7 +71,7 @@ async fn each_mistake_is_a_condition_and_the_healthy_cluster_stays_healthy() {
         let found = scene.condition(name, kind, status, reason).await;
         assert!(found["message"].as_str().unwrap().contains(words), "{name}: {found}");
     }
-    // Who corrects a mistake needs to do no more.
+    // Correcting a mistake must be enough for the cluster to recover.
     let verify = json!({ "tls": { "mode": "VerifyCA", "caSecretName": "other-ca" } });
     secret(&scene, "other-ca", &json!({ "ca.crt": OTHER_CA })).await;
     apply(&scene, "odd", spare_addr, "accounts", &verify).await;
@@ -79,13 +80,14 @@ async fn each_mistake_is_a_condition_and_the_healthy_cluster_stays_healthy() {
     apply(&scene, "odd", spare_addr, "accounts", &json!({ "tls": { "mode": "Preferred" } })).await;
     scene.condition("odd", "Ready", "True", "Healthy").await;
 
-    // No hot loop: nothing is written again, and little is said.
+    // Check that there is no hot loop: the operator writes no objects and logs little.
     let versions = async || -> Vec<_> {
         let all = scene.kubernetes.list("MysqlCluster").await.unwrap();
         all.into_iter().map(|object| (object.metadata.name, object.metadata.resource_version)).collect()
     };
     let (mut before, mut lines) = (versions().await, scene.log().lines().count());
-    // A look that fails on a busy machine is written; a loop writes each time.
+    // Allow three attempts. On a busy machine a failed probe causes an occasional write, whereas a hot loop writes
+    // during every attempt.
     for _ in 0..3 {
         tokio::time::sleep(Duration::from_secs(3)).await;
         (before, lines) = (versions().await, scene.log().lines().count());
@@ -113,7 +115,7 @@ async fn servers_that_cannot_take_part_are_named() {
     let none = json!({});
     apply(&scene, "plain", plain.servers[0].addr(), "accounts", &none).await;
     apply(&scene, "statement", statement.servers[0].addr(), "accounts", &none).await;
-    // 1 <- 2 <- 3 <- 1.
+    // Build the replication cycle first <- second <- third <- first.
     let [first, second, third] = [0, 1, 2].map(|index| &ring.servers[index]);
     let follow = async |replica: &baton::testing::servers::Server, source: &ServerAddr| {
         let auto = "SOURCE_USER='repl', SOURCE_PASSWORD='repl', SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1";
@@ -162,11 +164,11 @@ async fn what_servers_say_is_data() {
         assert_eq!(server["promotion"], "Neutral", "{server}");
     }
     assert!(evil.servers[0].value("SELECT COUNT(*) > 0 FROM mysql.user").await.unwrap() == "1");
-    // Text that is refused at the door.
+    // The API server's validation rejects an invalid cluster name.
     let more = json!({ "clusterName": "a\"; $(id)" });
     let refused = scene.kubernetes.apply_cluster("bad", &[addr("127.0.0.1:5")], "accounts", &more).await;
     assert!(refused.is_err());
 }
 
-/// The certificate of an authority that signed nothing here.
+/// Certificate of a CA that did not sign any server certificate in these tests.
 const OTHER_CA: &str = include_str!("other-ca.crt");

@@ -1,7 +1,9 @@
-//! The unmodified `orchestrator-client` 3.2.6 and real servers: docs/orchestrator-client.md is what somebody typed and was told.
-//! This types it again, and compares; with `BATON_BLESS=1` it writes down what is told now.
+//! Runs the unmodified `orchestrator-client` 3.2.6 against real servers. docs/orchestrator-client.md is a transcript of
+//! commands and their output. This test replays the commands and compares the output. With `BATON_BLESS=1` it updates
+//! the page instead.
 //!
-//! `ORCHESTRATOR_CLIENT=/usr/bin/orchestrator-client dev/kubernetes/enter.sh cargo test --features testing --test operator -- --ignored client`
+//! `ORCHESTRATOR_CLIENT=/usr/bin/orchestrator-client dev/kubernetes/enter.sh cargo test --features testing --test
+//! operator -- --ignored client`
 
 use std::{fs, process::Stdio, time::Duration};
 
@@ -16,10 +18,11 @@ use tokio::{process::Command, time::timeout};
 use super::scene::{API_SERVER, Scene, curl, root};
 
 const PAGE: &str = "docs/orchestrator-client.md";
-/// Longest wait for one command; handing over and moving replicas takes seconds.
+/// Timeout for one command. Switchovers and relocations take seconds.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// What a line typed into a shell says, in words that are the same the next time: on the page all servers have port 3306.
+/// Runs a shell command and normalizes its output, so that it is the same in every run. For example, all servers are
+/// shown with port 3306.
 async fn told(scene: &Scene, port: u16, line: &str) -> String {
     let line = Regex::new(r"127\.0\.0\.\d").unwrap().replace_all(line, format!("$0:{port}"));
     let script = format!("orchestrator-client() {{ \"$ORCHESTRATOR_CLIENT\" \"$@\"; }}\n{line}");
@@ -38,14 +41,14 @@ async fn told(scene: &Scene, port: u16, line: &str) -> String {
     lines.trim_end().to_owned()
 }
 
-/// Ends a server, and waits until Baton is sure.
+/// Kills a server and waits until the API reports `DeadMaster`.
 async fn kill(scene: &Scene, topology: &mut Topology, host: &str) {
     topology.servers.iter_mut().find(|server| server.addr().host() == host).unwrap().crash().unwrap();
     let url = format!("http://{}/api/replication-analysis", scene.api);
     scene.until("known to be dead", async || curl(&["-s", &url]).unwrap_or_default().contains("\"DeadMaster\"")).await;
 }
 
-/// The page as it would be if all of it was typed now.
+/// Replays the page's commands and returns the page with their current output.
 async fn typed(scene: &Scene, topology: &mut Topology, page: &str) -> String {
     let port = topology.servers[0].addr().port();
     let (mut text, mut shell) = (String::new(), false);

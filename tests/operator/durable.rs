@@ -1,4 +1,4 @@
-//! Semi-sync as a policy, on a running cluster under load: switched on, mended, failed over.
+//! Tests Baton-managed semi-sync on a cluster under load: enabling it, repairing a changed setting, and failing over.
 
 use std::time::{Duration, Instant};
 
@@ -15,10 +15,10 @@ use super::{
     scene::{API_SERVER, Scene, servers},
 };
 
-/// A pause of clients that would be felt, in milliseconds.
+/// Write pause that clients would notice, in milliseconds.
 const PAUSE_MS: f64 = 2500.0;
-/// Within this somebody's change of a setting is mended, by the requirement; printed, and asserted with
-/// room for a busy machine.
+/// Timeout for the operator to revert a manually changed setting. It includes a margin for a busy machine, and the test
+/// prints the actual time.
 const MENDED: Duration = Duration::from_secs(12);
 
 async fn status(scene: &Scene) -> Value {
@@ -29,7 +29,7 @@ async fn ackers(scene: &Scene) -> Value {
     status(scene).await["semiSync"].clone()
 }
 
-/// Somebody changes a setting of the primary.
+/// Changes the primary's semi-sync timeout and checks that the operator reverts it.
 async fn is_mended(scene: &Scene, topology: &Topology) {
     let primary = &topology.servers[0];
     let started = Instant::now();
@@ -40,12 +40,13 @@ async fn is_mended(scene: &Scene, topology: &Topology) {
     }
     println!("a timeout that somebody had set was mended after {} ms", started.elapsed().as_millis());
     assert!(started.elapsed() < MENDED);
-    // Until Baton has seen it, a failover counts as one that may lose.
+    // Until the operator has probed the repaired setting, it would report a failover as possibly lossy.
     sleep(Duration::from_secs(2)).await;
     scene.condition("shop", "Durable", "True", "SemiSync").await;
 }
 
-/// Whoever was the primary is a replica, and is written down before it acknowledges.
+/// Checks that the old primary replicates again, is persisted as a semi-sync replica, and has source-side semi-sync
+/// disabled.
 async fn is_back(scene: &Scene, old: &Server) {
     scene.condition("shop", "Replicating", "True", "Replicating").await;
     scene.condition("shop", "Durable", "True", "SemiSync").await;
@@ -55,7 +56,8 @@ async fn is_back(scene: &Scene, old: &Server) {
     assert_eq!(old.value(off).await.unwrap_or_else(|_| "0".to_owned()), "0", "only the primary waits");
 }
 
-/// It died with commits that still waited. Those are proven to be acknowledged by nobody, and it is kept out.
+/// Checks that an old primary that died with commits waiting for an ACK is quarantined and is not a semi-sync replica.
+/// The status must show that those commits were never confirmed.
 async fn is_kept_out(scene: &Scene, old: &Server, extra: &str) {
     println!("the old primary has rows of its own: {extra}");
     let address = old.addr().to_string();
@@ -76,7 +78,7 @@ async fn semi_sync_is_switched_on_mended_and_survives_a_failover_without_loss() 
     let writers = Writers::start(config.clone()).await.unwrap();
     assert!(writers.acknowledged(200, Duration::from_secs(20)).await);
 
-    // An asynchronous cluster becomes a durable one, and clients notice nothing.
+    // Enabling semi-sync on an asynchronous cluster must not noticeably pause writes.
     let since_us = writers.mark("the policy");
     let wish = json!({ "discovery": { "follow": false }, "durability": { "mode": "SemiSync", "acks": 1 } });
     scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &wish).await.unwrap();
@@ -109,7 +111,8 @@ async fn semi_sync_is_switched_on_mended_and_survives_a_failover_without_loss() 
     println!("acknowledged {}, lost {}", history.counts().0, verdict.lost.len());
     assert!(verdict.lost.is_empty(), "{verdict:?}");
     assert_eq!(record["lost"]["known"], "None", "{record}");
-    // A kill may leave rows in its binary log that nobody was sent, and nobody was told are committed.
+    // The crash may have left transactions in the old primary's binary log that were neither sent to a replica nor
+    // confirmed to a client.
     let executed = new.value("SELECT @@global.gtid_executed").await.unwrap();
     let extra = format!("SELECT GTID_SUBTRACT(@@global.gtid_executed, '{executed}')");
     topology.servers[0].restart().await.unwrap();

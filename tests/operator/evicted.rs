@@ -1,4 +1,5 @@
-//! A primary whose pod is being deleted hands over while it still serves, and clients read from who replicates.
+//! Tests that a primary whose pod is being deleted is switched over while it is still running, and that the replica
+//! Service points only to servers that are replicating.
 
 use std::{
     collections::BTreeMap,
@@ -21,9 +22,10 @@ use serde_json::{Value, json};
 
 use super::scene::{API_SERVER, PATIENCE, Scene};
 
-/// The Service for reading.
+/// Name of the Service for reads.
 const READERS: &str = "shop-replicas";
-/// Where the pods are said to run: Kubernetes ends a pod without a node as soon as somebody deletes it, finalizers or not.
+/// Fake node of the pods. When a pod has no node, Kubernetes terminates it as soon as it is deleted, even if it has
+/// finalizers.
 const NODE: &str = "shop-node";
 
 async fn node(scene: &Scene) {
@@ -33,7 +35,8 @@ async fn node(scene: &Scene) {
     nodes.patch(NODE, &PatchParams::apply("test").force(), &Patch::Apply(node)).await.unwrap();
 }
 
-/// A pod with the address of a server. Nothing runs it: somebody's finalizer stands for a `preStop` hook that waits.
+/// Creates a pod object with a server's IP address. Nothing runs the pod. A finalizer stands in for a `preStop` hook
+/// that waits.
 async fn pod(scene: &Scene, name: &str, ip: &str) {
     let labels = json!({ "app": "shop", "mysql.baton.dev/on-deletion": "SwitchOver" });
     let metadata = json!({ "name": name, "labels": labels, "finalizers": ["example.com/waits"] });
@@ -46,8 +49,8 @@ async fn pod(scene: &Scene, name: &str, ip: &str) {
     run("kubectl", &args).unwrap();
 }
 
-/// Waits until the Service for reading leads to these servers and to nobody else. Those whose pod is being deleted get new
-/// clients only when there is no other.
+/// Waits until the replica Service points to exactly these servers. The flag marks a server whose pod is terminating,
+/// which gets new clients only if no other endpoint is ready.
 async fn are_read(scene: &Scene, servers: &[(&Server, bool)]) {
     let endpoint = |(server, leaving): &(&Server, bool)| {
         let conditions = json!({ "ready": !leaving, "serving": true, "terminating": leaving });
@@ -65,7 +68,7 @@ async fn are_read(scene: &Scene, servers: &[(&Server, bool)]) {
     }
 }
 
-/// Whom the Service for reading leads to, with the conditions of each.
+/// Returns the endpoints of the replica Service with their conditions.
 async fn endpoints(scene: &Scene) -> BTreeMap<String, Value> {
     let mut found = BTreeMap::new();
     for slice in scene.kubernetes.list("EndpointSlice").await.unwrap() {
@@ -123,7 +126,7 @@ async fn the_primary_hands_over_before_its_pod_ends_and_clients_read_from_who_re
     scene.record(record, "Succeeded", |status| status["phase"] == "Succeeded").await;
     let other = if status["to"] == second.addr().to_string() { third } else { second };
     are_read(&scene, &[(first, true), (other, false)]).await;
-    // What somebody writes to a replica puts it in quarantine.
+    // An errant transaction quarantines the replica, which removes it from the Service.
     for statement in ["SET GLOBAL super_read_only = OFF", "CREATE DATABASE stray", "SET GLOBAL super_read_only = ON"] {
         other.query(statement).await.unwrap();
     }

@@ -25,7 +25,7 @@ const FOREIGN_KINDS: [&str; 5] =
     ["Application", "ClusterServiceVersion", "GitRepository", "HelmRelease", "Kustomization"];
 const FOREIGN_GROUPS: &str = r"(?m)^apiVersion: (argoproj\.io|\w+\.toolkit\.fluxcd\.io|operators\.coreos\.com)/\w+$";
 
-/// kubectl in a namespace of its own.
+/// Runs kubectl in a separate namespace.
 struct Kubectl {
     namespace: String,
     folder: Folder,
@@ -36,7 +36,7 @@ impl Kubectl {
         let namespace = format!("input-{name}-{}", std::process::id());
         Kubernetes::prepare(&root().join("crds"), &namespace).await.unwrap();
         let kubectl = Self { namespace, folder: Folder::new().unwrap() };
-        // Pods need it, and there may be no controller that creates it.
+        // Pods need the default ServiceAccount, and there may be no controller that creates it.
         drop(run("kubectl", &["-n", &kubectl.namespace, "create", "serviceaccount", "default"]));
         kubectl
     }
@@ -238,7 +238,7 @@ async fn words_that_need_no_quotes_apply_and_a_wrong_duration_is_explained() {
     {
         assert_eq!(kubectl.spec(&fields), Ok(()), "{fields}");
     }
-    // These also show that the other tests would notice such an example.
+    // The unquoted forms must fail. This also shows that the other tests would catch such an example.
     assert!(kubectl.spec(&hook("on")).unwrap_err().contains("spec.hooks[0].true"));
     assert!(kubectl.spec(&canary("On")).unwrap_err().contains(r#""Enabled""#));
     for fields in ["failover: {blockPeriod: 1d}", "detection: {stallAfter: 5 s}", "prune: {after: 7d}"] {

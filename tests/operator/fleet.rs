@@ -1,4 +1,4 @@
-//! Clusters that an inventory lists: made, kept as they are listed, and removed with care.
+//! Tests MysqlFleet: MysqlClusters are created and updated from an inventory, and deleted only when that is safe.
 
 use std::{
     sync::{Arc, Mutex},
@@ -17,10 +17,10 @@ use tokio::net::TcpListener;
 
 use super::scene::{API_SERVER, Scene, servers};
 
-/// An inventory is read every 10 s, and a machine may be busy.
+/// Timeout that allows for the inventory's 10 s polling interval and a busy machine.
 const BOUND: Duration = Duration::from_secs(60);
 
-/// The inventory is a table on a server that no cluster has.
+/// Replaces the rows of the inventory table, which is on a server outside all clusters.
 async fn list(inventory: &Topology, rows: &[(&str, &str, u16)]) {
     let server = &inventory.servers[0];
     server.query("CREATE DATABASE IF NOT EXISTS platform").await.unwrap();
@@ -50,7 +50,8 @@ async fn fleet(scene: &Scene, inventory: &Topology, prune: Value) {
     scene.kubernetes.apply("MysqlFleet", fleet).await.unwrap();
 }
 
-/// Waits until the fleet is Ready, or else Stalled, for `reason`; its status. An inventory that cannot be read may be back soon.
+/// Waits until the fleet's `Ready` condition has `status` and `reason`, and returns the fleet's status. Also checks
+/// that an unreadable inventory, which may be temporary, sets `Reconciling`, and that other problems set `Stalled`.
 async fn is(scene: &Scene, status: &str, reason: &str) -> Value {
     let is = |object: &DynamicObject| {
         let ready = &object.data["status"]["conditions"][0];
@@ -79,14 +80,14 @@ async fn clusters_follow_their_inventory() {
     scene.condition("shop-db", "Writable", "True", "Writable").await;
     assert_eq!(scene.cluster("shop-db").await.data["spec"]["clusterName"], "Shop_DB");
 
-    // Somebody changes what the fleet gives.
+    // A manual change to a field that the fleet sets must be reverted.
     let patch = r#"{"spec":{"discovery":{"follow":true}}}"#;
     let args = ["-n", scene.namespace(), "patch", "myc", "shop-db", "--type", "merge", "-p", patch];
     baton::testing::process::run("kubectl", &args).unwrap();
     let follows = async || scene.cluster("shop-db").await.data["spec"]["discovery"]["follow"] == false;
     scene.until("what the fleet gives is back", follows).await;
 
-    // An empty inventory, and one with a mistake, remove nobody.
+    // An empty inventory, or one with an invalid row, must not delete any cluster.
     list(&inventory, &[]).await;
     let status = is(&scene, "False", "Incomplete").await;
     assert_eq!(status["problems"], json!(["the inventory lists no cluster: none is removed"]));
@@ -95,7 +96,7 @@ async fn clusters_follow_their_inventory() {
         async || is(&scene, "False", "Incomplete").await["problems"][0] == "row 5 (? 192.0.2.3): the name is empty";
     scene.until("the mistake is told", mistaken).await;
 
-    // One that is retired goes.
+    // A cluster that is removed from the inventory is deleted.
     list(&inventory, &all[..3]).await;
     let there = async || scene.kubernetes.list("MysqlCluster").await.unwrap().len();
     scene.until("hr is removed", async || there().await == 2).await;
@@ -104,7 +105,7 @@ async fn clusters_follow_their_inventory() {
     assert!(scene.log().contains("hr is removed: its cluster is not listed"));
 }
 
-/// A web server with an inventory for who has the token; what it says can be changed.
+/// Starts an HTTP server that returns the current contents of `says` to clients with the right token. Returns its URL.
 async fn web(says: &Arc<Mutex<String>>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/servers", listener.local_addr().unwrap());
@@ -138,7 +139,7 @@ async fn an_inventory_may_be_a_web_server() {
     assert_eq!(is(&scene, "True", "InStep").await["clusters"], 2);
     assert_eq!(scene.cluster("garden").await.data["spec"]["servers"], json!([{ "host": "192.0.2.1", "port": 3307 }]));
 
-    // A partial list changes and removes nothing, and an unknown column is named.
+    // A partial list must not change or delete any cluster, and an unknown column must be reported.
     let moved = json!({ "name": "shop", "host": "192.0.2.9", "rack": 4 });
     *says.lock().unwrap() = json!({ "count": 2, "data": [moved] }).to_string();
     let status = is(&scene, "False", "Incomplete").await;
@@ -148,7 +149,7 @@ async fn an_inventory_may_be_a_web_server() {
     assert!(text("warnings", 0).starts_with("ignored columns: rack"), "{status}");
     assert_eq!(scene.cluster("shop").await.data["spec"]["servers"][0]["host"], "192.0.2.1");
 
-    // What is no inventory removes nobody.
+    // A response that is not an inventory must not delete any cluster.
     *says.lock().unwrap() = "<html>be right back</html>".to_owned();
     is(&scene, "False", "SourceFailed").await;
     assert_eq!(scene.kubernetes.list("MysqlCluster").await.unwrap().len(), 2);
@@ -176,7 +177,7 @@ async fn a_fleet_may_list_its_clusters_itself_and_keeps_them_while_an_inventory_
     let only = json!([{ "host": "192.0.2.3", "port": 3307 }]);
     assert_eq!((&crm["domain"], &crm["servers"]), (&json!("crm.db.example"), &only));
 
-    // Connections to it are made, and nobody takes them: it is given up after 30 s.
+    // This listener completes the TCP handshake but never responds. The operator gives up after 30 s.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     apply(json!({ "http": { "url": format!("http://{}/servers", silent.local_addr().unwrap()) } })).await;
     let told = is(&scene, "False", "SourceFailed").await["conditions"][0]["message"].clone();

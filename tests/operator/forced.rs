@@ -1,4 +1,4 @@
-//! Failovers that a person forces, on real servers.
+//! Tests forced failovers on real servers.
 
 use serde_json::json;
 
@@ -12,7 +12,7 @@ async fn a_person_moves_the_primary_and_what_cannot_be_done_is_refused() {
     let _calm = API_SERVER.read().await;
     let (topology, (collector, traces)) = (servers(2, &[]).await, receiver().await);
     let scene = Scene::with("forced", &["--otlp-endpoint", &collector]).await;
-    // It holds back automatic failovers, not people.
+    // `DetectOnly` and `paused` block automatic failovers, but not forced ones.
     let more = json!({ "failover": { "mode": "DetectOnly" }, "paused": true, "discovery": { "follow": false } });
     scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &more).await.unwrap();
     scene.condition("shop", "Writable", "True", "Writable").await;
@@ -45,7 +45,7 @@ async fn a_person_moves_the_primary_and_what_cannot_be_done_is_refused() {
     assert_eq!(topology.servers[2].value("SELECT COUNT(*) FROM shop.t").await.unwrap(), "50");
     assert_eq!(topology.servers[2].value(writable).await.unwrap(), "1");
     assert_eq!(topology.servers[0].value("SELECT @@global.super_read_only").await.unwrap(), "1");
-    // Shown a moment later: no failover waits for what is only shown.
+    // The cluster status follows a moment later, because a failover does not wait for informational status updates.
     let shown = async || scene.cluster("shop").await.data["status"]["primary"] == third.as_str();
     scene.until("the new primary is shown", shown).await;
 
@@ -56,7 +56,7 @@ async fn a_person_moves_the_primary_and_what_cannot_be_done_is_refused() {
     assert_eq!(spans[0]["name"], format!("Failover {}/shop", scene.namespace()), "{spans:#}");
     assert!(spans.as_array().unwrap().iter().any(|span| span["name"] == format!("WriteEpoch {third}")), "{spans:#}");
 
-    // A second one at once takes the next reign; there is no block for people.
+    // An immediate second failover gets the next epoch. The cooldown does not apply to forced failovers.
     scene.kubernetes.apply("MysqlFailover", request("back", "shop", Some(&second))).await.unwrap();
     let done = scene.record("back", "Succeeded", |status| status["phase"] == "Succeeded").await;
     assert_eq!((done["epoch"].as_i64(), done["newPrimary"].as_str()), (Some(2), Some(&*second)), "{done}");

@@ -1,16 +1,17 @@
-//! What `kubectl baton` asks a running operator: how the servers are at the moment, what the death of one would lead to, and
-//! all that it saw. What is foretold of a primary has to happen when it is killed.
+//! Tests the `kubectl baton` commands that query a running operator: the live topology, the prediction for a server
+//! failure, and the diagnostic report. The prediction for a primary must match what happens when it is killed.
 
 use baton::testing::{folder::Folder, process::run, topology::Topology};
 use serde_json::{Value, json};
 
 use super::scene::{API_SERVER, Scene, servers};
 
-/// The API server's own address; whom it leads to must not be on the loopback.
+/// kubectl arguments that print the API server's own IP address. The API server does not proxy to pods with loopback
+/// addresses.
 const NODE: &[&str] =
     &["-n", "default", "get", "endpointslices", "kubernetes", "-o", "jsonpath={.endpoints[0].addresses[0]}"];
 
-/// A pod that stands for the operator: it has the address where that answers.
+/// Creates a pod object that represents the operator process, with an address at which that process listens.
 async fn pod(scene: &Scene) {
     let labels = json!({ "app.kubernetes.io/name": "baton", "app.kubernetes.io/component": "operator" });
     let port = scene.health.rsplit_once(':').unwrap().1.parse::<u16>().unwrap();
@@ -25,14 +26,14 @@ async fn pod(scene: &Scene) {
     run("kubectl", &[&["-n", scene.namespace()], &patch[..]].concat()).unwrap();
 }
 
-/// What the plugin says.
+/// Runs the plugin and returns its output.
 fn told(scene: &Scene, words: &[&str]) -> String {
     let place = ["-n", scene.namespace(), "--operator-namespace", scene.namespace()];
     let words: Vec<_> = ["kubectl"].iter().chain(words).chain(&place).copied().collect();
     run(env!("CARGO_BIN_EXE_baton"), &words).unwrap_or_else(|error| panic!("{words:?}: {error}\n{}", scene.log_tail()))
 }
 
-/// Foretells the death of a server, kills it, and compares.
+/// Predicts the result of a server's failure, kills the server, and compares the failover with the prediction.
 async fn kill(scene: &Scene, topology: &mut Topology, index: usize) -> Value {
     let server = topology.servers[index].addr().to_string();
     println!("{}", told(scene, &["simulate", "kill", "shop", &server]));
@@ -66,7 +67,7 @@ async fn what_is_foretold_of_a_server_happens_when_it_dies() {
     pod(&scene).await;
     scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
 
-    // A replica that applies nothing lacks at once what the primary wrote.
+    // With its applier stopped, the replica immediately lacks the primary's next transaction.
     topology.servers[2].query("STOP REPLICA SQL_THREAD").await.unwrap();
     topology.servers[0].query("CREATE DATABASE shop").await.unwrap();
     let behind = topology.servers[2].addr().to_string();
@@ -85,7 +86,7 @@ async fn what_is_foretold_of_a_server_happens_when_it_dies() {
     let next =
         topology.servers.iter().position(|server| foretold["wouldPromote"] == server.addr().to_string()).unwrap();
 
-    // All that it saw, decided on anew.
+    // Replay the operator's recorded observations offline, and check that they lead to the same primary.
     let folder = Folder::new().unwrap();
     let report = folder.path().join("report");
     told(&scene, &["report", "shop", "--to", &report.to_string_lossy()]);
@@ -94,6 +95,6 @@ async fn what_is_foretold_of_a_server_happens_when_it_dies() {
     println!("{decided}");
     assert!(decided.contains(&format!("the primary is {}", topology.servers[next].addr())), "{decided}");
 
-    // With one replica less, and soon after the last one.
+    // Repeat with one replica fewer, shortly after the previous failover.
     kill(&scene, &mut topology, next).await;
 }

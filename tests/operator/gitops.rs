@@ -1,5 +1,5 @@
-//! Two clusters as Argo CD and Flux keep them: applied on the server's side, changed and removed, with failovers in between
-//! that leave such a tool nothing to put back.
+//! Manages two MysqlClusters as Argo CD and Flux do: with server-side apply, followed by updates and deletion.
+//! Failovers in between must not cause drift that such a tool would revert.
 
 use std::{
     fs,
@@ -18,7 +18,7 @@ use serde_json::json;
 
 use super::scene::{API_SERVER, Scene, request};
 
-/// A primary and a replica, with addresses that a Service can lead to.
+/// Starts a primary and a replica on non-loopback addresses, to which a Service can point.
 async fn servers() -> Topology {
     let options = Options {
         durable: false,
@@ -30,7 +30,7 @@ async fn servers() -> Topology {
     Topology::start(&options).await.unwrap()
 }
 
-/// A cluster as its owner wishes it, who leaves out what goes without saying.
+/// Returns a MysqlCluster manifest as a user would write it, with default values omitted.
 fn written(name: &str, topology: &Topology, keep_records: u32) -> String {
     let servers = topology.addresses().into_iter().map(|addr| {
         assert_eq!(addr.port(), 3306);
@@ -51,7 +51,7 @@ fn written(name: &str, topology: &Topology, keep_records: u32) -> String {
     object.to_string()
 }
 
-/// A file in a repository, and the tool that applies it, as the API server knows it.
+/// A manifest in a repository and the field manager name of the tool that applies it.
 struct Tracked {
     name: &'static str,
     tool: &'static str,
@@ -59,12 +59,13 @@ struct Tracked {
 }
 
 impl Tracked {
-    /// Writes the cluster down as its owner wishes it.
+    /// Writes the cluster's manifest to the file.
     fn write(&self, topology: &Topology, keep_records: u32) {
         fs::write(&self.file, written(self.name, topology, keep_records)).unwrap();
     }
 
-    /// kubectl with the file, as the tool does it: without force, so that a conflict is an error.
+    /// Runs a server-side kubectl command on the file under the tool's field manager. Conflicts are not forced, so they
+    /// cause an error.
     fn kubectl(&self, scene: &Scene, verb: &str) -> Output {
         let tool = format!("--field-manager={}", self.tool);
         let words = ["--namespace", scene.namespace(), verb, "--server-side", &tool, "--filename"];
@@ -76,12 +77,13 @@ impl Tracked {
         assert!(output.status.success(), "{output:?}");
     }
 
-    /// Waits until the tool would change nothing. At once, but for a status that is written between its two looks.
+    /// Waits until there is no drift. This normally succeeds at once, but a status update between the two reads of
+    /// `kubectl diff` shows up as a difference.
     async fn is_as_written(&self, scene: &Scene) {
         scene.until("as it is written down", async || self.drift(scene).is_empty()).await;
     }
 
-    /// What the tool would change now.
+    /// Returns the changes that the tool would apply now.
     fn drift(&self, scene: &Scene) -> String {
         let output = self.kubectl(scene, "diff");
         assert!(matches!(output.status.code(), Some(0 | 1)), "{output:?}");
@@ -89,7 +91,7 @@ impl Tracked {
     }
 }
 
-/// Another server becomes the primary of `cluster`.
+/// Forces a failover of `cluster` and waits until the cluster is replicating again.
 async fn fail_over(scene: &Scene, cluster: &str, record: &str) {
     scene.kubernetes.apply("MysqlFailover", request(record, cluster, None)).await.unwrap();
     let done = scene.record(record, "Succeeded", |status| status["phase"] == "Succeeded").await;
@@ -104,7 +106,8 @@ fn has_service(scene: &Scene, cluster: &str) -> bool {
     !run("kubectl", &words).unwrap().is_empty()
 }
 
-/// Removes a cluster as its tool does: its Service goes with it, and its primary goes on.
+/// Deletes a MysqlCluster as its tool would. Checks that its Service is deleted too and that its primary stays
+/// writable.
 async fn remove(scene: &Scene, cluster: &Tracked, topology: &Topology) {
     let file = cluster.file.to_string_lossy();
     run("kubectl", &["--namespace", scene.namespace(), "delete", "--filename", &file, "--timeout=20s"]).unwrap();
@@ -138,7 +141,7 @@ async fn failovers_leave_gitops_nothing_to_put_back() {
         cluster.is_as_written(&scene).await;
     }
 
-    // The owner changes both; one is failed over before and one after the tool has seen it.
+    // Change both manifests. One cluster fails over before the tool applies the change, and the other afterwards.
     for (cluster, topology) in tracked.iter().zip(&topologies) {
         cluster.write(topology, 7);
         let drift = cluster.drift(&scene);
@@ -154,7 +157,7 @@ async fn failovers_leave_gitops_nothing_to_put_back() {
         assert_eq!(scene.cluster(cluster.name).await.data["spec"]["failover"]["keepRecords"], 7);
     }
 
-    // One is removed, and the other cluster goes on until it is, too.
+    // Deleting one cluster must not affect the other.
     remove(&scene, &tracked[1], &topologies[1]).await;
     assert!(has_service(&scene, "shop"));
     fail_over(&scene, "shop", "shop-third").await;

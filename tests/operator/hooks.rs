@@ -1,4 +1,4 @@
-//! Hooks as Jobs that really run: what they are told, in which order, what one may refuse, and that each runs once.
+//! Tests hooks with Jobs that really run: their inputs, their order, vetoes, and that each hook runs exactly once.
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +20,8 @@ pub const WITH_JOBS: &[&str] = &["--job-image", "localhost/baton:test"];
 
 type Heard = Arc<Mutex<Vec<(HeaderMap, Value)>>>;
 
-/// Takes every request on 127.0.0.1; its URL and what it got.
+/// Starts an HTTP server on 127.0.0.1 that accepts and records every request. Returns its URL and the recorded
+/// requests.
 pub async fn receiver() -> (String, Heard) {
     async fn hear(State(heard): State<Heard>, headers: HeaderMap, body: Bytes) -> &'static str {
         heard.lock().unwrap().push((headers, serde_json::from_slice(&body).unwrap_or_default()));
@@ -39,7 +40,7 @@ pub fn kubelet(scene: &Scene, logs: &Folder) -> Kubelet {
     Kubelet::start(scene.kubernetes.client(), scene.namespace(), program, BTreeMap::new(), logs.path())
 }
 
-/// A hook that runs a line of shell.
+/// Returns a hook that runs a shell command.
 pub fn shell(name: &str, on: &[&str], policy: &str, line: &str) -> Value {
     let job = json!({ "image": "localhost/tools:test", "command": ["sh", "-c", line] });
     json!({ "name": name, "on": on, "failurePolicy": policy, "timeout": "15s", "job": job })
@@ -50,14 +51,14 @@ async fn secret(scene: &Scene, name: &str, data: Value) {
     scene.kubernetes.apply("Secret", secret).await.unwrap();
 }
 
-/// Name, event, outcome and message of each run in a record.
+/// Returns the name, event and outcome of each hook run in a record.
 pub fn ran(record: &Value) -> Vec<(String, String, String)> {
     let text = |run: &Value, key: &str| run[key].as_str().unwrap_or_default().to_owned();
     let runs = record["hooks"].as_array().cloned().unwrap_or_default();
     runs.iter().map(|run| (text(run, "name"), text(run, "on"), text(run, "outcome"))).collect()
 }
 
-/// Whether all runs of a record have ended.
+/// Checks whether a record has hook runs and all of them have finished.
 pub fn over(status: &Value) -> bool {
     let runs = ran(status);
     !runs.is_empty() && runs.iter().all(|(.., outcome)| outcome == "Succeeded" || outcome == "Failed")
@@ -91,7 +92,7 @@ async fn a_failover_is_told_to_everybody_once_and_in_order() {
     ]);
     let mut scene = Scene::with("hooks", WITH_JOBS).await;
     secret(&scene, "key", json!({ "Authorization": "Bearer abc\n" })).await;
-    // As `kubectl create secret --from-file` takes them from files that an editor wrote.
+    // The values end in newlines, as they do when `kubectl create secret --from-file` reads files saved by an editor.
     let (host, port) = (format!("{}\n", platform.addr().host()), format!("{}\n", platform.addr().port()));
     let account =
         json!({ "username": "baton\n", "password": "baton\n", "database": "app\n", "host": host, "port": port });
@@ -103,7 +104,7 @@ async fn a_failover_is_told_to_everybody_once_and_in_order() {
     let (old, new) = (topology.servers[0].addr().to_string(), topology.servers[1].addr().to_string());
     topology.servers[0].crash().unwrap();
     scene.record("shop-1", "Succeeded", |status| status["phase"] == "Succeeded").await;
-    // The leader dies while they run: the next one makes none again.
+    // Kill the leader while the hooks run. The next leader must not create their Jobs again.
     again(&mut scene).await;
     let record = scene.record("shop-1", "hooks ended", over).await;
     let wanted = [
@@ -122,7 +123,7 @@ async fn a_failover_is_told_to_everybody_once_and_in_order() {
     assert_eq!(hooks.count(), wanted.len(), "each once");
     let heard = heard.lock().unwrap().clone();
     assert_eq!(heard.len(), 2, "{heard:?}");
-    // Hooks of different events do not wait for each other.
+    // Hooks for different events run concurrently, so the requests can arrive in any order.
     let (headers, told) = heard.iter().find(|(_, told)| told["BATON_EVENT"] == "PostPrimaryFailover").unwrap();
     assert_eq!((headers["x-epoch"].to_str().unwrap(), headers["authorization"].to_str().unwrap()), ("1", "Bearer abc"));
     assert_eq!((told["BATON_OLD_PRIMARY"].as_str(), told["BATON_NEW_PRIMARY"].as_str()), (Some(&*old), Some(&*new)));
@@ -191,7 +192,8 @@ async fn a_hook_may_refuse_a_failover_and_a_switchover() {
     assert_eq!((&record["phase"], &record["hooks"]), (&json!("Succeeded"), &Value::Null), "{record:#}");
 }
 
-/// A hook that hangs holds a failover up for its timeout, and one that may not refuse does not at all.
+/// A hung hook with `failurePolicy: Abort` delays a failover until its timeout. One with `Ignore` does not delay it at
+/// all.
 #[tokio::test]
 async fn a_hook_that_hangs_is_ended_in_time() {
     let _calm = API_SERVER.read().await;
@@ -221,7 +223,7 @@ async fn a_hook_that_hangs_is_ended_in_time() {
     let record = scene.record("drill", "Refused", |status| status["phase"] == "Refused").await;
     let took = began.elapsed();
     println!("refused after {} ms: {}", took.as_millis(), record["message"]);
-    // It would take a minute. A busy machine needs longer than the 3 s.
+    // The hook would sleep for a minute. Its timeout is 3 s, but a busy machine needs a margin.
     assert!(took < Duration::from_secs(15), "{took:?}");
     assert!(record["message"].as_str().unwrap().starts_with("hook slow refuses it: "), "{record:#}");
 }
@@ -234,7 +236,7 @@ async fn what_people_write_stays_a_text_wherever_it_is_told() {
     platform.query("CREATE TABLE app.jobs (why VARCHAR(256))").await.unwrap();
     let who = r#"ann "o'neil"; $(BATON_CLUSTER) $HOME `id` \"#;
     let why = format!("{who}'); DROP TABLE jobs; --\nX-Admin: yes");
-    // Kubernetes reads $$ as $.
+    // Kubernetes expands `$$` in environment values to `$`.
     let wanted = json!({ "name": "WANTED", "value": why.replace('$', "$$") });
     let mut script = shell("script", &["PostSwitchover"], "Ignore", r#"test "$BATON_REASON" = "$WANTED""#);
     script["job"]["env"] = json!([wanted]);
@@ -267,7 +269,7 @@ async fn what_people_write_stays_a_text_wherever_it_is_told() {
     assert_eq!(platform.value("SELECT why FROM app.jobs").await.unwrap(), why);
 }
 
-/// The chart's policy: whoever may write clusters, and no Jobs, may not write hooks.
+/// The chart's admission policy must reject hooks from a user who may write MysqlClusters but may not create Jobs.
 #[tokio::test]
 async fn only_who_may_create_jobs_may_write_hooks() {
     let _calm = API_SERVER.read().await;
@@ -303,7 +305,8 @@ async fn only_who_may_create_jobs_may_write_hooks() {
     };
     let hooks = json!([shell("mine", &["PostFailover"], "Ignore", "id")]);
     let refused = async || {
-        // A policy takes a moment until it holds. What got in before would not be sent again: only a trial always is.
+        // The policy takes a moment to become active. Use a dry run: if a real apply succeeded before then, kubectl
+        // would not send the unchanged object again.
         let trial = ["apply", "--dry-run=server", "--as", "ada", "-f", &cluster(hooks.clone())];
         let refused = run("kubectl", &[&namespace[..], &trial].concat()).err().map(|error| error.to_string());
         refused.is_some_and(|error| error.contains("to write them you need the right to create Jobs"))

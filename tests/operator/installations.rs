@@ -1,4 +1,5 @@
-//! Clusters that Baton did not build: with filters, feeds, readers, locks, events and unusual settings.
+//! Tests Baton on existing installations with replication filters, channels from external sources, binary log readers,
+//! locks, scheduled events and unusual settings.
 
 mod channels;
 mod credentials;

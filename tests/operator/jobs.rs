@@ -1,5 +1,5 @@
-//! Failovers that Jobs carry out or complete, with Jobs that die, freeze and wake, and never start. The test is
-//! the kubelet: it runs what a Job asks for as a process of its own.
+//! Tests failovers that a Job executes or completes, including Jobs that crash, freeze and resume, or never start. The
+//! test acts as the kubelet and runs each Job as a child process.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use tokio::time::sleep;
 
 use super::scene::{API_SERVER, Scene, servers};
 
-/// The image is never pulled: there is no node.
+/// Operator arguments that enable Jobs. The image is never pulled, because there is no node.
 const WITH_JOBS: &[&str] = &["--job-image", "localhost/baton:test"];
-/// Longest wait for a Job.
+/// Timeout for a Job to be created.
 const CREATED: Duration = Duration::from_secs(40);
 
-/// A cluster under load whose primary is killed.
+/// A cluster under load whose primary has been killed.
 struct Lost {
     name: String,
     topology: Topology,
@@ -28,7 +28,7 @@ struct Lost {
 }
 
 impl Lost {
-    /// `executor` is who is to carry out the failover.
+    /// Starts a cluster with `executor` as its `failover.executor`, puts it under load and kills its primary.
     async fn primary_of(scene: &Scene, name: &str, executor: &str) -> Self {
         let mut topology = servers(2, &[]).await;
         let wish = json!({
@@ -54,8 +54,9 @@ impl Lost {
         scene.record(&self.record(), "Succeeded", |status| status["phase"] == "Succeeded").await
     }
 
-    /// It succeeded once, nothing acknowledged is missing, and one server takes writes. Without the servers, which come with the
-    /// record, the next failover would begin at once.
+    /// Checks that exactly one failover succeeded, no confirmed write was lost, and only the new primary is writable.
+    /// Returns the record and the servers. The caller must keep the servers alive, because stopping them would
+    /// immediately trigger another failover.
     async fn ended_well(self, scene: &Scene) -> (Value, Topology) {
         let record = self.succeeds(scene).await;
         sleep(Duration::from_millis(500)).await;
@@ -81,7 +82,7 @@ fn text<'a>(record: &'a Value, pointer: &str) -> &'a str {
     record.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Steps of the record that were done so, by name.
+/// Counts the completed steps named `step` in the record.
 fn done(record: &Value, step: &str) -> usize {
     let steps = record["steps"].as_array().cloned().unwrap_or_default();
     steps.iter().filter(|taken| taken["step"] == step && taken["outcome"] == "Done").count()
@@ -125,7 +126,7 @@ async fn a_job_that_dies_is_replaced_at_the_recorded_step() {
         let strike = scene.strike(point);
         let mut jobs = scene.jobs().with(&[&strike]);
         let lost = Lost::primary_of(&scene, name, "Job").await;
-        // Those of the clusters before have ended.
+        // Skip the finished Jobs of earlier clusters.
         let job = loop {
             let job = next(&mut jobs, &scene).await;
             if job.starts_with(name) {
@@ -179,7 +180,7 @@ async fn a_job_that_never_starts_is_done_without() {
         events.iter().any(|event| event.data["reason"] == "JobReplaced")
     };
     scene.until("told", told).await;
-    // One that starts now has nothing to do.
+    // A Job that starts only now must find nothing to do.
     let mut jobs = scene.jobs();
     let job = next(&mut jobs, &scene).await;
     assert_eq!(exit_code(&mut jobs, &job).await, Some(0));
@@ -200,7 +201,7 @@ async fn a_job_completes_what_the_operator_began() {
     assert_eq!(done(&record, "Unfence"), 1, "{record:#}");
     assert!(scene.log().contains("shop-1 is left to Job"));
 
-    // The same, and it dies.
+    // Repeat with a Job that is killed, so that the operator must take the failover back.
     let mut jobs = scene.jobs().with(&[&scene.strike("KILL before:ForgetSource")]);
     jobs.start().await.unwrap();
     let lost = Lost::primary_of(&scene, "dies", "Operator").await;

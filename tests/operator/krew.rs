@@ -1,4 +1,4 @@
-//! krew itself installs what `dev/krew.sh` makes, and what it installed runs as a part of kubectl.
+//! Tests that krew installs the package from `dev/krew.sh` and that the installed kubectl plugin runs.
 
 use std::{fs, path::Path, process::Command};
 
@@ -15,7 +15,7 @@ fn krew_installs_the_plugin() {
     let pack = concat!(env!("CARGO_MANIFEST_DIR"), "/dev/krew.sh");
     let manifest = run(pack, &["https://example.org/v1/", &path(""), first, second, third]).unwrap();
     fs::write(path("baton.yaml"), &manifest).unwrap();
-    // krew takes any words; the index wants few, that fit a line.
+    // krew accepts any description, but the krew index requires a short one that fits on a line.
     let manifest: Value = serde_saphyr::from_str(&manifest).unwrap();
     let short = manifest["spec"]["shortDescription"].as_str().unwrap();
     assert!(short.len() <= 50 && !short.ends_with('.'), "{short}");

@@ -1,5 +1,5 @@
-//! Oversized input of every kind at once: the operator stays under the chart's memory limit, names the limits, and still
-//! fails over a healthy cluster.
+//! Sends oversized input of every kind at once. The operator must stay under the chart's memory limit, report which
+//! limits were exceeded, and still fail over a healthy cluster.
 
 use std::{
     process::{Command, Stdio},
@@ -25,15 +25,16 @@ use super::{
 const LIMIT_MIB: u64 = 256;
 
 const OBJECTS_WITH_LABEL: usize = 30;
-/// Longest wait for the status of all clusters.
+/// Timeout for a cluster to show the expected status.
 const SETTLED: Duration = Duration::from_secs(90);
 
-/// An unoptimized operator needs about a whole core for 500 clusters, so that number is tested with a release build.
+/// Returns the number of unreachable clusters to create. The default is 100, because a debug build needs about a whole
+/// core for 500. Test 500 with a release build and `BATON_CLUSTERS_DOWN`.
 fn clusters_down() -> usize {
     std::env::var("BATON_CLUSTERS_DOWN").map_or(100, |count| count.parse().unwrap())
 }
 
-/// Peak resident memory of a running process.
+/// Returns the peak resident memory of a running process in MiB.
 fn peak_mib(pid: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
@@ -60,7 +61,8 @@ async fn web_server() -> String {
     url
 }
 
-/// Applies the clusters that cost memory by their specs or their number. Their servers are loopback addresses with `port`.
+/// Applies the clusters that use memory through their large specs or their number. Their servers are loopback addresses
+/// with `port`.
 async fn apply_clusters(scene: &Scene, port: u16) {
     let patterns = json!({ "discovery": { "ignore": vec![r"\w{20}0"; 64] } });
     let specs = (0..2).map(|index| (format!("patterns-{index}"), patterns.clone()));
@@ -78,7 +80,7 @@ async fn apply_clusters(scene: &Scene, port: u16) {
     stream::iter(specs.chain(labelled).chain(down).enumerate()).for_each_concurrent(8, apply).await;
 }
 
-/// Waits until each of those clusters shows a reason in its `Ready` condition.
+/// Waits until `Ready` is False on every unreachable cluster and every cluster with an oversized label.
 async fn await_statuses(scene: &Scene) {
     let labelled = (0..OBJECTS_WITH_LABEL).map(|index| format!("label-{index}"));
     for name in (0..clusters_down()).map(|index| format!("down-{index}")).chain(labelled) {
@@ -102,7 +104,7 @@ async fn run_hook(url: &str) -> (String, u64) {
 
 #[tokio::test]
 async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
-    // This test takes the whole machine, so no other runs beside it.
+    // This test needs all CPUs, so it excludes other tests.
     let _alone = API_SERVER.write().await;
     let (mut healthy, queried, web) = tokio::join!(servers(1, &[]), servers(0, &[]), web_server());
     // A debug build, the API server and MySQL share the processors, so a renewal of the Lease can take seconds.
@@ -150,7 +152,7 @@ async fn oversized_input_of_every_kind_leaves_memory_and_failover_intact() {
     assert_eq!(record["newPrimary"], healthy.servers[1].addr().to_string());
     assert_under_limit(&scene, "with all input");
 
-    // A new process reads all objects as lists.
+    // Also measure a restart, because a new process reads all objects through list requests.
     again(&mut scene).await;
     let ready = async || curl(&["-sf", &format!("http://{}/readyz", scene.health)]).is_some();
     scene.until("ready", ready).await;

@@ -1,7 +1,7 @@
-//! The operator as a process of its own, with a real API server and real MySQL servers: what people get
-//! wrong, what they force, and what they see of it. A healthy cluster beside each case stays healthy.
+//! Tests the operator as a separate process with a real API server and real MySQL servers. Covers configuration
+//! mistakes, user requests and what the operator reports about them. A faulty cluster must not affect a healthy one.
 //!
-//! `dev/kubernetes/up.sh --control-plane`, then
+//! Run `dev/kubernetes/up.sh --control-plane`, then
 //! `dev/kubernetes/enter.sh cargo test --features testing --test operator`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test")]
 #![allow(missing_docs, unreachable_pub, clippy::print_stdout, reason = "a test; how long things took is printed")]

@@ -1,10 +1,10 @@
-//! `baton hook dns` against a real name server.
+//! Tests `baton hook dns` against a real DNS server.
 
 use std::process::{Command, Output};
 
 use baton::testing::name_server::{KEY, NameServer, ZONE};
 
-/// Runs the hook for a new primary; `changed` replaces or adds variables.
+/// Runs the hook for the new primary `to`. `changed` overrides or adds environment variables.
 fn run(server: &NameServer, to: &str, changed: &[(&str, &str)]) -> Output {
     let [key, algorithm, secret] = KEY;
     let env = [
@@ -36,7 +36,7 @@ async fn a_name_leads_to_the_new_primary() {
     assert_eq!(said("db-2.example:3306"), "shop.db.example leads to db-2.example\n");
     assert_eq!(said("10.0.0.2:3306"), "shop.db.example leads to 10.0.0.2\n");
     assert_eq!(reign("10.0.0.2:3306", "9"), "shop.db.example leads to 10.0.0.2 already\n");
-    // Its pod waited for a node while the next switchover was done.
+    // Simulate a hook of an older epoch whose pod was still pending when the next switchover completed.
     let late = reign("10.0.0.1:3306", "8");
     assert!(late.starts_with("error: shop.db.example leads to the primary of a later reign: 9"), "{late}");
     assert_eq!(reign("10.0.0.1:3306", "10"), "shop.db.example leads to 10.0.0.1\n");
@@ -67,7 +67,7 @@ async fn what_the_server_does_not_do_is_told() {
         assert_eq!(output.status.code(), Some(1), "{changed:?}: {said}");
         assert!(said.contains(told), "{changed:?}: {said}");
     }
-    // An alias cannot stand beside other records, and the server says yes.
+    // A CNAME cannot coexist with other records. The DNS server ignores the update but still reports success.
     let output = run(&server, "db-2.example:3306", &[("BATON_DNS_NAME", "mail.db.example")]);
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(said.contains("accepted the change and did not make it"), "{said}");

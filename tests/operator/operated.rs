@@ -1,5 +1,5 @@
-//! The operator as those see it who run it: metrics, level, Events, an idle cluster, the end of a
-//! process, an API server that is gone for a while.
+//! Tests the operator from an administrator's point of view: metrics, log level, Events, an idle cluster, shutdown and
+//! an API server outage.
 
 use std::time::Duration;
 
@@ -31,13 +31,13 @@ async fn what_happens_can_be_seen_and_an_idle_cluster_costs_no_write() {
         assert_eq!(curl(&["-sf", &url]).as_deref(), Some("ok\n"));
     }
 
-    // Idle.
+    // An idle cluster causes no API server writes except Lease renewals.
     let leases = "baton_lease_renewal_seconds_count";
     let before = scene.metric(leases);
     scene.idle(Duration::from_secs(15)).await;
     assert!(scene.metric(leases) > before + 12.0);
 
-    // The level.
+    // The log level can be changed at runtime, but only on the admin port.
     let level = format!("http://{}/log-level", scene.admin);
     assert!(!scene.log().contains("\"TRACE\""));
     assert_eq!(
@@ -56,7 +56,7 @@ async fn what_happens_can_be_seen_and_an_idle_cluster_costs_no_write() {
     scene.until("trace lines", async || scene.log().contains("\"TRACE\"")).await;
     assert!(curl(&["-s", "-X", "PUT", "-d", "info", &level]).is_some());
 
-    // A failure is an Event, and so is its end.
+    // A server failure emits an Event.
     let said = async |reason: &str| {
         let events = scene.kubernetes.list("Event").await.unwrap();
         events.iter().any(|event| event.data["reason"] == reason && event.data["regarding"]["kind"] == "MysqlCluster")
@@ -67,7 +67,7 @@ async fn what_happens_can_be_seen_and_an_idle_cluster_costs_no_write() {
     topology.servers[1].restart().await.unwrap();
     scene.condition("shop", "Replicating", "True", "Replicating").await;
 
-    // A recovery is told on cluster and record.
+    // A failover emits Events for both the MysqlCluster and the MysqlFailover.
     scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
     scene.record("drill", "Succeeded", |status| status["phase"] == "Succeeded").await;
     scene.until("told", async || said("FailoverSucceeded").await).await;
@@ -78,7 +78,7 @@ async fn what_happens_can_be_seen_and_an_idle_cluster_costs_no_write() {
     }
     assert!((scene.metric("baton_cluster_epoch") - 1.0).abs() < 0.1);
 
-    // Series go with their cluster, the Lease with an orderly end.
+    // Deleting a cluster removes its metric series, and a graceful shutdown releases the Lease.
     scene.kubernetes.delete("MysqlCluster", "shop").await.unwrap();
     scene.until("forgotten", async || scene.metric("baton_cluster_servers") < 0.5).await;
     scene.operator.signal(Signal::Terminate).unwrap();
@@ -88,7 +88,7 @@ async fn what_happens_can_be_seen_and_an_idle_cluster_costs_no_write() {
     assert_eq!(holder, "", "given back at once");
 }
 
-/// Here nobody else stands by: it leads again, as another contender.
+/// There is no standby in this test, so the same process acquires the Lease again under a new holder identity.
 #[tokio::test]
 async fn a_leader_that_is_not_wanted_gives_its_lease_back_and_stands_by() {
     let _calm = API_SERVER.read().await;
@@ -108,7 +108,7 @@ async fn a_leader_that_is_not_wanted_gives_its_lease_back_and_stands_by() {
     assert!(scene.operator.is_running());
 }
 
-/// Freezes the API server; dropping it lets it go on.
+/// Guard that freezes the API server and resumes it when dropped.
 struct Frozen;
 
 impl Frozen {
@@ -138,7 +138,7 @@ async fn without_the_api_server_nothing_is_demoted_and_all_goes_on_when_it_is_ba
     let writable = "SELECT NOT @@global.super_read_only AND NOT @@global.read_only AND NOT @@global.offline_mode";
     let frozen = Frozen::now();
     assert_eq!(scene.operator.ended(Duration::from_secs(20)).await, Some(3), "leadership is lost: {}", scene.log());
-    // What a kubelet does, again and again.
+    // Restart the operator whenever it exits, as a kubelet would.
     for _ in 0..4 {
         scene.restart();
         for _ in 0..15 {
@@ -149,12 +149,12 @@ async fn without_the_api_server_nothing_is_demoted_and_all_goes_on_when_it_is_ba
             }
         }
     }
-    // A second signal does not wait for what cannot be reached.
+    // A second SIGTERM must end the process without waiting for the unreachable API server.
     scene.operator.signal(Signal::Terminate).unwrap();
     sleep(Duration::from_millis(100)).await;
     if scene.operator.is_running() {
         scene.operator.signal(Signal::Terminate).unwrap();
-        // It may have ended in order just before.
+        // The graceful shutdown may have finished just before the second signal.
         assert!(matches!(scene.operator.ended(Duration::from_secs(5)).await, Some(0 | 143)));
     }
     scene.restart();

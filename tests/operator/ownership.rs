@@ -12,7 +12,7 @@ async fn writable(server: &Server) -> bool {
     server.value("SELECT @@global.read_only").await.unwrap() == "0"
 }
 
-/// A spec that names one replica as the preferred candidate and discovers the other servers.
+/// Returns a spec that lists one replica as the preferred candidate and discovers the other servers.
 fn preferring(replica: &Server) -> Value {
     let server = json!({ "host": replica.addr().host(), "port": replica.addr().port(), "promotion": "Prefer" });
     json!({ "servers": [server], "discovery": { "from": "ReplicaHosts" } })

@@ -1,7 +1,7 @@
-//! What people do on the web page, in a real browser: a real operator does it to real servers. `page.mjs` is whoever sits
-//! before it; what it is told to do it does as people do, and answers when the page shows what came of it.
+//! Tests the web page's actions in a real browser, with a real operator and real servers. `page.mjs` plays the user: it
+//! reads a command, performs it in the browser, and responds when the page shows the result.
 //!
-//! Pictures of each deed are in `target/tmp/page` afterwards.
+//! Screenshots of each action are saved in `target/tmp/page`.
 
 use std::{path::Path, process::Stdio, time::Duration};
 
@@ -15,10 +15,10 @@ use tokio::{
 
 use super::scene::{API_SERVER, Scene, curl, root, servers};
 
-/// Longest time for one deed: a switchover, on a busy machine.
+/// Timeout for one action, long enough for a switchover on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Somebody with a browser.
+/// A simulated user with a browser.
 struct Person {
     _browser: Child,
     told: ChildStdin,
@@ -41,7 +41,7 @@ impl Person {
         Self { _browser: browser, told, answers: BufReader::new(answers).lines() }
     }
 
-    /// Has something done; it is on the page afterwards.
+    /// Performs an action in the browser and waits until the page shows its result.
     async fn does(&mut self, scene: &Scene, deed: &str) {
         self.told.write_all(format!("{deed}\n").as_bytes()).await.unwrap();
         let answer = timeout(PATIENCE, self.answers.next_line()).await.expect("an answer").unwrap();
@@ -54,7 +54,7 @@ async fn writable(topology: &Topology, index: usize) -> bool {
     topology.servers[index].value("SELECT NOT @@global.super_read_only").await.unwrap() == "1"
 }
 
-/// The newest object of a kind.
+/// Returns the newest object of a kind.
 async fn newest(scene: &Scene, kind: &str) -> Value {
     let all = scene.kubernetes.list(kind).await.unwrap();
     let newest = all.into_iter().max_by_key(|object| object.metadata.creation_timestamp.clone());
@@ -87,7 +87,7 @@ async fn what_people_do_on_the_page_happens_to_the_servers() {
     ada.does(&scene, &format!("maintain {third}")).await;
     let rests = spec().await["maintenance"].clone();
     assert_eq!((&rests[0]["reason"], &rests[0]["servers"]), (&json!("new disk"), &json!([third])), "{rests}");
-    // Baton leaves it so while it is under maintenance.
+    // Baton does not restart replication on a server that is under maintenance.
     ada.does(&scene, &format!("stop {third}")).await;
     ada.does(&scene, &format!("start {third}")).await;
     let downtime = format!("http://{}/api/begin-downtime/{}/bob/disk/1h", scene.api, third.replace(':', "/"));

@@ -1,4 +1,4 @@
-//! Switchovers that people plan: for a time, two for the same time, only to see whether it could be done, and too late.
+//! Tests scheduled switchovers: a start time, two switchovers for the same time, a dry run and an expired deadline.
 
 use baton::testing::topology::Topology;
 use jiff::Timestamp;
@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 use super::scene::{API_SERVER, Scene, condition, servers};
 
-/// In so many seconds; whole ones, as the API server tells when something was made.
+/// Returns the time `in_s` seconds from now, truncated to whole seconds like a `creationTimestamp`.
 fn time(in_s: i64) -> Timestamp {
     Timestamp::from_second(Timestamp::now().as_second() + in_s).unwrap()
 }
 
-/// What each server has.
+/// Returns `gtid_executed` of each server.
 async fn executed(topology: &Topology) -> Vec<String> {
     let mut sets = Vec::new();
     for server in &topology.servers {
@@ -20,7 +20,8 @@ async fn executed(topology: &Topology) -> Vec<String> {
     sets
 }
 
-/// Waits until nothing is left to do after a switchover: whatever is asked for before that is refused.
+/// Waits until a switchover has fully completed and all servers have caught up. A new request would be refused before
+/// that.
 async fn is_over(scene: &Scene, topology: &Topology, to: &Value) {
     let idle = async || {
         let cluster = scene.cluster("shop").await;
@@ -41,7 +42,7 @@ async fn one_of_two_switchovers_is_done_at_its_time_and_one_that_is_only_tried_t
     let scene = Scene::new("planned").await;
     scene.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
 
-    // Both are there before either may begin.
+    // Create both switchovers before either is allowed to start.
     let (at, deadline) = (time(5), time(35).to_string());
     let planned = |to: usize| {
         let to = topology.servers[to].addr().to_string();
@@ -55,7 +56,7 @@ async fn one_of_two_switchovers_is_done_at_its_time_and_one_that_is_only_tried_t
     let (done, refused) = if one["phase"] == "Succeeded" { (one, other) } else { (other, one) };
     let phases = [&done, &refused, &nowhere].map(|status| &status["phase"]);
     assert_eq!(phases, ["Succeeded", "Refused", "Refused"], "{done:#}\n{refused:#}\n{nowhere:#}");
-    // The first one is under way, or over already.
+    // The reason depends on whether the first switchover was still running or had already finished.
     let why = refused["message"].as_str().unwrap();
     assert!(why.contains("is under way") || why.contains("is not the primary any more"), "{why}");
     let why = nowhere["message"].as_str().unwrap();
@@ -74,7 +75,7 @@ async fn one_of_two_switchovers_is_done_at_its_time_and_one_that_is_only_tried_t
     assert!(done["writeBlockMs"].is_i64(), "{done:#}");
     assert_eq!(tried["expectedWriteBlockMs"], done["writeBlockMs"], "{tried:#}");
 
-    // Had the other one begun anything, this one would be refused for that.
+    // If the dry run had started a switchover, this request would be refused for that reason instead of its deadline.
     let late = json!({ "clusterName": "shop", "deadline": time(-60).to_string() });
     let late = scene.ask("MysqlSwitchover", "late", late).await;
     assert_eq!((&late["phase"], &late["message"]), (&json!("Refused"), &json!("spec.deadline has passed")), "{late:#}");

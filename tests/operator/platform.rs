@@ -1,5 +1,5 @@
-//! The example platform (`manifests/examples/platform`) as it is written, with the addresses of this machine: a real
-//! inventory, name server and proxy, and what is told before and after every change of the primary.
+//! Runs the example platform (`manifests/examples/platform`) with only its addresses and passwords replaced. Uses a
+//! real inventory, DNS server and proxy, and checks the notifications before and after every change of primary.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -21,14 +21,14 @@ use super::{
 
 const NAME: &str = "shop.db.example";
 
-/// Why something is refused.
+/// Message with which the platform's hook vetoes a change of primary.
 const AT_WORK: &str = "ann is at work on shop";
 
 fn is_at_work(status: &Value) -> bool {
     status["message"].as_str().is_some_and(|why| why.contains(AT_WORK))
 }
 
-/// Runs a file as the `mysql` client does.
+/// Executes an SQL file as the `mysql` client does, including `DELIMITER` commands.
 async fn source(server: &Server, text: &str) {
     let mut delimiter = ";";
     let mut statement = String::from("USE platform;");
@@ -54,7 +54,8 @@ struct Platform {
 }
 
 impl Platform {
-    /// Starts what `stack.yaml` would, and applies the folder for the cluster of `shop`.
+    /// Starts the services from `stack.yaml` as local processes and applies the example's manifests for the servers in
+    /// `shop`.
     async fn start(scene: &Scene, shop: &Topology) -> Self {
         let (database, names, folder) =
             (servers(0, &[]).await, NameServer::start().await.unwrap(), Folder::new().unwrap());
@@ -109,13 +110,13 @@ impl Platform {
         Self { database, names, proxy, folder, _programs: [haproxy.unwrap(), receiver.unwrap()] }
     }
 
-    /// What chat and monitoring were told, a line each.
+    /// Returns the messages that the chat and monitoring endpoints have received, one per line.
     fn told(&self) -> Vec<String> {
         let said = fs::read_to_string(self.folder.path().join("messages")).unwrap();
         said.lines().map(str::to_owned).collect()
     }
 
-    /// The newest job row, a line for each column that is not NULL.
+    /// Returns the newest row of `platform.jobs`, with one line for each column that is not NULL.
     async fn job(&self) -> String {
         let columns = "status mode reason requested_by domain old_primary new_primary log begun ended details";
         let columns: Vec<_> = columns.split(' ').map(|column| format!("CONCAT('{column}: ', {column})")).collect();
@@ -124,13 +125,13 @@ impl Platform {
         self.database.servers[0].value(&job).await.unwrap().replace(": \n", ":\n")
     }
 
-    /// The server that backups are taken from.
+    /// Returns the server that the platform has marked for backups.
     async fn backups(&self) -> String {
         let backups = "SELECT GROUP_CONCAT(ip, ':', port) FROM platform.servers WHERE backups";
         self.database.servers[0].value(backups).await.unwrap()
     }
 
-    /// Ann is at work on the cluster, or is not any more.
+    /// Adds or removes the platform's maintenance entry that says that Ann is working on the cluster.
     async fn at_work(&self, is: bool) {
         let ends = "DELETE FROM platform.maintenance";
         let begins = "INSERT INTO platform.maintenance VALUES ('shop', 'ann')";
@@ -138,23 +139,23 @@ impl Platform {
     }
 }
 
-/// The cluster `shop` on the platform.
+/// The cluster `shop` with its operator and the platform.
 struct Stage {
     scene: Scene,
     platform: Platform,
     shop: Topology,
-    /// `host:port` of its servers: the first primary, the one that backups are taken from, one that may not become it.
+    /// `host:port` of the servers: the initial primary, the backup server, and a server that must not be promoted.
     servers: [String; 3],
 }
 
 impl Stage {
-    /// Starts clients that know the proxy alone.
+    /// Starts writers that connect only through the proxy.
     async fn clients(&self, run: u64) -> Writers {
         let config = Config::new(vec![self.platform.proxy.parse().unwrap()]);
         Writers::start(Config { writers: 2, run, ..config }).await.unwrap()
     }
 
-    /// Name, proxy and clients lead from one server to another.
+    /// Waits until the DNS name points to `to` and the clients write to a server other than `from` through the proxy.
     async fn moved(&self, clients: Writers, from: &str, to: &str) {
         self.leads(to).await;
         let bound = Duration::from_secs(20);
@@ -168,21 +169,21 @@ impl Stage {
         self.scene.until(&format!("{NAME} leads to {to}"), leads).await;
     }
 
-    /// What chat and monitoring are told next, a line each.
+    /// Waits for the `COUNT` chat and monitoring messages that follow the first `before`.
     async fn told<const COUNT: usize>(&self, before: usize) -> [String; COUNT] {
         let told = || self.platform.told().split_off(before);
         self.scene.until(&format!("{COUNT} more messages"), async || told().len() >= COUNT).await;
         told().try_into().unwrap()
     }
 
-    /// A failover that a person asks for; its record when it is over.
+    /// Forces a failover and returns its final status.
     async fn force(&self, name: &str) -> Value {
         self.scene.kubernetes.apply("MysqlFailover", request(name, "shop", None)).await.unwrap();
         let ended = |status: &Value| ["Refused", "Failed", "Succeeded"].iter().any(|phase| status["phase"] == *phase);
         self.scene.record(name, "ended", ended).await
     }
 
-    /// Waits for a failover whose status is so.
+    /// Waits for a failover whose status satisfies `is`.
     async fn failover(&self, what: &str, is: impl Fn(&Value) -> bool) {
         let found = async || {
             let all = self.scene.kubernetes.list("MysqlFailover").await.unwrap();
@@ -191,8 +192,8 @@ impl Stage {
         self.scene.until(what, found).await;
     }
 
-    /// For people: what chat and monitoring were told after the first `before` lines, and the newest job row. It has to
-    /// begin with `job`.
+    /// Asserts that the newest job row starts with `job`. Returns a printable summary with that row and the messages
+    /// after the first `before`.
     async fn shown(&self, what: &str, before: usize, job: &str) -> String {
         let (told, found) = (self.platform.told().split_off(before).join("\n"), self.platform.job().await);
         assert!(found.starts_with(job), "{found}\nis not\n{job}");
@@ -211,7 +212,7 @@ impl Stage {
             format!(r#"/monitoring/shop {{"primary": "{second}"}}"#),
             format!(r#"/chat {{"text": "{NAME}: Succeeded. {second} "}}"#),
         ];
-        // The first two are of different events, which wait for nobody.
+        // The first two messages come from hooks for different events, which can run in either order.
         let mut heard: [String; 3] = self.told(0).await;
         heard[..2].sort();
         let (time, begins) = heard[0].split_once("Z ").unwrap();
@@ -224,7 +225,7 @@ impl Stage {
         self.shown("A switchover", 0, &job).await
     }
 
-    /// The job row of another change that is under way stays as it is.
+    /// Requests a switchover that the platform vetoes. The job row of another running change must stay untouched.
     async fn a_refusal(&self) -> String {
         let jobs = &self.platform.database.servers[0];
         jobs.query("INSERT INTO platform.jobs (cluster, status, log) VALUES ('shop', 3, 'other')").await.unwrap();
@@ -241,7 +242,7 @@ impl Stage {
         self.shown("A refused switchover", 3, &job).await
     }
 
-    /// The only server that may become the primary hangs.
+    /// Forces a failover while the only eligible candidate hangs.
     async fn a_failure(&mut self) -> String {
         self.shop.servers[0].freeze().unwrap();
         let record = self.force("wrong").await;
@@ -252,14 +253,15 @@ impl Stage {
         assert!(begins.contains("Forced") && over.contains(record["phase"].as_str().unwrap()), "{begins}\n{over}");
         let job = format!("status: 2\nmode: Forced\nreason: a drill\nrequested_by:\ndomain: {NAME}\n");
         let job = format!("{job}old_primary: {second}\nnew_primary:\nlog: mysqlfailover/wrong\n");
-        // It took some seconds, and nobody had it wait for its row.
+        // The failover ran for a few seconds without waiting for its job row. There must be one row, created before the
+        // failover ended.
         let before = "SELECT CONCAT(COUNT(*), MIN(begun < ended)) FROM platform.jobs WHERE log = 'mysqlfailover/wrong'";
         let before = self.platform.database.servers[0].value(before).await.unwrap();
         assert_eq!(before, "11", "one row, which said that it ran before it was over");
         self.shown("A failed failover", 4, &job).await
     }
 
-    /// Failovers ask, too, from now on, and the primary dies while somebody is at work.
+    /// Adds the veto hook to `PreFailover`, then kills the primary while a maintenance entry exists.
     async fn a_veto(&mut self) -> String {
         let too = r#"[{"op": "add", "path": "/spec/template/hooks/0/events/-", "value": "PreFailover"}]"#;
         let patch = ["-n", self.scene.namespace(), "patch", "myfl", "retail", "--type", "json", "-p", too];
@@ -284,7 +286,7 @@ impl Stage {
         shown
     }
 
-    /// Nobody is at work any more: Baton asks again, and replaces the primary that is still dead.
+    /// With the maintenance entry gone, Baton must rerun the veto hook and replace the primary, which is still dead.
     async fn a_failover(&self, clients: Writers) -> String {
         let [first, second, third] = &self.servers;
         let refused = |status: &Value| ["Refused", "Failed"].iter().any(|phase| status["phase"] == *phase);
@@ -324,7 +326,7 @@ async fn the_example_platform_does_its_runbook() {
     let clients = stage.clients(2).await;
     shown.push(stage.a_veto().await);
     shown.push(stage.a_failover(clients).await);
-    // As in the README of the platform.
+    // Print the output that the platform's README shows.
     println!("{}", shown.join("\n"));
     let log = stage.scene.log();
     let begun = log.lines().filter_map(|line| line.split_once(" begins, ")?.1.split_once(" after the news"));

@@ -1,4 +1,5 @@
-//! An old primary that is back with rows of its own: fenced, judged, saved by a Job, and told what to do.
+//! Tests an old primary that returns with errant transactions. It must be fenced and evaluated, a Job must export the
+//! transactions, and the status must give instructions.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -21,7 +22,7 @@ pub fn quarantined(cluster: &kube::core::DynamicObject, server: &str) -> Option<
     all.iter().find(|one| one["address"] == server).cloned()
 }
 
-/// Waits until the entry of `server` is as it should be.
+/// Waits until the entry for `server` in `status.quarantined` satisfies `is`, and returns it.
 pub async fn entry(scene: &Scene, server: &str, what: &str, is: impl Fn(&Value) -> bool) -> Value {
     scene
         .until(what, async || {
@@ -39,7 +40,8 @@ pub async fn claim(scene: &Scene, name: &str) {
     scene.kubernetes.apply("PersistentVolumeClaim", claim).await.unwrap();
 }
 
-/// The primary dies with rows that its replicas never got, and comes back with them.
+/// Kills the primary with `rows` transactions that its replicas never received, and restarts it after the failover.
+/// Returns its address.
 pub async fn left_behind(scene: &Scene, topology: &mut Topology, rows: u32) -> String {
     let series = topology.servers[0].series();
     topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
@@ -57,7 +59,7 @@ pub async fn left_behind(scene: &Scene, topology: &mut Topology, rows: u32) -> S
     replaced_and_back(scene, topology).await
 }
 
-/// Waits until the first server is replaced, and starts it again.
+/// Waits until the first server has been failed over, then restarts it and returns its address.
 pub async fn replaced_and_back(scene: &Scene, topology: &mut Topology) -> String {
     let old = topology.servers[0].addr().to_string();
     scene
@@ -71,7 +73,8 @@ pub async fn replaced_and_back(scene: &Scene, topology: &mut Topology) -> String
     old
 }
 
-/// The operator dies and is started again, as a kubelet does until it stays: somebody may have taken its ports.
+/// Kills and restarts the operator. Retries like a kubelet until it stays up, because another process may have taken
+/// its ports.
 pub async fn again(scene: &mut Scene) {
     scene.operator.signal(Signal::Kill).unwrap();
     for _ in 0..20 {
@@ -97,7 +100,7 @@ async fn saved(series: Series, name: &str) {
     scene.healthy("shop", &topology, &wish).await;
     let old = left_behind(&scene, &mut topology, 7).await;
 
-    // Nobody runs Jobs yet: it is fenced and judged all the same, and the Job is there once.
+    // Nothing runs Jobs yet. The server must still be fenced and evaluated, and exactly one export Job must be created.
     let found = entry(&scene, &old, "told", |found| found["export"]["state"] != Value::Null).await;
     assert_eq!(found["extra"]["count"], 7, "{found}");
     assert_eq!(found["acknowledged"], "Possible", "its commits waited for nobody: {found}");
@@ -107,7 +110,7 @@ async fn saved(series: Series, name: &str) {
     let problems = scene.cluster("shop").await.data["status"]["servers"].to_string();
     assert!(problems.contains("quarantined: it has 7 transactions"), "{problems}");
 
-    // The leader dies: the next one makes no second Job.
+    // Kill the leader. The next leader must not create a second Job.
     again(&mut scene).await;
     let claims = BTreeMap::from([("saved".to_owned(), volume.path().to_owned())]);
     let runner = Kubelet::start(scene.kubernetes.client(), scene.namespace(), program, claims, logs.path());
@@ -122,7 +125,7 @@ async fn saved(series: Series, name: &str) {
     let job = found["export"]["job"].as_str().unwrap();
     assert_eq!(jobs[0].metadata.name.as_deref(), Some(job));
 
-    // What is in the volume is what only the old primary has.
+    // The volume must contain exactly the old primary's errant transactions.
     let place = found["export"]["place"].as_str().unwrap().strip_prefix("saved/").unwrap().to_owned();
     let file = volume.path().join(&place);
     let manifest = std::fs::read(file.with_extension("json")).unwrap();
@@ -134,7 +137,7 @@ async fn saved(series: Series, name: &str) {
     assert_eq!(text.matches("### INSERT INTO `app`.`t`").count(), 7, "{text}");
     assert!(found["instructions"].to_string().contains(&format!("They are saved: saved/{}", manifest_name(&file))));
 
-    // The Job goes, as after its time to live: what is written down is not done again.
+    // Delete the Job, as its TTL would. The export is recorded in the status, so it must not run again.
     drop(runner);
     scene.kubernetes.delete("Job", job).await.unwrap();
     again(&mut scene).await;
@@ -145,7 +148,7 @@ async fn saved(series: Series, name: &str) {
     let found = quarantined(&scene.cluster("shop").await, &old).unwrap();
     assert_eq!(found["export"]["state"], "Succeeded");
 
-    // An idle cluster with a server in quarantine costs no write.
+    // An idle cluster with a quarantined server causes no API server writes.
     scene.idle(std::time::Duration::from_secs(10)).await;
 }
 
@@ -163,7 +166,7 @@ async fn an_old_primary_of_mariadb_with_rows_of_its_own_is_told_and_saved() {
     saved(Series::MariaDb1011, "export-mariadb").await;
 }
 
-/// No volume is wished for: it is told all the same, and no Job is made.
+/// Without an export destination, the errant transactions are still reported, but no Job is created.
 #[tokio::test]
 async fn without_a_volume_the_instructions_tell_how_to_save_it() {
     let _calm = API_SERVER.read().await;
@@ -175,7 +178,7 @@ async fn without_a_volume_the_instructions_tell_how_to_save_it() {
     assert_eq!(found["export"], Value::Null);
     assert!(found["instructions"].to_string().contains("Save them: mysqlbinlog"), "{found}");
     assert!(scene.kubernetes.list("Job").await.unwrap().is_empty());
-    // Events are written beside the status.
+    // Events are written independently of the status, so wait for this one.
     let judged = async || {
         let events = scene.kubernetes.list("Event").await.unwrap();
         let mut judged = events.iter().map(|event| &event.data).filter(|event| event["action"] == "Judge");
@@ -183,6 +186,6 @@ async fn without_a_volume_the_instructions_tell_how_to_save_it() {
         judged.any(|event| event["reason"] == "Quarantined" && event["note"].to_string().contains(told))
     };
     scene.until("told by an Event", judged).await;
-    // The old primary takes no writes.
+    // The old primary must be read-only.
     assert_eq!(topology.servers[0].value("SELECT @@global.super_read_only").await.unwrap(), "1");
 }

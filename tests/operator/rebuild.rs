@@ -1,5 +1,6 @@
-//! An old primary that is back with rows that nobody was told are committed: saved, overwritten with the data of a
-//! replica, and a replica itself then; whoever leads, and whatever dies meanwhile.
+//! Tests the rebuild of an old primary whose errant transactions were never confirmed to a client. The transactions are
+//! exported, and the server is cloned from a replica and then becomes a replica. Also covers crashes of the leader and
+//! of the server during the clone.
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
@@ -22,7 +23,7 @@ use super::{
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Options with which a copy takes some seconds.
+/// Server options that make a clone take several seconds.
 const SLOW: [&str; 4] = [
     "--skip-replica-start=ON",
     "--clone-max-data-bandwidth=8",
@@ -47,7 +48,8 @@ fn wish(export: &Value) -> Value {
     json!({ "discovery": { "follow": false }, "failover": { "export": export, "rebuild": "Clone" } })
 }
 
-/// The primary dies with a row that no replica has received, whose writer waits for one, and comes back.
+/// Kills the primary while a commit that no replica has received is waiting for a semi-sync ACK, and restarts it after
+/// the failover. Returns its address.
 async fn left_behind(scene: &Scene, topology: &mut Topology) -> String {
     let primary = &topology.servers[0];
     primary.query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
@@ -55,7 +57,8 @@ async fn left_behind(scene: &Scene, topology: &mut Topology) -> String {
     for replica in &topology.servers[1..] {
         topology.caught_up(replica, primary).await.unwrap();
     }
-    // Empty servers may have lost what they acknowledged, until they are seen to have all that the primary has.
+    // A replica that was empty when first probed may have lost transactions for which it sent an ACK. Wait until the
+    // operator has seen that the replicas have everything that the primary has.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let ready = async || {
         let conditions = scene.cluster("shop").await.data["status"]["conditions"].clone();
@@ -90,7 +93,8 @@ async fn new_primary(scene: &Scene, topology: &Topology) -> usize {
     topology.servers.iter().position(|server| server.addr().to_string() == primary).unwrap()
 }
 
-/// Plays the supervisor of the old primary's process until `done` holds; whatever was seen of its entry meanwhile.
+/// Restarts the old primary whenever it exits, like a process supervisor, until `done` returns true. Returns the
+/// successive values of its `rebuild` status.
 async fn supervised(
     scene: &Scene,
     topology: &mut Topology,
@@ -113,7 +117,7 @@ async fn supervised(
     seen
 }
 
-/// The old primary is as every replica is.
+/// Checks whether the old primary has left quarantine and replicates from the current primary.
 async fn rejoined(scene: &Scene, topology: &Topology) -> bool {
     let cluster = scene.cluster("shop").await;
     let old = topology.servers[0].addr().to_string();
@@ -134,13 +138,13 @@ async fn converged(scene: &Scene, topology: &Topology) {
     }
 }
 
-/// The old primary is being overwritten.
+/// Checks whether a clone is copying files to the old primary.
 async fn copying(_: &Scene, topology: &Topology) -> bool {
     let state = "SELECT STATE FROM performance_schema.clone_progress WHERE STAGE = 'FILE COPY'";
     topology.servers[0].value(state).await.is_ok_and(|state| state == "In Progress")
 }
 
-/// How often data was discarded there.
+/// Counts how often a clone has discarded the old primary's data, according to its error log.
 fn discarded(topology: &Topology) -> usize {
     let log = std::fs::read_to_string(topology.servers[0].log()).unwrap();
     log.matches("Clone removing all user data for provisioning: Started").count()
@@ -208,7 +212,7 @@ async fn a_leader_that_dies_leaves_a_copy_that_the_next_one_follows() {
         .await
         .unwrap();
     assert_eq!(secret, "0", "the server shows no password");
-    // The server goes on without us.
+    // The clone continues on the server without the operator.
     scene.operator.signal(Signal::Kill).unwrap();
     again(&mut scene).await;
     let seen = supervised(&scene, &mut topology, &old, rejoined).await;
@@ -217,8 +221,8 @@ async fn a_leader_that_dies_leaves_a_copy_that_the_next_one_follows() {
     converged(&scene, &topology).await;
 }
 
-/// Its process dies in the middle: it is empty then and seems to have nothing of its own. It is left alone until a person
-/// has rebuilt it by hand.
+/// Kills the server during the clone, which leaves it empty and apparently free of errant transactions. The operator
+/// must leave it alone until a user has rebuilt it manually.
 #[tokio::test]
 async fn a_copy_that_is_broken_off_is_left_to_a_person() {
     let _calm = API_SERVER.read().await;
@@ -240,7 +244,7 @@ async fn a_copy_that_is_broken_off_is_left_to_a_person() {
     assert_eq!(topology.servers[0].value(channels).await.unwrap(), "0", "nobody made it a replica");
     assert_eq!(discarded(&topology), 1);
 
-    // By the instructions, with the other server as the donor.
+    // Rebuild the server manually as the status instructs, with the other replica as the donor.
     let donor = topology.servers[3 - primary].addr().clone();
     let statements = [
         "SET GLOBAL offline_mode = ON; SET GLOBAL read_only = ON; SET GLOBAL super_read_only = OFF".to_owned(),
@@ -249,14 +253,14 @@ async fn a_copy_that_is_broken_off_is_left_to_a_person() {
     ];
     let mut person = topology.servers[0].connect(Account::Baton).await.unwrap();
     for statement in &statements {
-        // The last one ends with the server.
+        // The last statement fails because the server shuts down after the clone.
         let _restarts = person.query_drop(statement).await;
     }
     supervised(&scene, &mut topology, &old, rejoined).await;
     converged(&scene, &topology).await;
 }
 
-/// A person puts another server into its place in the middle of it.
+/// During the clone, a server with a different UUID takes over the old primary's address.
 #[tokio::test]
 async fn another_server_at_its_address_is_left_alone() {
     let _calm = API_SERVER.read().await;
@@ -279,7 +283,7 @@ async fn another_server_at_its_address_is_left_alone() {
     assert_eq!(topology.servers[0].value("SHOW DATABASES LIKE 'other'").await.unwrap(), "other");
     assert_eq!(topology.servers[0].value("SELECT @@super_read_only + 2 * @@offline_mode").await.unwrap(), "1");
 
-    // The owner wishes for it no longer: nothing is said about it any more.
+    // Disabling rebuilds in the spec must clear the `rebuild` status.
     let never = json!({ "discovery": { "follow": false }, "failover": { "export": { "volumeClaimName": "saved" } } });
     scene.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &never).await.unwrap();
     let ended = async |scene: &Scene, _: &Topology| {
@@ -289,7 +293,8 @@ async fn another_server_at_its_address_is_left_alone() {
     assert_eq!(discarded(&topology), 1);
 }
 
-/// Its commits waited for nobody: whoever wrote them was told.
+/// Without semi-sync, the old primary's errant transactions were confirmed to clients, so it must not be rebuilt
+/// automatically.
 #[tokio::test]
 async fn what_may_have_been_acknowledged_is_left_to_a_person() {
     let _calm = API_SERVER.read().await;

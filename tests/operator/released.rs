@@ -1,4 +1,4 @@
-//! The chart values and the MySQL tables of the release, used with this version.
+//! Tests that this version works with the chart values and the MySQL tables of the released version.
 
 use baton::testing::{process::run, series::Series};
 use serde_json::json;

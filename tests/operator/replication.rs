@@ -1,4 +1,4 @@
-//! What people have done to replication, on real servers.
+//! Tests the actions of MysqlOperation on real servers.
 
 use baton::{
     on_series,
@@ -44,13 +44,13 @@ impl Shop {
         json!({ "source": self.server(index).addr().to_string() })
     }
 
-    /// A row of the primary's arrives there.
+    /// Inserts a row on the primary and waits until it reaches server `index`.
     async fn follows(&self, index: usize) {
         self.server(0).query("INSERT INTO app.seen () VALUES ()").await.unwrap();
         self.topology.caught_up(self.server(index), self.server(0)).await.unwrap();
     }
 
-    /// Somebody writes to a replica.
+    /// Executes a write directly on a replica.
     async fn stray(&self, index: usize, statement: &str) {
         for text in ["SET GLOBAL super_read_only = OFF", statement, "SET GLOBAL super_read_only = ON"] {
             self.server(index).query(text).await.unwrap();
@@ -88,7 +88,7 @@ async fn replicas_are_worked_on_by_objects() {
     shop.done("back-too", "RelocateReplicas", 2, json!({})).await;
     shop.done("back-three", "RelocateReplicas", 3, json!({})).await;
 
-    // Rows and transactions that are nobody else's.
+    // Errant transactions and conflicting rows.
     shop.stray(3, "INSERT INTO app.seen VALUES (1000)").await;
     assert_ne!(shop.extra(3).await, "");
     shop.done("inject", "InjectEmpty", 3, json!({})).await;
@@ -156,7 +156,8 @@ async fn a_replica_below_another_one_is_moved_before_it_becomes_the_primary() {
     assert_eq!(status["to"], json!(to));
 }
 
-/// The operator dies when the replica's GTIDs are written down, and so does the statement that was to give them back.
+/// Interrupts `ResetErrant`. The operator is killed after persisting the replica's GTID set, and the replica is left
+/// reset without that set being restored. The next leader must finish the operation.
 #[tokio::test]
 async fn a_replica_forgets_its_errant_transactions_though_that_is_broken_off() {
     let _calm = API_SERVER.read().await;
@@ -195,7 +196,7 @@ async fn a_replica_forgets_its_errant_transactions_though_that_is_broken_off() {
     assert_eq!(shop.server(1).value("SELECT COUNT(*) FROM app.seen").await.unwrap(), "5", "each row once, and its own");
 }
 
-/// What every series can do.
+/// Tests the operations that every server series supports.
 async fn replicas_are_moved(series: Series) {
     let _calm = API_SERVER.read().await;
     let topology = servers_of(series, 2, &[]).await;

@@ -1,5 +1,5 @@
-//! All servers of a cluster die at once and come back read-only, as they should boot: the primary that there was is
-//! opened again, without an election, and nothing acknowledged is lost.
+//! Kills all servers of a cluster at once and restarts them read-only, as recommended. The previous primary must be
+//! made writable again without choosing a new one, and no confirmed write may be lost.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +28,7 @@ fn problems(status: &Value, server: &str) -> String {
 #[tokio::test]
 async fn the_primary_is_opened_again_after_a_restart_of_all_servers() {
     let _calm = API_SERVER.read().await;
-    // As docs/mysql.md has it: replicas boot without replication.
+    // Start the servers without replication, as docs/mysql.md recommends.
     let mut topology = servers(2, &["--skip-replica-start=ON"]).await;
     let scene = Scene::new("restarted").await;
     let kept = json!({ "mode": "SemiSync", "acks": 1 });
@@ -39,7 +39,7 @@ async fn the_primary_is_opened_again_after_a_restart_of_all_servers() {
     let writers = Writers::start(config.clone()).await.unwrap();
     assert!(writers.acknowledged(100, Duration::from_secs(20)).await);
 
-    // Nobody asked for it: it is said, and left to a person.
+    // With the default `readOnlyPrimary: DetectOnly`, the operator only reports the read-only primary.
     all_restart(&mut topology).await;
     let primary = topology.servers[0].addr().to_string();
     scene.condition("shop", "Writable", "False", "ReadOnly").await;
@@ -65,7 +65,7 @@ async fn the_primary_is_opened_again_after_a_restart_of_all_servers() {
         let threads = "SELECT COUNT(*) FROM performance_schema.replication_connection_status AS c \
                        JOIN performance_schema.replication_applier_status AS a USING (channel_name) \
                        WHERE c.service_state = 'ON' AND a.service_state = 'ON'";
-        // Who is to acknowledge connects anew for that.
+        // Poll, because a replica's receiver reconnects when semi-sync is enabled on it.
         scene.until("receiver and applier run", async || replica.value(threads).await.unwrap() == "1").await;
     }
     let acknowledged = async || writers.history().longest_pause_ms(at_us).is_some();
@@ -76,7 +76,8 @@ async fn the_primary_is_opened_again_after_a_restart_of_all_servers() {
     println!("acknowledged {}, lost {}", history.counts().0, verdict.lost.len());
     assert!(verdict.lost.is_empty(), "{verdict:?}");
 
-    // Once: whoever closes it again meant it, or it needs a person.
+    // The operator does this only once per cooldown period. A primary that becomes read-only again was either set so on
+    // purpose or needs a user's attention.
     topology.servers[0].query("SET GLOBAL super_read_only = ON").await.unwrap();
     let told = async || {
         let status = scene.cluster("shop").await.data["status"].clone();

@@ -1,5 +1,5 @@
-//! Clients that come by a name in DNS and through a proxy, on a real name server and a real `HAProxy`: they follow the
-//! primary, and no failover waits for either.
+//! Tests routing through a real DNS server, `HAProxy`, MySQL Router and Consul. Clients must follow the primary, and a
+//! failover must not wait for these systems.
 
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ async fn apply(scene: &Scene, topology: &Topology, names: &NameServer, proxy: Op
     scene.healthy("shop", topology, &wish).await;
 }
 
-/// Waits until the name leads to a server, and tells how long that took.
+/// Waits until the DNS name points to `host`, and prints the time elapsed since `since`.
 async fn leads(scene: &Scene, names: &NameServer, host: &str, since: Instant) {
     let wanted = format!("{NAME}. 1 A {host}");
     scene.until(&format!("{NAME} leads to {host}"), async || names.records(NAME) == [wanted.clone()]).await;
@@ -49,7 +49,8 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
     apply(&scene, &topology, &names, Some(&proxy)).await;
     leads(&scene, &names, "127.0.0.1", Instant::now()).await;
 
-    // One half of the clients goes where the proxy was told, the other where it found the primary by asking.
+    // Half of the clients use the listener that the operator updates. The other half use the listener that finds the
+    // primary through health checks.
     let config = |addr| Config { writers: 4, rate: 25, ..Config::new(vec![addr]) };
     let told = config(proxy.told.clone());
     let asks = Config { database: "asks".to_owned(), ..config(proxy.asks.clone()) };
@@ -76,7 +77,7 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
         assert!(verdict.lost.is_empty(), "a switchover loses nothing: {verdict:?}");
     }
 
-    // The primary dies while the proxy that was told is away: that one learns it when it is back.
+    // Kill the primary while the proxy is down. The operator must update the proxy when it is back.
     let index = topology.servers.iter().position(|server| server.addr().to_string() == new).unwrap();
     proxy.stop();
     let since = Instant::now();
@@ -99,7 +100,8 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
     }
 }
 
-/// MySQL Router knows members of its own clusters, or names: it asks for one with every connection.
+/// MySQL Router routes either to members of its own InnoDB clusters or to host names. It resolves the name for every
+/// connection.
 #[tokio::test]
 async fn clients_follow_the_primary_through_mysql_router() {
     let _calm = API_SERVER.read().await;
@@ -119,7 +121,7 @@ async fn clients_follow_the_primary_through_mysql_router() {
     println!("through a router: written elsewhere after {} ms", (again - at_us) / 1000);
 }
 
-/// Whoever read them from orchestrator goes on reading them.
+/// The keys have the same layout as orchestrator's, so that existing consumers keep working.
 #[tokio::test]
 async fn the_keys_in_consul_tell_the_primary() {
     let _calm = API_SERVER.read().await;
@@ -168,7 +170,7 @@ async fn what_leads_clients_elsewhere_is_told_and_mended() {
     };
     assert!(client().await);
 
-    // Who may read from which server, and who is the primary.
+    // The health check endpoints report which server is the primary and which replicas can serve reads.
     let asked = |part: &str, server: usize| {
         let addr = topology.servers[server].addr();
         let url = format!("http://{}/clusters/{}/shop/{part}/{addr}", scene.metrics, scene.namespace());
@@ -177,13 +179,14 @@ async fn what_leads_clients_elsewhere_is_told_and_mended() {
     let answers = [0, 1, 2].map(|server| (asked("primary", server), asked("replica", server)));
     assert_eq!(answers, [("200", "503"), ("503", "200"), ("503", "200")].map(|(a, b)| (a.to_owned(), b.to_owned())));
 
-    // Somebody starts the proxy anew, which forgets what it was told, and changes the name by hand.
+    // Restart the proxy, which loses its runtime configuration, and change the DNS record manually. The operator must
+    // repair both.
     proxy.restart().await.unwrap();
     assert!(client().await);
     names.change(NAME, "192.0.2.9").unwrap();
     leads(&scene, &names, "127.0.0.1", Instant::now()).await;
 
-    // A key that the name server does not know, and a server that the proxy has not.
+    // Use a TSIG key that the DNS server rejects, and then a server name that the proxy does not have.
     let wrong = json!({ "name": "baton", "algorithm": "hmac-sha256", "secret": "d3Jvbmc=" });
     let key = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "dns" }, "stringData": wrong });
     scene.kubernetes.apply("Secret", key).await.unwrap();

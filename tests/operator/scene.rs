@@ -1,4 +1,4 @@
-//! One operator in a namespace of its own, and what the cases ask of it.
+//! Test fixture with one operator process in its own namespace, and helpers to interact with it.
 
 use std::{
     path::{Path, PathBuf},
@@ -17,13 +17,14 @@ use kube::core::DynamicObject;
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
 
-/// Whoever freezes the API server does it alone.
+/// Tests hold the read lock while they use the API server. A test that freezes the API server or needs the whole
+/// machine takes the write lock.
 pub static API_SERVER: RwLock<()> = RwLock::const_new(());
 
-/// Generous: the bound of the requirement is printed, not asserted, because machines differ.
+/// Generous timeout. Tests print the actual times instead of asserting the targets, because machines differ in speed.
 pub const PATIENCE: Duration = Duration::from_secs(40);
 
-/// Name of the file by which the operator strikes itself.
+/// Name of the file from which the operator reads failpoints.
 const STRIKES: &str = "strikes";
 
 pub struct Scene {
@@ -43,7 +44,7 @@ pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The program under test: `BATON_BINARY`, or the debug build.
+/// Returns the binary under test: `BATON_BINARY`, or else the debug build.
 pub fn program() -> PathBuf {
     std::env::var_os("BATON_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_baton").into(), PathBuf::from)
 }
@@ -57,7 +58,7 @@ impl Scene {
         Self::with(name, &[]).await
     }
 
-    /// With more arguments for the operator.
+    /// Starts an operator with the additional arguments `given`.
     pub async fn with(name: &str, given: &[&str]) -> Self {
         let namespace = format!("input-{name}-{}", std::process::id());
         let kubernetes = Kubernetes::prepare(&root().join("crds"), &namespace).await.expect(
@@ -65,9 +66,10 @@ impl Scene {
         );
         kubernetes.apply_credentials("accounts").await.unwrap();
         let [health, metrics, admin, api] = [(); 4].map(|()| free_address());
-        // The API server leads to it as to a pod's, and never to the loopback.
+        // Listen on all interfaces. The API server proxies to the health port as it does for a pod, and never to a
+        // loopback address.
         let health = health.replace("127.0.0.1", "0.0.0.0");
-        // A busy machine must not cost the leadership.
+        // Default to the Standard Lease tier, so that the operator does not lose leadership on a busy machine.
         let args = ["operator", "--namespace", &namespace, "--admin-address", &admin];
         let tier = ["--lease-tier", "Standard"].into_iter().filter(|_| !given.contains(&"--lease-tier"));
         let args = args.into_iter().chain(tier);
@@ -78,19 +80,20 @@ impl Scene {
         Self { kubernetes, operator, metrics, health, admin, api, namespace, args, folder, starts: 0 }
     }
 
-    /// A runner of this namespace's Jobs.
+    /// Returns a runner for the Jobs in this namespace.
     pub fn jobs(&self) -> JobRunner {
         JobRunner::new(&self.kubernetes, &program(), self.folder.path())
     }
 
-    /// The environment of a process that strikes itself once: a signal and a point, as `KILL before:Claim`.
+    /// Returns an environment variable that arms a one-time failpoint in a new process. `what` is a signal and a point,
+    /// such as `KILL before:Claim`.
     pub fn strike(&self, what: &str) -> String {
         let file = self.folder.path().join(what.replace([' ', ':'], "-"));
         std::fs::write(&file, what).unwrap();
         format!("BATON_STRIKE={}", file.display())
     }
 
-    /// The same for the operator that runs.
+    /// Arms a one-time failpoint in the running operator.
     pub fn will_strike(&self, what: &str) {
         std::fs::write(self.folder.path().join(STRIKES), what).unwrap();
     }
@@ -99,7 +102,7 @@ impl Scene {
         std::fs::read_to_string(self.folder.path().join(STRIKES)).unwrap().is_empty()
     }
 
-    /// A file with the rights that the chart gives to Jobs, and no others, as a kubeconfig.
+    /// Returns the path of a kubeconfig with exactly the permissions that the chart grants to Jobs.
     pub fn rights_of_jobs(&self) -> String {
         let path = |name: &str| self.folder.path().join(name).to_string_lossy().into_owned();
         let (objects, config) = (path("jobs.yaml"), path("job-kubeconfig"));
@@ -122,13 +125,14 @@ impl Scene {
         &self.namespace
     }
 
-    /// Starts the operator again, as a kubelet does with a container that ended.
+    /// Restarts the operator, as a kubelet does when a container exits.
     pub fn restart(&mut self) {
         self.starts += 1;
         self.operator = start(&self.args, &self.namespace, &self.folder, self.starts);
     }
 
-    /// Waits until condition `kind` of cluster `name` has `status` and `reason`, and tells how long it took.
+    /// Waits until condition `kind` of cluster `name` has `status` and `reason`. Prints the elapsed time and returns
+    /// the condition.
     pub async fn condition(&self, name: &str, kind: &str, status: &str, reason: &str) -> Value {
         let what = format!("{kind} {status} for {reason}");
         let started = Instant::now();
@@ -147,14 +151,14 @@ impl Scene {
         status(&waited.unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail())))
     }
 
-    /// Asks for a switchover of the cluster `shop` and waits for its end; its status.
+    /// Requests a switchover of the cluster `shop` and returns its final status.
     pub async fn switch_over(&self, name: &str) -> Value {
         self.ask("MysqlSwitchover", name, json!({ "clusterName": "shop" })).await
     }
 
-    /// Asks for something that is done once, and waits for its end; its status.
+    /// Creates a one-time request, such as a MysqlSwitchover or MysqlOperation, and returns its final status.
     pub async fn ask(&self, kind: &str, name: &str, mut spec: Value) -> Value {
-        // A busy machine must not cost a switchover.
+        // Allow a long write block, so that a switchover is not rolled back on a busy machine.
         if kind == "MysqlSwitchover" && spec.get("maxWriteBlock").is_none() {
             spec["maxWriteBlock"] = json!("10s");
         }
@@ -177,7 +181,8 @@ impl Scene {
     pub async fn healthy(&self, name: &str, topology: &Topology, more: &Value) {
         self.kubernetes.apply_cluster(name, &topology.addresses(), "accounts", more).await.unwrap();
         self.condition(name, "FailoverReady", "True", "Ready").await;
-        // The table of epochs is made beside the looks: a primary that dies within it has a transaction of its own.
+        // Wait for `baton.epoch`, which is created independently of the probes. A primary that dies while creating that
+        // table is left with an errant transaction.
         let there =
             "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'epoch'";
         for server in topology.servers.iter().filter(|server| server.series().version().has_super_read_only()) {
@@ -195,15 +200,15 @@ impl Scene {
         lines[lines.len().saturating_sub(40)..].join("\n")
     }
 
-    /// The values of all metrics whose line begins so, added up.
+    /// Returns the sum of all metric samples whose line starts with `line`.
     pub fn metric(&self, line: &str) -> f64 {
         let text = curl(&["-s", &format!("http://{}/metrics", self.metrics)]).unwrap_or_default();
         let found = text.lines().filter(|found| found.starts_with(line));
         found.filter_map(|found| found.rsplit(' ').next()?.parse::<f64>().ok()).sum()
     }
 
-    /// That nothing is written to the API server for so long. When looks fail meanwhile, as on a busy machine, that is written, and the
-    /// next time counts.
+    /// Asserts that the operator writes nothing to the API server for `during`. Retries if a probe fails in that time,
+    /// as can happen on a busy machine, because the failure is written to the status.
     pub async fn idle(&self, during: Duration) {
         let counts = || (self.metric("baton_probe_failures_total"), self.metric("baton_api_write_seconds_count"));
         for _ in 0..5 {
@@ -218,7 +223,7 @@ impl Scene {
         panic!("looks fail all the time\n{}", self.log_tail());
     }
 
-    /// Waits until something holds.
+    /// Waits until `holds` returns true.
     pub async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
         let started = Instant::now();
         while !holds().await {
@@ -235,23 +240,23 @@ fn start(args: &[String], namespace: &str, folder: &Folder, starts: u32) -> Oper
     Operator::start_on(None, &program(), args, &environment, &log).unwrap()
 }
 
-/// What curl says; `None`: it failed.
+/// Runs curl and returns its output, or `None` if it failed.
 pub fn curl(args: &[&str]) -> Option<String> {
     run("curl", args).ok()
 }
 
-/// A condition of an object.
+/// Returns the object's condition of type `kind`.
 pub fn condition(object: &DynamicObject, kind: &str) -> Option<Value> {
     let conditions = object.data.pointer("/status/conditions")?.as_array()?;
     conditions.iter().find(|condition| condition["type"] == kind).cloned()
 }
 
-/// A primary with replicas on 127.0.0.1.
+/// Starts a MySQL 9.7 primary with replicas on 127.0.0.1.
 pub async fn servers(replicas: u32, more: &[&str]) -> Topology {
     servers_of(Series::Mysql97, replicas, more).await
 }
 
-/// The same of another series.
+/// Starts a primary with replicas of the given series on 127.0.0.1.
 pub async fn servers_of(series: Series, replicas: u32, more: &[&str]) -> Topology {
     let more = more.iter().map(|option| (*option).to_owned()).collect();
     let options = Options {
@@ -264,7 +269,7 @@ pub async fn servers_of(series: Series, replicas: u32, more: &[&str]) -> Topolog
     Topology::start(&options).await.unwrap()
 }
 
-/// A primary with two replicas, each with an address of its own and all with one port.
+/// Starts a primary with two replicas, each on its own loopback address and all on the same port.
 pub async fn servers_apart() -> Topology {
     let options = Options {
         durable: false,
@@ -276,7 +281,7 @@ pub async fn servers_apart() -> Topology {
     Topology::start(&options).await.unwrap()
 }
 
-/// A failover that a person asks for.
+/// Returns a MysqlFailover that requests a forced failover.
 pub fn request(name: &str, cluster: &str, candidate: Option<&str>) -> Value {
     let mut spec = json!({ "clusterName": cluster, "cause": { "analysis": "Forced", "reason": "a drill" } });
     if let Some(candidate) = candidate {

@@ -31,7 +31,7 @@ fn spec(servers: &[ServerAddr], secret: &str, proxy: Option<&str>) -> Value {
         "routing": { "proxies": proxies } })
 }
 
-/// Whether the proxy sends its clients to `server`.
+/// Checks whether the proxy routes its clients to `server`.
 fn points_to(proxy: &Proxy, server: &ServerAddr) -> bool {
     let (mut stream, mut state) = (TcpStream::connect(&proxy.admin).unwrap(), String::new());
     stream.write_all(b"show servers state told\n").unwrap();
@@ -73,7 +73,8 @@ async fn claim_without_credentials(a: &Team, servers: &[ServerAddr]) {
     wrong["clusterName"] = json!("wrong-secret");
     a.apply("MysqlCluster", "wrong-secret", json!({ "spec": wrong })).await;
     a.apply("MysqlRegistration", "wrong-secret", json!({ "spec": { "alias": "shop" } })).await;
-    // The API server stores this, and the JSON parser rejects more than 128 levels.
+    // Create an object nested 200 levels deep. The API server stores it, but the operator's JSON parser rejects more
+    // than 128 levels.
     let fields = (0..200).fold(json!({}), |inner, _| json!({ "f:a": inner }));
     let managed = json!([{ "manager": "editor", "operation": "Update", "apiVersion": "mysql.baton.dev/v1alpha1",
         "fieldsType": "FieldsV1", "fieldsV1": fields }]);

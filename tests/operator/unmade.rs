@@ -1,4 +1,5 @@
-//! Hooks whose Job or pod cannot be made: people are told why, and nothing waits for them that need not.
+//! Tests hooks whose Job or pod cannot be created. The record must state the reason, and only hooks that can veto may
+//! delay a failover.
 
 use std::time::Duration;
 
@@ -16,13 +17,13 @@ use super::{
     scene::{API_SERVER, Scene, request, servers},
 };
 
-/// Whether each run says this.
+/// Checks whether the message of every hook run contains `text`.
 fn all_say(status: &Value, text: &str) -> bool {
     let says = |run: &Value| run["message"].as_str().is_some_and(|message| message.contains(text));
     status["hooks"].as_array().is_some_and(|runs| runs.iter().all(says))
 }
 
-/// Leaves no room in the namespace for any more of `what`.
+/// Creates a ResourceQuota of zero for the resource `what` and waits until it is active.
 async fn no_room(scene: &Scene, what: &str) {
     let kubectl = |args: &[&str]| run("kubectl", &[&["-n", scene.namespace()][..], args].concat()).unwrap();
     kubectl(&["create", "quota", "none", &format!("--hard={what}=0")]);
@@ -61,17 +62,19 @@ async fn a_hook_that_may_refuse_tells_why_it_gets_no_pod() {
     scene.until("told why", told).await;
 }
 
-/// What the API server says of whatever is to be made in a namespace that is being deleted.
+/// Part of the API server's error for creating an object in a namespace that is being deleted.
 const TERMINATED: &str = "because it is being terminated";
 
-/// A cluster whose namespace can be deleted under an operator that lives elsewhere.
+/// Starts an operator that keeps its Lease in another namespace, so that the cluster's namespace can be deleted while
+/// it runs.
 async fn in_a_namespace_of_its_own(name: &str, topology: &Topology, hooks: &Value) -> Scene {
     let lease = format!("{name}-{}", std::process::id());
     let elsewhere = ["--lease-namespace", "default", "--lease-name", &lease];
     hooked(Scene::with(name, &[WITH_JOBS, &elsewhere[..]].concat()).await, topology, hooks).await
 }
 
-/// Deletes the namespace. Its pods go first: one that takes its time, which a finalizer stands for, keeps all the rest there.
+/// Starts deleting the namespace. Kubernetes deletes pods first, so a pod with a finalizer, which simulates a slow
+/// shutdown, keeps all other objects in place.
 async fn delete_namespace(scene: &Scene) {
     let metadata = json!({ "name": "slow", "finalizers": ["example.com/waits"] });
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": { "containers": [{ "name": "slow", "image": "none" }] } });
@@ -79,7 +82,7 @@ async fn delete_namespace(scene: &Scene) {
     run("kubectl", &["delete", "namespace", scene.namespace(), "--wait=false"]).unwrap();
 }
 
-/// Lets the rest go, too.
+/// Removes the pod's finalizer, so that the namespace deletion can finish.
 fn end_namespace(scene: &Scene) {
     let none = r#"{"metadata":{"finalizers":null}}"#;
     run("kubectl", &["-n", scene.namespace(), "patch", "pod", "slow", "--type=merge", "-p", none]).unwrap();
@@ -94,7 +97,7 @@ async fn a_hook_that_may_refuse_does_so_when_its_namespace_is_being_deleted_and_
         shell("note", &["PostUnsuccessfulFailover"], "Ignore", "true"),
     ]);
     let scene = in_a_namespace_of_its_own("deleted", &topology, &hooks).await;
-    // Nothing can be asked for any more when it is due.
+    // Schedule the switchover in advance, because no object can be created once the namespace is terminating.
     let due = Timestamp::from_second(Timestamp::now().as_second() + 8).unwrap();
     let spec = json!({ "clusterName": "shop", "notBefore": due.to_string() });
     let asked = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover", "metadata": { "name": "tonight" }, "spec": spec });
@@ -124,7 +127,7 @@ async fn a_failover_goes_on_without_its_hooks_when_their_namespace_is_being_dele
     let topology = servers(1, &[]).await;
     let hooks = json!([shell("note", &["PreFailover", "PostFailover"], "Ignore", "true")]);
     let mut scene = in_a_namespace_of_its_own("deleted-later", &topology, &hooks).await;
-    // The next leader finds what was asked for before.
+    // Freeze the leader, so that the next leader finds the request only after the namespace has started terminating.
     scene.operator.signal(Signal::Stop).unwrap();
     scene.kubernetes.apply("MysqlFailover", request("drill", "shop", None)).await.unwrap();
     delete_namespace(&scene).await;

@@ -1,4 +1,5 @@
-//! The chart's RBAC and admission policies: no user gains the use of an object through Baton that they could not use themselves.
+//! Tests the chart's RBAC and admission policies. A user must not be able to make Baton use an object that the user
+//! cannot access directly.
 
 use std::{path::Path, time::Duration};
 
@@ -13,8 +14,13 @@ use serde_json::{Value, json};
 const CLUSTER: &str = "MysqlCluster";
 const FLEET: &str = "MysqlFleet";
 
-/// A release of the chart that serves one new namespace. Its users have `baton-edit` there, and:
-/// `editor` nothing else; `limited` may get objects named `own` and create Jobs; `viewer` may get all; `owner` may do both.
+/// A chart release for one new namespace. All test users have the `baton-edit` role there, and these additional
+/// permissions:
+///
+/// - `editor`: none.
+/// - `limited`: get objects named `own`, and create Jobs.
+/// - `viewer`: get all objects that a spec can reference.
+/// - `owner`: get all objects that a spec can reference, and create Jobs.
 struct Installation {
     namespace: String,
     manifests: String,
@@ -143,7 +149,8 @@ fn hook(kind: &str, value: Value) -> Value {
     hook
 }
 
-/// For each field that names an object: its resource, and a part of a spec that names the object `name` there.
+/// Returns, for each spec field that references an object, the object's resource and a spec fragment that sets the
+/// field to `name`.
 fn references(name: &str) -> Vec<(&'static str, Value)> {
     let hooks = |kind: &str, value: Value| json!({ "hooks": [hook(kind, value)] });
     let job = |field: &str, value: Value| hooks("job", json!({ "image": "i", field: value }));
@@ -195,7 +202,8 @@ async fn the_author_needs_the_right_to_every_object_named() {
     }
     let claim = cluster("own", json!({ "failover": { "export": { "volumeClaimName": "own" } } }));
     chart.refuses("viewer", CLUSTER, &claim, "the right to create Jobs").await;
-    // An existing cluster of the fleet would keep its own Secret.
+    // A template without credentials requires access to all Secrets, because an existing cluster in the fleet would
+    // keep its own Secret.
     chart.refuses("limited", FLEET, &fleet(seeds(), json!({ "paused": true })), "secrets/*").await;
     let empty_keys = json!({ "tls": null, "hooks": null, "routing": { "proxies": null } });
     chart.accepts("limited", FLEET, &fleet(seeds(), template("own", empty_keys))).await;
@@ -236,7 +244,7 @@ async fn an_unchanged_reference_needs_no_right_unless_its_destination_changes() 
     ] {
         chart.refuses("editor", CLUSTER, &changed(&shop, spec), "secrets/other").await;
     }
-    // The operator would still try the previous Secret's account.
+    // Replacing the Secret requires access to the old one, because the operator would still try the old account.
     chart.refuses("limited", CLUSTER, &cluster("own", json!({})), "secrets/other").await;
     let handed_over = merged(shop, json!({ "metadata": { "labels": { "mysql.baton.dev/fleet": "mine" } } }));
     chart.refuses("editor", CLUSTER, &handed_over, "secrets/other").await;

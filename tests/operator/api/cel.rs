@@ -1,4 +1,5 @@
-//! The examples of `tests/api` against the real API server: schema, CEL rules and their cost.
+//! Validates the examples in `tests/api` against a real API server, which checks the schemas, the CEL rules and their
+//! cost limits.
 
 use kube::{
     Api, Client,
@@ -17,21 +18,21 @@ fn api(client: &Client, object: &Value) -> Api<DynamicObject> {
     Api::namespaced_with(client.clone(), "default", &ApiResource::from_gvk(&gvk))
 }
 
-/// Asks the API server to create the object without keeping it.
+/// Creates the object as a server-side dry run.
 async fn try_create(client: &Client, object: &Value) -> Result<DynamicObject, String> {
     let params = PostParams { dry_run: true, ..PostParams::default() };
     let typed = serde_json::from_value(object.clone()).unwrap();
     api(client, object).create(&params, &typed).await.map_err(|error| error.to_string())
 }
 
-/// The same by server-side apply, unknown fields being an error.
+/// Applies the object as a server-side dry run that rejects unknown fields.
 async fn try_apply(client: &Client, object: &Value) -> Result<DynamicObject, String> {
     let params = PatchParams { dry_run: true, ..PatchParams::apply("baton-test").validation_strict() };
     let name = object["metadata"]["name"].as_str().unwrap();
     api(client, object).patch(name, &params, &Patch::Apply(object)).await.map_err(|error| error.to_string())
 }
 
-/// Creates the first object, asks to replace it by the second, and removes it.
+/// Creates `old`, replaces it with `new` as a dry run, and deletes it.
 async fn try_update(client: &Client, old: &Value, new: &Value) -> Result<DynamicObject, String> {
     let api = api(client, old);
     let created = api.create(&PostParams::default(), &serde_json::from_value(old.clone()).unwrap()).await.unwrap();

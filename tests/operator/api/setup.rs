@@ -1,4 +1,4 @@
-//! The cluster of the test, with the custom resources installed.
+//! Connects to the test's Kubernetes cluster and installs the CRDs.
 
 use baton::api::crds;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -10,7 +10,8 @@ use kube::{
 };
 use std::time::Duration;
 
-/// A client of the cluster that `KUBECONFIG` names; never the ambient one.
+/// Returns a client for the cluster in `KUBECONFIG`. Never falls back to the default kubeconfig or the in-cluster
+/// configuration.
 pub async fn client() -> Client {
     let path = std::env::var("KUBECONFIG").expect(
         "KUBECONFIG is not set: start a control plane with `dev/kubernetes/up.sh --control-plane` and run \

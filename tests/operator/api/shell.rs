@@ -1,5 +1,5 @@
-//! The Kubernetes shell against the real API server: what its unit tests show with the fake one holds
-//! there too: compare-and-swap, server-side apply, watches, garbage collection by owner.
+//! Tests the Kubernetes adapters against a real API server. This confirms what their unit tests show with the fake one:
+//! compare-and-swap, server-side apply, watches and garbage collection by owner reference.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -45,7 +45,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::setup;
 
-/// A namespace of its own for each test, removed in the end.
+/// A separate namespace for one test. `end` deletes it.
 struct Place {
     client: Client,
     key: ClusterKey,
@@ -159,12 +159,12 @@ async fn clients_are_led_by_service_and_slice() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    // The garbage collector learns of a new kind at its next discovery, every 30 s.
+    // The garbage collector only learns about a new kind at its next discovery, which runs every 30 s.
     timeout(Duration::from_secs(200), collected).await.expect("the Service goes with its cluster");
     place.end().await;
 }
 
-/// What the API server adds to a slice must not make it another one.
+/// Tests the replica Service. Fields that the API server adds to an EndpointSlice must not cause it to be rewritten.
 async fn readers_are_led(place: &Place, uid: &str) {
     let readers = Readers::new(&place.client, place.key.clone(), uid);
     let wish = Wish { service: "shop-replicas".to_owned(), port: 3306, part: Part::Replica };
@@ -245,7 +245,7 @@ async fn the_controller_follows_objects_pods_and_secrets() {
         let Change::Desired(desired) = next(&mut changes).await else { panic!("served without its pod") };
         match desired.policy.servers.is_empty() {
             true => break,
-            // New clients go elsewhere while it is being deleted.
+            // While the pod is terminating, its server is marked as leaving, so that new clients are routed elsewhere.
             false => assert!(desired.leaving.keys().eq([&addr("10.0.0.1:3306")])),
         }
     }
@@ -279,7 +279,7 @@ async fn a_token_gives_the_rights_of_its_holder() {
     assert_eq!(ann.username, Some(format!("system:serviceaccount:{namespace}:ann")));
     let here = [namespace];
     let may = async |namespaces, rights| reviews::may(&place.client, &ann, namespaces, rights).await.unwrap();
-    // A binding counts once the API server has seen it itself.
+    // A RoleBinding takes effect only after the API server's authorizer has observed it.
     let bound = async {
         while !may(&here, READING).await {
             sleep(Duration::from_millis(50)).await;

@@ -1,4 +1,5 @@
-//! A new channel and a new primary have what the old ones had.
+//! Tests that a new replication channel gets the options of the existing ones, and that scheduled events move to the
+//! new primary.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use serde_json::json;
 
 use super::site::{Site, three};
 
-/// An event that records the server on which it runs, and one that its owner has disabled.
+/// Creates a scheduled event that records the server on which it runs, and one that is deliberately disabled.
 pub async fn create_events(site: &Site) {
     let statements = "CREATE TABLE app.ticks (id INT AUTO_INCREMENT PRIMARY KEY, server INT); \
         CREATE DEFINER='app'@'%' EVENT app.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO app.ticks (server) VALUES (@@server_id); \

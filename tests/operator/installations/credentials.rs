@@ -1,4 +1,5 @@
-//! Where Baton's passwords go, and what the status and the audit report about them.
+//! Tests that Baton does not leak passwords, and checks what the status and the audit log report about TLS, invalid
+//! names and unverified authors.
 
 use baton::testing::{series::Series, topology::Options};
 use serde_json::{Value, json};

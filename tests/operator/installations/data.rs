@@ -1,4 +1,4 @@
-//! Set-ups in which a careless failover loses rows or leaves two primaries.
+//! Tests setups in which a careless failover would lose rows or leave two primaries.
 
 use baton::testing::series::Series;
 use serde_json::json;

@@ -1,4 +1,5 @@
-//! `FailoverReady=True` means that the failover works. Whatever would stop it is reported beforehand.
+//! Tests that `FailoverReady=True` means that a failover will work, and that obstacles to a failover are reported in
+//! advance.
 
 use baton::testing::series::Series;
 use serde_json::json;
@@ -63,7 +64,8 @@ async fn a_candidate_under_a_backup_lock_is_named_and_avoided() {
     site.replicated(2, &[1]).await;
 }
 
-/// MySQL 5.7 does not show an idle lock, so the failover only meets it when it tries to commit.
+/// MySQL 5.7 does not expose a global read lock held by an idle session, so the failover only detects it when it tries
+/// to commit.
 #[tokio::test]
 async fn a_candidate_that_cannot_commit_is_given_up_for_an_equal_one() {
     let mut site = Site::start("hidden-lock", three(Series::Mysql57, &[])).await;

@@ -1,4 +1,4 @@
-//! Set-ups from public bug reports against other failover tools. Each test links to its report.
+//! Tests setups from public bug reports against other failover tools. Each test links to its report.
 
 use baton::testing::{series::Series, topology::Options};
 use mysql_async::prelude::Queryable;

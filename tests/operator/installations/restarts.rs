@@ -1,4 +1,5 @@
-//! Feeds and events move with the primary although the operator that saw them has ended.
+//! Tests that feeds (channels from a source outside the cluster) and scheduled events move to the new primary, even if
+//! the operator that observed them has been restarted.
 
 use baton::testing::{process::Signal, series::Series};
 use serde_json::json;
@@ -8,7 +9,7 @@ use super::{
     site::{Site, three},
 };
 
-/// Index of the feed's source.
+/// Index of the external server from which the primary replicates.
 const LEGACY: usize = 3;
 
 async fn fed_cluster_with_events(name: &str) -> Site {

@@ -36,7 +36,7 @@ pub fn three(series: Series, more: &[&str]) -> Options {
     Options { durable: false, more, heartbeat_ms: Some(500), connect_retry_s: Some(1), ..Options::new(series, 2) }
 }
 
-/// The same with lossless semi-sync.
+/// Options for a primary with two replicas and lossless semi-sync.
 pub fn semi_sync(series: Series, more: &[&str]) -> Options {
     Options { semi_sync_acks: Some(1), ..three(series, more) }
 }
@@ -72,7 +72,7 @@ impl Site {
         site
     }
 
-    /// Starts a writable server that follows nobody, and returns its index.
+    /// Starts a writable server without a replication source, and returns its index.
     pub async fn add(&mut self, series: Series, more: &[&str]) -> usize {
         let index = self.topology.servers.len();
         let id = u32::try_from(index).unwrap() + 1;
@@ -83,7 +83,7 @@ impl Site {
         index
     }
 
-    /// Starts `mysqlbinlog` as a change data capture tool would connect.
+    /// Starts a `mysqlbinlog` that streams from `source`, as a change data capture tool would.
     pub fn add_reader(&mut self, source: usize) {
         let (server, id) = (self.server(source), 100 + self.readers.len());
         let args = format!(
@@ -121,7 +121,7 @@ impl Site {
         drop(self.session(index, statements).await.disconnect().await);
     }
 
-    /// Runs statements on a replica alone, without logging them.
+    /// Runs statements on one replica without writing them to the binary log.
     pub async fn locally(&self, index: usize, statements: &str) {
         if self.server(index).series().version().has_super_read_only() {
             let text =
@@ -155,7 +155,7 @@ impl Site {
         self.server(index).query(&series.words(show)).await.unwrap()
     }
 
-    /// A column of the server's channel to `source`; `None` if there is no such channel.
+    /// Returns a replica status column of the server's channel to `source`, or `None` if there is no such channel.
     pub async fn channel(&self, index: usize, source: usize, name: &str) -> Option<String> {
         let (series, port) = (self.server(index).series(), self.server(source).addr().port().to_string());
         let rows = self.channels(index).await;
@@ -168,7 +168,7 @@ impl Site {
         runs("Replica_IO_Running").await && runs("Replica_SQL_Running").await
     }
 
-    /// The source port and the errors of each channel.
+    /// Returns the source port and the last receiver and applier errors of each channel.
     pub async fn errors(&self, index: usize) -> Vec<[String; 3]> {
         let names =
             ["Source_Port", "Last_IO_Error", "Last_SQL_Error"].map(|name| self.server(index).series().words(name));
@@ -188,7 +188,7 @@ impl Site {
         self.server(index).value("SELECT COUNT(*) FROM app.t").await.map_or(0, |count| count.parse().unwrap())
     }
 
-    /// Writes a row on `source` and waits until the replicas follow it and have all its rows.
+    /// Writes a row on `source` and waits until `replicas` replicate from it and have all its rows.
     pub async fn replicated(&self, source: usize, replicas: &[usize]) {
         self.write(source, 1).await;
         let rows = self.rows(source).await;
@@ -210,11 +210,12 @@ impl Site {
         self.scene.kubernetes.apply_cluster("shop", members, "accounts", &spec).await.unwrap();
     }
 
-    /// The same, and waits for `FailoverReady`.
+    /// Applies the `MysqlCluster` and waits for `FailoverReady`.
     pub async fn ready(&self, spec: Value) {
         self.watch(spec).await;
         self.failover_ready("True", "Ready").await;
-        // A primary that dies while it creates this table has a transaction of its own.
+        // Wait for `baton.epoch` to replicate. A primary that dies while creating that table is left with an errant
+        // transaction.
         let exists = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA='baton' AND TABLE_NAME='epoch'";
         for _ in 0..20 {
             if self.value(self.members - 1, exists).await == "1" || !self.options.series.version().has_super_read_only()
@@ -230,7 +231,7 @@ impl Site {
         self.scene.condition("shop", "FailoverReady", status, reason).await["message"].clone()
     }
 
-    /// A spec in which one server is the preferred candidate.
+    /// Returns a spec in which one server is the preferred candidate.
     pub fn preferring(&self, preferred: usize) -> Value {
         let server = |index| {
             let promotion = if index == preferred { "Prefer" } else { "Neutral" };
@@ -263,7 +264,7 @@ impl Site {
         find().await.unwrap()
     }
 
-    /// The output of `kubectl baton doctor`.
+    /// Returns the output of `kubectl baton doctor`.
     pub fn doctor(&self) -> Value {
         let args = ["kubectl", "doctor", "shop", "-n", self.scene.namespace()];
         let output = std::process::Command::new(env!("CARGO_BIN_EXE_baton")).args(args).output().unwrap();

@@ -1,4 +1,5 @@
-//! Topologies with more than one primary's worth of channels.
+//! Tests topologies beyond a single primary with direct replicas: leftover channels, external sources, multi-source
+//! replicas, virtual addresses, filters and intermediate primaries.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -118,7 +119,8 @@ baton::on_series! {
     equal_filters_exclude_nobody: Mysql57 MariaDb1011;
 }
 
-/// With the server's default heartbeat and retry interval, Baton restarts the receivers to learn whether their source is dead.
+/// Fails an intermediate primary whose replicas use the default heartbeat and retry interval. With those defaults,
+/// Baton must restart their receivers to learn whether their source is dead.
 async fn replicas_of_an_intermediate_primary_are_moved_without_a_backoff(
     name: &str,
     fault: fn(&mut Server) -> io::Result<()>,
@@ -132,7 +134,7 @@ async fn replicas_of_an_intermediate_primary_are_moved_without_a_backoff(
     fault(&mut site.topology.servers[1]).unwrap();
     site.write(0, 1).await;
     let rows = site.rows(0).await;
-    // The backoff that delayed the move lasts 30 s, so this deadline tells the two apart on any machine.
+    // A backoff would delay the relocation by 30 s, so a 20 s deadline detects it on any machine.
     let moved = site.scene.until("moved", async || site.rows(2).await == rows && site.rows(3).await == rows);
     let started = std::time::Instant::now();
     tokio::time::timeout(Duration::from_secs(20), moved).await.unwrap();

@@ -1,4 +1,4 @@
-//! One production cluster with everything at once, under load.
+//! Tests a production-like cluster under load that combines many of the unusual setups at once.
 
 use baton::testing::{
     series::Series,

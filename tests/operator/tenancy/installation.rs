@@ -21,7 +21,7 @@ use super::super::scene::{PATIENCE, condition, curl, free_address, root};
 
 /// A namespace and a user who can edit it.
 pub struct Team {
-    /// The same namespace with an administrator's rights.
+    /// Client for the same namespace with an administrator's permissions.
     pub admin: Kubernetes,
     editor: Client,
 }
@@ -41,7 +41,7 @@ impl Team {
         self.admin.namespace()
     }
 
-    /// The editor's API for a kind. Sets the type of `object`.
+    /// Returns the editor's API for `kind`, and sets `apiVersion` and `kind` in `object`.
     fn api(&self, kind: &str, object: &mut Value) -> Api<DynamicObject> {
         let (group, version) = if kind == "Secret" { ("", "v1") } else { ("mysql.baton.dev", "v1alpha1") };
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
@@ -58,7 +58,7 @@ impl Team {
     pub async fn create(&self, kind: &str, mut object: Value) {
         let api = self.api(kind, &mut object);
         match api.create(&PostParams::default(), &serde_json::from_value(object).unwrap()).await {
-            // The object is created, but this client cannot parse it either.
+            // A deeply nested object is created, but this client cannot parse the response.
             Ok(_) | Err(kube::Error::SerdeError(_)) => {}
             Err(error) => panic!("{error}"),
         }
@@ -91,7 +91,7 @@ impl Installation {
         for (name, address) in [("HEALTH", &health), ("METRICS", &metrics), ("ADMIN", &admin), ("API", &api)] {
             environment.push(format!("BATON_{name}_ADDRESS={address}"));
         }
-        // A busy machine must not cost the leadership.
+        // Use the Relaxed Lease tier, so that the operator does not lose leadership on a busy machine.
         environment.extend([format!("POD_NAMESPACE={home}"), "BATON_LEASE_TIER=Relaxed".to_owned()]);
         let operator = start(&environment, &folder, 0);
         let baton = Self { operator, health, metrics, api, namespaces, environment, folder, starts: 0 };
@@ -109,7 +109,7 @@ impl Installation {
         self.operator = start(&self.environment, &self.folder, self.starts);
     }
 
-    /// Calls orchestrator's API.
+    /// Calls the orchestrator-compatible API.
     pub fn api(&self, path: &str) -> Value {
         serde_json::from_str(&curl(&["-s", &format!("http://{}/api/{path}", self.api)]).unwrap()).unwrap()
     }
@@ -170,7 +170,7 @@ fn install(home: &str, values: &Value, folder: &Folder) -> Vec<String> {
             let assignment = |it: &Value| Some(format!("{}={}", it["name"].as_str()?, it["value"].as_str()?));
             environment.extend(variables.iter().filter_map(assignment));
         } else if kind == "ValidatingAdmissionPolicyBinding" {
-            // Other tests share the API server.
+            // Restrict the policy to this test's namespaces, because other tests share the API server.
             let ours =
                 json!({ "key": "kubernetes.io/metadata.name", "operator": "In", "values": values["namespaces"] });
             object["spec"]["matchResources"]["namespaceSelector"] = json!({ "matchExpressions": [ours] });
