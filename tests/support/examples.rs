@@ -1,40 +1,40 @@
-//! Reads the examples of `tests/api`: objects that are accepted, and objects that are refused with the
-//! message that their file names.
+//! Reads the examples in `tests/api`: objects that validation accepts, and objects that it rejects with the message
+//! given in their file's header.
 
 use std::{fs, path::Path};
 
 use serde_json::Value;
 
-/// What refuses an example.
+/// Kind of validation that rejects an example.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum By {
-    /// A CEL rule on each object.
+    /// A CEL rule rejects each object.
     Rule,
-    /// The schema, on each object.
+    /// The OpenAPI schema rejects each object.
     Schema,
-    /// A CEL rule when the second object replaces the first.
+    /// A CEL transition rule rejects the update from the first object to the second.
     Update,
 }
 
-/// One file.
+/// One example file.
 #[derive(Debug)]
 pub struct Example {
-    /// Its name.
+    /// File name.
     pub file: String,
-    /// What refuses it; meaningless in accepted ones.
+    /// Kind of validation that rejects the example. Unused for accepted examples.
     pub by: By,
-    /// Part of the message; empty in accepted ones.
+    /// Expected part of the error message. Empty for accepted examples.
     pub message: String,
-    /// The objects.
+    /// The objects in the file.
     pub objects: Vec<Value>,
 }
 
-/// Examples that are accepted.
+/// Returns the examples that must be accepted.
 pub fn accepted() -> Vec<Example> {
     read("accepted")
 }
 
-/// Examples that are refused.
+/// Returns the examples that must be rejected.
 pub fn refused() -> Vec<Example> {
     let examples = read("refused");
     assert!(examples.iter().all(|example| !example.message.is_empty()));

@@ -1,5 +1,5 @@
-//! What the custom resource definitions say about an object, found out in this process: their schemas, as far as they
-//! use them, and their rules.
+//! Validates objects against the CRDs without an API server. Covers the CEL rules and the subset of OpenAPI that the
+//! CRDs use.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -8,7 +8,7 @@ use kube::core::cel::{Validator, apply_defaults};
 use regex::Regex;
 use serde_json::Value;
 
-/// Schemas by kind.
+/// Returns the CRD schemas by kind.
 pub fn schemas() -> &'static BTreeMap<String, Value> {
     static SCHEMAS: LazyLock<BTreeMap<String, Value>> = LazyLock::new(generated);
     &SCHEMAS
@@ -23,10 +23,11 @@ fn generated() -> BTreeMap<String, Value> {
     definitions.iter().map(|crd| of(crd).unwrap()).collect()
 }
 
-/// What every object has, and no schema says.
+/// Fields that every object has and that the schemas do not declare.
 const COMMON: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
-/// What in `object` does not fit its schema, and messages of the rules that it breaks; `old`: it replaces this one.
+/// Returns the schema violations of `object` and the messages of the CEL rules that it breaks. Pass `old` to validate
+/// an update from that object.
 pub fn broken(object: &Value, old: Option<&Value>) -> Vec<String> {
     let schema = &schemas()[object["kind"].as_str().unwrap()];
     let (object, old) = (apply_defaults(schema, object), old.map(|old| apply_defaults(schema, old)));
