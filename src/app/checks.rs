@@ -56,7 +56,7 @@ mod tests {
     };
 
     #[test]
-    fn a_server_is_what_the_newest_view_says() {
+    fn proxy_checks_follow_the_latest_view() {
         let (pictures, key) =
             (Pictures::default(), ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() });
         let ask = |server: &str| {

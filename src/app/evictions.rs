@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_primary_hands_over_where_its_pod_says_so() {
+    async fn deleting_a_labeled_primary_pod_triggers_a_switchover() {
         let first = ["db-1:3306"];
         assert_eq!(asked(json!({}), "SwitchOver", true, &first).await.as_deref(), Some("db-2:3306"));
         assert_eq!(asked(json!({}), "SwitchOver", true, &["db-2:3306"]).await, None, "it stays");
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_takes_over_who_leaves_too() {
+    async fn candidate_whose_pod_is_being_deleted_is_skipped() {
         let leaving = ["db-1:3306", "db-2:3306", "db-3:3306"];
         assert_eq!(asked(json!({}), "SwitchOver", true, &leaving[..2]).await.as_deref(), Some("db-3:3306"));
         assert_eq!(asked(json!({}), "SwitchOver", true, &leaving).await, None);

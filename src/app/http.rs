@@ -109,7 +109,7 @@ mod tests {
     /// These ports have no authentication, so any client that reaches them can use a new route. A route must be
     /// read-only, and must either reveal nothing confidential or require the UID of the MysqlCluster.
     #[tokio::test]
-    async fn the_ports_without_a_door_have_these_routes_and_no_others() {
+    async fn unauthenticated_ports_expose_only_the_expected_routes() {
         let (_, level) = subscriber(&"info".parse().unwrap(), Format::Json, io::sink);
         let (metrics, ready) = (Arc::new(Metrics::new("1.2.3").unwrap()), watch::channel(true).1);
         let endpoints = Endpoints { metrics, ready, level, served: served(&with_shop()).await };

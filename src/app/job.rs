@@ -279,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_that_is_not_left_is_not_asked_for_all_the_time() {
+    fn polling_slows_down_for_a_record_that_is_not_delegated() {
         assert_eq!([0, 9_999, 10_000, 3_600_000].map(pause), [ASK, ASK, ASK_SELDOM, ASK_SELDOM]);
     }
 }

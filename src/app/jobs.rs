@@ -54,7 +54,7 @@ mod tests {
     use crate::{k8s::jobs::pod::Setup, testing::api_server::ApiServer};
 
     #[tokio::test]
-    async fn a_request_of_the_same_name_has_another_job() {
+    async fn requests_with_the_same_name_get_different_jobs() {
         let server = ApiServer::new();
         let empty = String::new;
         let setup = Setup {

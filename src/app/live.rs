@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_knows_the_resource_is_told_what_the_operator_knows() {
+    async fn correct_uid_returns_live_state_prediction_and_recording() {
         let (routes, _shown) = shop().await;
         let value = async |path: &str| {
             let (code, text) = asked(&routes, path).await;
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn others_are_not_told_whether_it_is_there() {
+    async fn wrong_uid_does_not_reveal_whether_the_cluster_exists() {
         let (routes, _shown) = shop().await;
         for path in ["shop/live/x", "shop/kill/x/p:3306", "shop/recording/x", "crm/live/u"] {
             assert_eq!(asked(&routes, path).await, (404, "no such cluster is served".to_owned()), "{path}");

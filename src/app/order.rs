@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_failover_waits_for_is_urgent() {
+    fn failover_writes_are_classified_as_urgent() {
         for (method, path, class) in [
             (Method::GET, RECORD, Class::Free),
             (Method::GET, "/api/v1/namespaces/prod/secrets/shop", Class::Background),
@@ -251,7 +251,7 @@ mod tests {
     /// 1,000 clusters lose their primaries at once, and the API server handles 50 writes per second, one at a time
     /// (F54). Record writes must not queue behind Events, and must complete in arrival order.
     #[tokio::test(start_paused = true)]
-    async fn a_thousand_failovers_are_not_held_up_by_what_they_tell() {
+    async fn events_do_not_delay_the_records_of_1000_failovers() {
         let server = Arc::new(Semaphore::new(1));
         let answer = move |_: Request<()>| {
             let server = Arc::clone(&server);
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_can_wait_does_when_the_server_asks_for_patience() {
+    async fn low_priority_writes_pause_after_a_429_response() {
         let answer = |request: Request<()>| async move {
             let full = request.uri().path() == RECORD;
             let response = Response::builder().status(if full { 429 } else { 200 }).header(RETRY_AFTER, "3");

@@ -178,7 +178,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_cluster_that_nobody_looks_at_is_shown_and_can_be_paused() {
+    async fn unprobed_cluster_is_listed_and_can_be_paused() {
         let server = with_shop();
         let served = served(&server).await;
         let all = Source::all(&served).await;
@@ -199,7 +199,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn the_audit_tells_of_a_cluster_that_cannot_be_served() {
+    async fn audit_includes_unmanaged_clusters() {
         let served = served(&with_shop()).await;
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let problem = Problem { category: "InvalidSpec".to_owned(), message: String::new() };
@@ -214,7 +214,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_dry_run_tells_its_checks_and_leaves_nothing() {
+    async fn dry_run_returns_its_checks_and_leaves_no_object() {
         let server = with_shop();
         let served = served(&server).await;
         let wish = json!({ "clusterName": "shop", "dryRun": true });

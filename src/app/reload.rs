@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_setting_reaches_the_spec_until_a_file_has_it_no_more() {
+    async fn setting_is_applied_to_the_spec_and_removed_by_a_file_without_it() {
         let (server, folder) = (with_shop(), Folder::new().unwrap());
         let files = Files { folder: folder.path().to_owned(), reader: read };
         let (served, _shown) = operator(&server, Some(files)).await;
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_file_is_read_beside_the_folder_and_none_without_one() {
+    async fn files_are_read_only_from_the_configured_directory() {
         let (server, outer) = (with_shop(), Folder::new().unwrap());
         let folder = outer.path().join("settings");
         fs::create_dir_all(folder.join("inner")).unwrap();

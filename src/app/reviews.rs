@@ -42,7 +42,7 @@ mod tests {
     use crate::testing::api_server::ApiServer;
 
     #[tokio::test]
-    async fn who_may_not_read_may_not_change() {
+    async fn write_access_requires_read_access() {
         for (verbs, reads, changes) in
             [("get patch create", true, true), ("get create", true, false), ("patch create", false, false)]
         {

@@ -47,7 +47,7 @@ mod tests {
     use crate::testing::folder::Folder;
 
     #[test]
-    fn each_strikes_once() {
+    fn each_failpoint_fires_once() {
         let folder = Folder::new().unwrap();
         let file = folder.path().join("strikes");
         std::fs::write(&file, "STOP before:Begin\nKILL after:Save:Promoting\n").unwrap();

@@ -275,7 +275,7 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn a_word_without_an_answer_may_still_arrive() {
+    async fn statement_without_a_response_stays_pending() {
         let ending = Ending::default();
         ending.count(async { Ok(()) }).await.unwrap();
         let refused = ActionError::Precondition { server: addr("r1"), reason: "too late".to_owned() };

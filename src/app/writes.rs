@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_tell_kind_and_name() {
+    fn kind_and_name_are_parsed_from_the_path() {
         for (path, kind, object) in [
             ("/apis/mysql.baton.dev/v1alpha1/namespaces/prod/mysqlclusters/shop/status", "MysqlCluster", "prod/shop"),
             ("/apis/events.k8s.io/v1/namespaces/prod/events", "Event", "prod/"),
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn writes_are_counted_and_reads_are_not_also_when_nobody_waits() {
+    async fn only_writes_are_counted_including_canceled_ones() {
         let metrics = Arc::new(Metrics::new("1").unwrap());
         let counter = Counter { metrics: Arc::clone(&metrics), clock: SystemClock::start() };
         let answer = |request: Request<()>| async move {

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_serves_everybody_by_accident() {
+    fn non_loopback_address_requires_complete_authentication_flags() {
         assert!(matches!(settings("").unwrap().method, Method::None));
         let open = "--api-address 0.0.0.0:3000";
         for (line, why) in [

@@ -250,7 +250,7 @@ mod tests {
     use crate::testing::folder::Folder;
 
     #[test]
-    fn a_container_leaves_what_came_of_it_and_anybody_else_no_file() {
+    fn termination_log_is_written_only_on_success_and_never_created() {
         let folder = Folder::new().unwrap();
         let log = folder.path().join("termination-log");
         let said = Ok("answered with 200".to_owned());

@@ -46,7 +46,7 @@ mod tests {
     use super::compared;
 
     #[test]
-    fn what_is_decided_otherwise_is_marked() {
+    fn diff_marks_removed_and_added_lines() {
         let lines = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(compared(&lines("a b c"), &lines("a d c")), ["- b", "  a", "+ d", "  c"]);
     }

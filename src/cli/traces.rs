@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_mean_what_the_specification_says() {
+    fn otlp_flags_follow_the_opentelemetry_specification() {
         assert!(settings(&[]).is_none());
         assert!(settings(&["--otlp-endpoint", ""]).is_none());
         assert!(settings(&["--otlp-endpoint", "collector:4317"]).is_none());

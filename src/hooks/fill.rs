@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_stays_one_value() {
+    fn values_are_escaped_for_their_context() {
         assert_eq!(filled("a $(REASON)b", Inside::Text).unwrap(), "a say \"hi\" & $(PASSWORD)\nb");
         let json = filled(r#"{"why": "$(REASON)", "q": "$(QUOTE)"}"#, Inside::Json).unwrap();
         let read: serde_json::Value = serde_json::from_str(&json).unwrap();
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_variable_stays_and_an_unknown_one_is_told() {
+    fn non_variables_are_kept_and_unknown_variables_are_errors() {
         assert_eq!(filled("costs 5$ $(REASON", Inside::Text).unwrap(), "costs 5$ $(REASON");
         assert_eq!(filled("$(NOBODY)", Inside::Text).unwrap_err(), "there is no variable NOBODY");
     }

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_method_with_a_body_sends_all_variables_unasked() {
+    async fn default_body_has_all_variables_except_for_get() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let echo = Router::new().fallback(|body: String| async move { body });

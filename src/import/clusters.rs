@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_named_with_its_servers() {
+    fn cluster_argument_is_parsed_into_name_and_servers() {
         let named: Named = "Shop=db-1:3307, db-2,[::1]:3308,::2".parse().unwrap();
         let listed = listed(&[named], 3306).unwrap();
         let servers: Vec<_> = listed["shop"].servers.iter().map(|server| server.addr.to_string()).collect();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused_with_all_reasons() {
+    fn invalid_clusters_are_refused_with_all_reasons() {
         let named = ["a=db-1", "b=db-1", "c=db 2", "?=db-3"].map(|text| text.parse().unwrap());
         let Refused(problems) = listed(&named, 3306).unwrap_err();
         assert_eq!(problems.len(), 3, "{problems:?}");

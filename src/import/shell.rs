@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_is_quoted_as_its_place_needs_it() {
+    fn variables_are_quoted_for_their_shell_context() {
         for (command, wanted) in [
             ("move {failedHost}:{failedPort}", r#"move "${ORC_FAILED_HOST}":"${ORC_FAILED_PORT}""#),
             ("echo 'lost {failedHost}' >> log", r#"echo 'lost '"${ORC_FAILED_HOST}"'' >> log"#),

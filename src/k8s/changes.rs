@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_has_one_entry_and_those_of_others_stay() {
+    fn maintenance_entry_replaces_only_the_entries_of_its_server() {
         let before = [entry(&["db-1:3306", "db-2:3306"], 200), entry(&["db-1:3306"], 300), entry(&["db-3:3306"], 90)];
         let wanted = entry(&["db-1:3306"], 400);
         let after = maintenance(&before, "db-1:3306", Some(wanted.clone()), at(100));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn maintenance_ends_however_its_server_was_written() {
+    fn maintenance_ends_for_any_spelling_of_the_server_address() {
         let ends = |begun: &str, ended: &str| maintenance(&[entry(&[begun], 200)], ended, None, at(100)).is_empty();
         for (begun, ended) in [
             ("db-3", "db-3:3306"),
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_decided_on_the_page_is_written_as_from_a_terminal() {
+    async fn pause_and_acknowledgement_patch_the_spec_and_annotations() {
         let server = ApiServer::new();
         let spec = json!({ "credentials": { "secretName": "s" }, "servers": [{ "host": "db-1" }] });
         let object = |kind: &str, spec: Value| {

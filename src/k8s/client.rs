@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_retried_and_everything_ends() {
+    fn lease_client_has_timeouts_and_no_retries() {
         let config = lease_config(Config::new("https://127.0.0.1:1".parse().unwrap()), Timing::FAST);
         assert!(!config.default_retry);
         assert_eq!(config.connect_timeout, Some(Duration::from_millis(400)));

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn the_transition_time_moves_with_the_status_only() {
+    fn transition_time_changes_only_with_the_status() {
         let first = render(&[], &[Wanted::new("Ready", Truth::True, "Up", "all is well")], Some(1), at(1));
         let other_words = render(&first, &[Wanted::new("Ready", Truth::True, "Fine", "still")], Some(2), at(2));
         assert_eq!(other_words[0].last_transition_time.0, at(1));
@@ -88,14 +88,14 @@ mod tests {
     }
 
     #[test]
-    fn conditions_of_others_are_kept() {
+    fn conditions_of_other_controllers_are_kept() {
         let theirs = render(&[], &[Wanted::new("Theirs", Truth::True, "X", "")], None, at(1));
         let both = render(&theirs, &[Wanted::new("Ready", Truth::Unknown, "Y", "")], None, at(2));
         assert_eq!(both.iter().map(|condition| condition.type_.as_str()).collect::<Vec<_>>(), ["Ready", "Theirs"]);
     }
 
     #[test]
-    fn long_texts_are_cut_between_characters() {
+    fn text_is_truncated_at_a_character_boundary() {
         assert_eq!(cut("aü", 2), "a");
         assert_eq!(cut("aü", 3), "aü");
     }

@@ -128,7 +128,7 @@ mod tests {
     use crate::testing::api_server::{ApiServer, Fault};
 
     #[tokio::test]
-    async fn a_silent_server_costs_no_more_than_the_budget() {
+    async fn call_to_an_unresponsive_api_server_times_out() {
         let server = ApiServer::new();
         server.set_faults(|_| Some(Fault::Hang));
         let api: Api<ConfigMap> = Api::default_namespaced(server.client());
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn refusals_are_told_from_unknown_outcomes() {
+    async fn rejections_are_distinguished_from_unknown_outcomes() {
         let server = ApiServer::new();
         let api: Api<ConfigMap> = Api::default_namespaced(server.client());
         let error = call("read it", api.get("a")).await.unwrap_err();

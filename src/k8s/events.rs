@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_phase_is_told_on_cluster_and_record() {
+    async fn recovery_event_is_published_on_the_cluster_and_the_record() {
         let server = ApiServer::new();
         let (events, work) = Events::new(&server.client(), "baton-0");
         events.recovery(&key(), "uid", "shop-7", &event("Writable"));
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn telling_never_waits_and_is_bounded() {
+    async fn publishing_never_blocks_and_the_queue_is_bounded() {
         let server = ApiServer::new();
         server.set_faults(|_| Some(Fault::Hang));
         let (events, work) = Events::new(&server.client(), "baton-0");

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_purpose_has_the_same_job_and_another_has_another() {
+    fn job_name_is_deterministic_and_unique_per_export() {
         let key = key();
         let wish = wish(Target::Claim("saved".to_owned()));
         let name = |uid, one: &Quarantined| Export::of(&key, uid, &wish, one).unwrap().job;
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn another_place_has_another_job_and_another_account_has_not() {
+    fn job_name_depends_on_the_destination_but_not_on_its_credentials() {
         let (key, one) = (key(), one("db-1:3306", Some("shop-7"), 103));
         let name = |target| Export::of(&key, "a", &wish(target), &one).unwrap().job;
         let changed = |change: fn(&mut S3Export)| {
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_that_saves_to_a_bucket_gets_its_keys_from_the_secret_alone() {
+    fn s3_export_job_reads_its_credentials_only_from_the_secret() {
         let (key, one, wish) = (key(), one("db-1:3306", Some("shop-7"), 103), wish(Target::S3(bucket())));
         let export = Export::of(&key, "a", &wish, &one).unwrap();
         assert_eq!(export.place, format!("s3://saved/mysql/shop/{}.binlog", export.file));

@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn its_conditions_tell_whether_somebody_has_to_mend_something() {
+    fn conditions_distinguish_transient_failures_from_those_that_need_a_fix() {
         let found = |problems: &[&str], reason| Found {
             clusters: Some(2),
             missing: 0,
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_namespace_that_is_gone_stops_no_fleet_of_another() {
+    async fn deleted_namespace_does_not_stop_fleets_in_other_namespaces() {
         let server = ApiServer::new();
         let spec = json!({ "source": { "seeds": [] }, "template": {} });
         server.put(

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_shown_whole_or_not_at_all() {
+    fn list_becomes_visible_only_when_complete() {
         let mut mirror = Mirror::default();
         assert!(!mirror.apply(Event::Init));
         assert!(!mirror.apply(Event::InitApply(object("a"))));
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn retries_are_never_far_apart() {
+    fn watch_backoff_is_capped() {
         let waits: Vec<_> = Retry { next: Retry::FIRST }.take(8).map(|wait| wait.as_millis()).collect();
         assert_eq!(waits, [200, 400, 800, 1600, 3200, 5000, 5000, 5000]);
     }

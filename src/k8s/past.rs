@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nobody_named_goes_once_it_was_read_and_the_newest_stay() {
+    fn only_old_objects_with_generated_names_beyond_the_limit_are_deleted() {
         let object = |name: &str, generate_name: Option<&str>| Job {
             metadata: ObjectMeta {
                 name: Some(name.to_owned()),

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_over_goes_with_the_next_write_and_no_sooner() {
+    async fn expired_entries_are_removed_only_by_the_next_write() {
         let server = ApiServer::new();
         let put = |spec| {
             let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlRegistration",
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_done_elsewhere_has_its_entry_here() {
+    async fn change_to_another_object_gets_an_audit_entry_in_the_registration() {
         let server = ApiServer::new();
         let deed = Deed::new(Timestamp::now(), "pause", None, "ann at 10.0.0.1", "new disk");
         for _ in 0..2 {
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn two_who_register_at_once_both_count() {
+    async fn concurrent_registrations_are_both_stored() {
         let server = ApiServer::new();
         let client = server.client();
         let key = key();

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_token_is_somebodys_and_gives_their_rights() {
+    async fn token_is_resolved_to_a_user_whose_permissions_are_checked() {
         let (server, token) = (server(), |text: &str| SecretString::from(text.to_owned()));
         let client = server.client();
         assert_eq!(holder(&client, &token("stolen")).await.unwrap(), None);

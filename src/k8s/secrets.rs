@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reasons_are_told_apart() {
+    async fn missing_forbidden_and_unavailable_secrets_have_distinct_reasons() {
         let server = ApiServer::new();
         let api = Api::default_namespaced(server.client());
         assert_eq!(fetch(&api, "s").await.unwrap_err().category(), "SecretMissing");

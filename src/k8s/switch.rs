@@ -212,7 +212,7 @@ mod tests {
     use crate::testing::api_server::ApiServer;
 
     #[tokio::test]
-    async fn of_two_who_disable_them_at_once_the_first_is_told() {
+    async fn concurrent_disables_record_only_the_first_user() {
         let server = ApiServer::new();
         let switch = Switch::new(&server.client(), "default", "baton");
         let both = futures::join!(switch.put(false, "ann"), switch.put(false, "bob"));
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_replica_learns_how_it_is_put_and_by_whom() {
+    async fn watch_reports_the_switch_state_and_the_user_who_changed_it() {
         let server = ApiServer::new();
         let switch = Switch::new(&server.client(), "default", "baton");
         let (told, mut acts) = watch::channel(None);

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_host_has_the_same_other_name_everywhere() {
+    fn each_host_gets_one_consistent_placeholder() {
         let mut anonymous = Anonymous::new(["shop".to_owned()].into()).unwrap();
         anonymous.learn(&json!({
             "metadata": { "name": "shop" },

@@ -156,7 +156,7 @@ mod tests {
     use crate::plugin::tests::{cluster, degraded, healthy, now, session, set, with};
 
     #[test]
-    fn what_is_to_be_mended_comes_with_its_statements() {
+    fn problems_are_listed_with_the_statements_that_fix_them() {
         let cluster = |mut object: Value| {
             object["spec"]["discovery"] = json!({ "follow": false });
             cluster(object)
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn programs_get_the_statements_too() {
+    async fn json_output_includes_the_remedies() {
         let server = with(&degraded());
         let (mut session, screen) = session(&server);
         assert_eq!(run(&mut session, None, Output::Json).await.unwrap(), Ended::Failed);

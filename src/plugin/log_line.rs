@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_reads_as_on_a_terminal() {
+    fn json_log_line_is_converted_to_the_text_format() {
         assert_eq!(
             readable(JSON),
             "2026-12-20T10:00:00.123456Z  INFO baton::telemetry: prod/shop: db-2:3306 is writable cluster=prod/shop \
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_others_do_not_concern_it() {
+    fn filter_excludes_other_clusters_and_records() {
         let other = JSON.replace("prod/shop\"", "prod/shop-2\"");
         assert!(about(None).concerns(JSON) && !about(None).concerns(&other));
         assert!(about(Some("shop-8")).concerns(JSON) && !about(Some("shop-80")).concerns(JSON));
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn each_line_has_its_time_and_what_has_none_is_no_line() {
+    fn lines_without_a_timestamp_are_skipped() {
         let found = lines("baton-a", "2026-12-20T10:00:00.5Z one two\n2026-12-20T10:00:01Z\nunable to retrieve logs\n");
         assert_eq!(found.iter().map(|line| line.text.as_str()).collect::<Vec<_>>(), ["one two", ""]);
         assert!(found[0].at < found[1].at);

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_secret_is_left_in_a_text() {
+    fn passwords_tokens_and_keys_are_redacted_from_text() {
         let redactor = Redactor::new().unwrap();
         for text in [
             "CREATE USER 'a'@'%' IDENTIFIED BY 'hunter2'",
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_secret_stays() {
+    fn text_without_secrets_is_unchanged() {
         let redactor = Redactor::new().unwrap();
         for text in [
             "Access denied for user 'baton'@'10.0.0.1' (using password: YES)",
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_loses_what_hooks_send_and_run_and_copies() {
+    fn hook_payloads_and_last_applied_annotation_are_redacted() {
         let mut hook = json!({
             "metadata": { "annotations": { LAST_APPLIED: "{\"spec\":\"hunter2\"}", "kept": "yes" } },
             "spec": { "hooks": [

@@ -252,7 +252,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn directives_reach_libraries_and_nonsense_is_refused() {
+    fn directives_are_kept_and_invalid_levels_are_rejected() {
         assert_eq!("kube=trace,info".parse::<Level>().unwrap().to_string(), "kube=trace,info");
         assert_eq!("error".parse::<Level>().unwrap().to_string(), "error");
         let long = "x".repeat(LEVEL_LEN_MAX + 1);

@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn opentelemetry_reads_the_whole_story() {
+    fn trace_decodes_as_otlp_with_all_phases_and_steps() {
         let (resource, spans) = read(&ended());
         assert_eq!(resource, " service.name=baton");
         insta::assert_snapshot!(draw(&spans, &spans[0], 0), @r"
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_up_shows_where() {
+    fn failed_recovery_marks_the_unfinished_phase_as_an_error() {
         let mut ended = ended();
         ended.recovery.phase = Phase::Failed;
         ended.recovery.message = "no candidate".to_owned();

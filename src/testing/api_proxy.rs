@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn calls_pass_are_counted_and_go_wrong_as_wished() {
+    async fn requests_are_forwarded_recorded_and_fail_as_injected() {
         let (proxy, client) = proxy().await;
         assert_eq!(call(&client, Method::GET, "").await.1["data"]["x"], "1");
         assert_eq!(call(&client, Method::PATCH, r#"{"data":{"x":"2"}}"#).await.0, 200);
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_late_call_is_done_though_nobody_waits_for_it() {
+    async fn delayed_request_is_executed_after_client_gives_up() {
         let (proxy, client) = proxy().await;
         proxy.trouble(|call| call.writes().then_some(Trouble::Fault(Fault::Delay(300))));
         let write = call(&client, Method::PATCH, r#"{"data":{"x":"2"}}"#);
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_forged_world_stands_still_and_takes_everything() {
+    async fn forged_writes_succeed_without_reaching_api_server() {
         let (proxy, client) = proxy().await;
         proxy.trouble(|_| Some(Trouble::Forged));
         let (_, mut object) = call(&client, Method::GET, "").await;
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_stale_is_read_as_it_was_and_written_as_it_is() {
+    async fn stale_mode_serves_old_reads_but_forwards_writes() {
         let (proxy, client) = proxy().await;
         proxy.trouble(|_| Some(Trouble::Stale));
         assert_eq!(call(&client, Method::GET, "").await.1["data"]["x"], "1");

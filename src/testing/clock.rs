@@ -58,7 +58,7 @@ mod tests {
     use super::{super::folder::Folder, *};
 
     #[test]
-    fn a_process_goes_by_its_own_clock() {
+    fn each_process_uses_its_own_clock_offset() {
         let folder = Folder::new().unwrap();
         let (one, other) = (Clock::new(folder.path(), "one").unwrap(), Clock::new(folder.path(), "other").unwrap());
         one.jump(-3_600_000).unwrap();

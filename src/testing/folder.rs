@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folders_end_with_their_owner() {
+    fn directories_are_removed_on_drop_or_after_their_process_dies() {
         let first = Folder::new().unwrap();
         let left_over = first.path().parent().unwrap().join("4194305-0");
         fs::create_dir_all(left_over.join("data")).unwrap();

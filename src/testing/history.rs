@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_runs_from_the_last_to_the_first_acknowledgement() {
+    fn gap_spans_last_write_on_old_primary_to_first_write_on_new() {
         let gaps = failover().gaps();
         assert_eq!(gaps.len(), 1);
         assert_eq!((gaps[0].from.as_str(), gaps[0].to.as_str()), ("a:1", "b:1"));
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_steady_server_has_one_reign_and_no_gap() {
+    fn unchanged_primary_has_one_period_and_no_gap() {
         let steady = history(vec![
             attempt(0, 1, 0, 1_000, Outcome::Acknowledged),
             attempt(0, 2, 0, 9_000, Outcome::Acknowledged),
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn two_writable_servers_show_as_changes_to_and_fro() {
+    fn two_writable_servers_produce_multiple_gaps() {
         let split = history(vec![
             attempt(0, 1, 0, 1_000, Outcome::Acknowledged),
             attempt(1, 1, 1, 2_000, Outcome::Acknowledged),
@@ -342,13 +342,13 @@ mod tests {
     }
 
     #[test]
-    fn everything_acknowledged_is_there() {
+    fn check_passes_if_all_confirmed_rows_exist() {
         let verdict = failover().check(&rows(&[(0, 1), (1, 1), (0, 2), (1, 3), (0, 4)]));
         assert_eq!(verdict, Verdict { acknowledged: 5, unknown_absent: 1, refused: 1, ..Verdict::default() });
     }
 
     #[test]
-    fn a_summary_counts_and_keeps_the_gaps() {
+    fn summary_includes_counts_and_gaps() {
         let summary = failover().summary();
         assert_eq!((summary.acknowledged, summary.refused, summary.unknown), (5, 1, 1));
         assert_eq!(summary.gaps, failover().gaps());

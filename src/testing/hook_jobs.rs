@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_tells_when_its_events_happened() {
+    fn event_times_are_derived_from_the_record() {
         let hooks: Value = EVENTS.iter().map(|(event, _)| json!({ "on": event })).collect();
         let steps = json!([{ "startedMs": 20, "tookMs": 70 }, { "startedMs": 60, "tookMs": 10 }]);
         let timings = json!({ "detected": 5, "writable": 65, "completed": 95 });

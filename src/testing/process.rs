@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_child_outlives_the_thread_that_asked_for_it_but_not_its_owner() {
+    fn child_outlives_calling_thread_and_is_killed_on_drop() {
         let asked = thread::spawn(|| Process::start("sleep", &["60".into()], Path::new("/dev/null")).unwrap());
         let mut process = asked.join().unwrap();
         wait_for(process.pid(), Some('S'));
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failing_command_says_why() {
+    fn error_of_failed_command_includes_stderr() {
         let error = run("ls", &["/nonexistent-folder"]).unwrap_err().to_string();
         assert!(error.contains("ls /nonexistent-folder") && error.contains("No such file"), "{error}");
     }

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn each_series_has_its_words() {
+    fn statements_are_translated_to_each_series_terminology() {
         for (new, old) in [
             ("STOP REPLICA IO_THREAD", "STOP SLAVE IO_THREAD"),
             ("CHANGE REPLICATION SOURCE TO SOURCE_HOST='a'", "CHANGE MASTER TO MASTER_HOST='a'"),

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_values_that_were_seen() {
+    fn percentiles_are_not_interpolated() {
         let sample = Sample::of((1..=20).rev().map(f64::from)).unwrap();
         assert_eq!(sample, Sample { count: 20, min: 1.0, median: 10.0, p99: 20.0, max: 20.0 });
         let sample = Sample::of((1..=200).map(f64::from)).unwrap();

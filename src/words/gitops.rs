@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn who_applies_a_field_will_change_it_back() {
+    fn warns_that_the_gitops_field_manager_will_revert_the_change() {
         let managed = |manager: &str, fields: Value| {
             let entry =
                 json!({ "manager": manager, "operation": "Apply", "fieldsType": "FieldsV1", "fieldsV1": fields });
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_are_found_and_nobody_is_accused_without_one() {
+    fn warning_requires_a_gitops_label_or_annotation() {
         let argo = cluster(&json!({ "name": "shop", "annotations": { "argocd.argoproj.io/tracking-id": "a:b" } }));
         assert!(hint(&argo, "paused").unwrap().starts_with("Argo CD manages shop"));
         let helm = cluster(&json!({ "name": "shop", "labels": { "app.kubernetes.io/instance": "shop" } }));

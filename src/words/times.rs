@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_short() {
+    fn ages_and_durations_are_formatted_compactly() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let ages = [0, 119, 120, 7199, 7200, 172_799, 172_800].map(|age_s| age(at(1_000_000 - age_s), at(1_000_000)));
         assert_eq!(ages, ["0s", "119s", "2m", "119m", "2h", "47h", "2d"]);

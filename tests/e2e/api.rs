@@ -185,7 +185,7 @@ impl Api {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn users_share_the_api_and_the_page_behind_the_service() {
+async fn api_and_web_page_authenticate_users_through_the_service() {
     let node = Node::take().await;
     remove().await;
     // Read the status before the upgrade, because the next leader may not know all servers immediately.

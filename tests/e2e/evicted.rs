@@ -88,7 +88,7 @@ async fn ended() -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_primary_whose_pod_is_evicted_hands_over_first() {
+async fn evicting_the_primary_pod_triggers_a_switchover() {
     let _node = Node::take().await;
     remove().await;
     start().await;

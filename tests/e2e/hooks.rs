@@ -69,7 +69,7 @@ fn names_the_image(told: &Value) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hook_without_an_image_holds_nothing_up_and_is_explained() {
+async fn hook_with_missing_image_times_out_and_reports_the_image() {
     let node = Node::take().await;
     install(&chart(), &["jobs.enabled=true"]).await;
     // Wait for the rollout, because a leader from before the upgrade cannot create Jobs.
@@ -95,7 +95,7 @@ async fn a_hook_without_an_image_holds_nothing_up_and_is_explained() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_hook_printed_is_in_the_record() {
+async fn hook_output_is_stored_in_the_record() {
     let node = Node::take().await;
     install(&chart(), &["jobs.enabled=true"]).await;
     until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;

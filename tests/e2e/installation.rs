@@ -34,7 +34,7 @@ async fn identity() -> [Value; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_brings_new_definitions_and_settings_and_no_failover() {
+async fn upgrade_updates_crds_and_settings_without_a_failover() {
     let node = Node::take().await;
     let before = identity().await;
     let folder = Folder::new().unwrap();
@@ -72,7 +72,7 @@ fn plain_manifests() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removing_keeps_what_users_made_and_plain_manifests_take_over() {
+async fn uninstall_keeps_user_objects_and_plain_manifests_take_over() {
     let node = Node::take().await;
     let before = identity().await;
     run("helm", &["uninstall", RELEASE, "--namespace", NAMESPACE, "--wait", "--timeout", "120s"], "").await;

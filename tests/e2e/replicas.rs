@@ -73,7 +73,7 @@ async fn one_of_two_replicas_leads_and_both_are_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_asked_to_go_hands_over() {
+async fn terminated_leader_releases_the_lease() {
     let node = Node::take().await;
     let (_, old) = until("two replicas, one leads", LEADER_DEADLINE, two_operators).await;
     let before = cluster().await["status"].clone();
@@ -117,7 +117,7 @@ async fn may(namespace: &str, verb: &str, what: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_may_do_what_it_needs_and_no_more() {
+async fn operator_has_only_the_required_permissions() {
     let _node = Node::take().await;
     let needed = [
         ("list", "mysqlclusters.mysql.baton.dev"),

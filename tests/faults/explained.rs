@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_has_a_reason_and_a_message_when_it_is_bad() {
+    fn condition_that_reports_a_problem_needs_reason_and_message() {
         assert!(explains(&json!({ "status": "True", "reason": "Healthy", "message": "" })));
         assert!(!explains(&json!({ "status": "False", "reason": "Blocked", "message": " " })));
         assert!(!explains(&json!({ "status": "True", "reason": "" })));
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_says_why() {
+    fn missing_explanations_in_a_record_are_detected() {
         let record = json!({
             "spec": { "cause": { "analysis": "DeadPrimary", "server": "a:1" } },
             "status": {

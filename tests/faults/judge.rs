@@ -51,7 +51,7 @@ fn goal_ms(fault: &str) -> Option<f64> {
 }
 
 #[test]
-fn a_fault_has_the_goal_of_its_kind() {
+fn write_pause_target_depends_on_the_kind_of_fault() {
     assert!(goal_ms("part and kill") == goal_ms("kill") && goal_ms("kill") < goal_ms("part"));
     assert!(goal_ms("lock").is_none() && goal_ms("").is_none());
 }

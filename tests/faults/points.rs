@@ -266,7 +266,7 @@ mod tests {
 
     /// Checks that the failover code does not mention any effect that the list marks as unused.
     #[test]
-    fn what_is_not_asked_for_is_not_in_the_sources() {
+    fn effects_marked_unused_do_not_occur_in_failover_code() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/baton-core/src/recovery");
         let sources = fs::read_dir(folder).unwrap().map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
         let sources: String = sources.map(|text| text.split("#[cfg(test)]").next().unwrap().to_owned()).collect();
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_shows_what_the_list_has_not() {
+    fn unlisted_steps_in_a_record_are_detected() {
         let record = |step: &str| json!({ "phase": "Succeeded", "steps": [{ "step": "Claim" }, { "step": step }] });
         assert!(unlisted(&record("Fence")).is_empty() && unlisted(&record(Recovery::LEFT)).is_empty());
         assert_eq!(unlisted(&record("LoadSemiSync")), ["LoadSemiSync"]);

@@ -197,7 +197,7 @@ fn judge_memory(memory: &Memory, operators: usize) -> anyhow::Result<Vec<String>
 }
 
 #[test]
-fn memory_that_grows_is_seen_in_every_operator() {
+fn memory_growth_is_detected_in_every_operator() {
     let flat = vec![40_000; 30];
     let grows: Vec<u64> = (0..30).map(|sample| 40_000 + 1000 * sample).collect();
     let memory =
@@ -208,7 +208,7 @@ fn memory_that_grows_is_seen_in_every_operator() {
 }
 
 #[test]
-fn a_seed_is_a_course_of_its_own() {
+fn seed_determines_the_random_sequence() {
     let rolls = |seed| {
         let mut dice = Dice(seed);
         (0..20).map(|_| dice.roll(0, 4)).collect::<Vec<_>>()

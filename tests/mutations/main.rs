@@ -151,7 +151,7 @@ fn one(rule: &str, seed: u64) {
 }
 
 #[test]
-fn every_rule_is_missed_when_it_is_off() {
+fn disabling_any_safety_rule_is_detected() {
     let wanted = std::env::var("BATON_RULE").ok();
     if let (Some(rule), Ok(seed)) = (&wanted, std::env::var("BATON_SEED")) {
         return one(rule, seed.parse().unwrap());

@@ -35,7 +35,7 @@ async fn shown(server: &Server) -> Option<(String, String)> {
     found.map(|found| (found.user, found.password.expose_secret().to_owned()))
 }
 
-async fn a_replica_shows_its_account(series: Series) {
+async fn replication_account_is_read_from_a_mysql_replica(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let known = series.version().flavor == Flavor::MySql;
     let account = known.then(|| ("repl".to_owned(), "repl".to_owned()));
@@ -44,7 +44,7 @@ async fn a_replica_shows_its_account(series: Series) {
 }
 
 on_series! {
-    a_replica_shows_its_account: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
+    replication_account_is_read_from_a_mysql_replica: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
 }
 
 /// Returns a predicate that matches probes whose `no_account` flag equals `wanted`.
@@ -54,7 +54,7 @@ fn in_vain(wanted: bool) -> impl Fn(&Look) -> bool {
 
 /// Baton can read the account only with the documented privilege, and only over TLS.
 #[tokio::test]
-async fn a_former_primary_follows_with_the_account_of_its_replica() {
+async fn former_primary_replicates_with_account_read_from_its_replica() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
     let [primary, replica] = &topology.servers[..] else { panic!("two servers") };
     for statement in statements(Series::Mysql97) {

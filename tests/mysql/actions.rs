@@ -132,7 +132,7 @@ on_series! {
 }
 
 /// The server stays read-only after the promotion deadline (M8), and for an executor without the promotion lock.
-async fn unfences_only_in_time(series: Series) {
+async fn unfence_needs_promotion_lock_and_unexpired_deadline(series: Series) {
     let topology = topology(series, None).await;
     let acts = Acts::new(options());
     let addr = topology.servers[1].addr();
@@ -149,12 +149,12 @@ async fn unfences_only_in_time(series: Series) {
 }
 
 on_series! {
-    unfences_only_in_time: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
+    unfence_needs_promotion_lock_and_unexpired_deadline: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
 /// Fencing disconnects a client whose commit waits for a semi-sync ACK, without confirming the commit (M3). The server
 /// then accepts no writes.
-async fn a_fence_acknowledges_nothing(series: Series) {
+async fn fence_confirms_no_waiting_commit(series: Series) {
     let topology = topology(series, Some(1)).await;
     let acts = Acts::new(options());
     let addrs = topology.addresses();
@@ -187,11 +187,11 @@ async fn a_fence_acknowledges_nothing(series: Series) {
 }
 
 on_series! {
-    a_fence_acknowledges_nothing: Mysql57 Mysql80 Mysql97;
+    fence_confirms_no_waiting_commit: Mysql57 Mysql80 Mysql97;
 }
 
 #[tokio::test]
-async fn settings_that_hide_silence_are_replaced() {
+async fn heartbeat_interval_and_net_timeout_are_enforced() {
     for series in [Series::Mysql56, Series::Mysql97, Series::MariaDb1011] {
         let topology = topology(series, None).await;
         let acts = Acts::new(options());
@@ -208,7 +208,7 @@ async fn settings_that_hide_silence_are_replaced() {
 /// A replica never sends an ACK for a transaction that it received before its current connection. The ACK for the next
 /// commit releases all earlier commits.
 #[tokio::test]
-async fn commits_that_nobody_will_acknowledge_are_released_by_an_empty_one() {
+async fn empty_commit_releases_commits_waiting_for_a_semi_sync_ack() {
     let topology = topology(Series::Mysql97, Some(1)).await;
     let acts = Acts::new(options());
     let addrs = topology.addresses();
@@ -236,7 +236,7 @@ async fn commits_that_nobody_will_acknowledge_are_released_by_an_empty_one() {
 
 /// The action raises `max_connections`, so that a saturated server accepts clients again.
 #[tokio::test]
-async fn more_connections_are_allowed() {
+async fn max_connections_is_raised() {
     for series in [Series::Mysql97, Series::MariaDb1011] {
         let topology = topology(series, None).await;
         let (acts, server) = (Acts::new(options()), &topology.servers[0]);
@@ -250,7 +250,7 @@ async fn more_connections_are_allowed() {
 /// Local writes move a MariaDB replica's GTID position past the primary's. A transaction that is still in the relay log
 /// must nevertheless count as unapplied.
 #[tokio::test]
-async fn what_a_replica_of_mariadb_wrote_itself_does_not_pass_for_what_it_received() {
+async fn local_writes_on_mariadb_replica_do_not_hide_unapplied_transactions() {
     let topology = topology(Series::MariaDb1011, None).await;
     let acts = Acts::new(options());
     let (primary, replica) = (&topology.servers[0], &topology.servers[1]);
@@ -271,7 +271,7 @@ async fn what_a_replica_of_mariadb_wrote_itself_does_not_pass_for_what_it_receiv
 
 /// MariaDB discards its relay logs when a replication thread starts while both are stopped.
 #[tokio::test]
-async fn no_thread_is_started_that_would_cost_what_is_not_applied() {
+async fn mariadb_threads_are_not_started_if_relay_logs_would_be_discarded() {
     let topology = topology(Series::MariaDb1011, None).await;
     let acts = Acts::new(options());
     let (primary, replica) = (&topology.servers[0], &topology.servers[1]);

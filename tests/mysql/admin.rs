@@ -56,14 +56,14 @@ async fn saturated(series: Series, options_of: impl Fn(u16) -> Vec<String>, gran
 }
 
 #[tokio::test]
-async fn a_full_mysql_97_is_watched_through_its_admin_port() {
+async fn saturated_mysql_97_is_probed_through_its_admin_port() {
     let options = |port| vec!["--admin-address=127.0.0.1".to_owned(), format!("--admin-port={port}")];
     let grant = "GRANT REPLICATION CLIENT, PROCESS, SERVICE_CONNECTION_ADMIN ON *.* TO 'plain'@'%'";
     saturated(Series::Mysql97, options, grant).await;
 }
 
 #[tokio::test]
-async fn a_full_mariadb_1011_is_watched_through_its_extra_port() {
+async fn saturated_mariadb_1011_is_probed_through_its_extra_port() {
     let options = |port| vec![format!("--extra-port={port}"), "--extra-max-connections=10".to_owned()];
     let grant = "GRANT BINLOG MONITOR, SLAVE MONITOR, PROCESS ON *.* TO 'plain'@'%'";
     saturated(Series::MariaDb1011, options, grant).await;

@@ -23,7 +23,7 @@ async fn newest(server: &Server) -> (String, u32) {
     (name.to_owned(), number.parse().unwrap())
 }
 
-async fn does_as_asked(series: Series) {
+async fn flushes_binary_logs_and_sets_replication_delay(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let (acts, replica) = (Acts::new(options()), &topology.servers[1]);
     topology.caught_up(replica, &topology.servers[0]).await.unwrap();
@@ -48,7 +48,7 @@ async fn does_as_asked(series: Series) {
     }
 }
 
-async fn forgets_what_it_alone_has(series: Series) {
+async fn gtid_reset_removes_errant_gtids(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let (acts, primary, replica) = (Acts::new(options()), &topology.servers[0], &topology.servers[1]);
     topology.caught_up(replica, primary).await.unwrap();
@@ -79,6 +79,6 @@ async fn forgets_what_it_alone_has(series: Series) {
 }
 
 on_series! {
-    forgets_what_it_alone_has: Mysql56 Mysql57 Mysql97;
-    does_as_asked: Mysql57 Mysql97 MariaDb1011;
+    gtid_reset_removes_errant_gtids: Mysql56 Mysql57 Mysql97;
+    flushes_binary_logs_and_sets_replication_delay: Mysql57 Mysql97 MariaDb1011;
 }

@@ -31,7 +31,7 @@ async fn session(server: &Server, name: &str) -> Session {
 }
 
 /// A full `MEMORY` table stands in for a full disk, because both give error 1114.
-async fn settings_for_the_next_start_and_full_tables_are_told(series: Series) {
+async fn unsafe_startup_settings_and_full_tables_are_reported(series: Series) {
     let topology = Topology::start(&Options { boots_read_only: false, ..Options::new(series, 0) }).await.unwrap();
     let server = &topology.servers[0];
     let found = async || checkup::make(&mut session(server, "baton").await, 5000).await.unwrap();
@@ -63,7 +63,7 @@ async fn settings_for_the_next_start_and_full_tables_are_told(series: Series) {
 
 /// The server started read-only and was made writable at runtime, so its current `super_read_only` does not show the
 /// startup value.
-async fn a_server_that_started_closed_is_not_accused(series: Series) {
+async fn server_that_started_read_only_gets_no_super_read_only_warning(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     let found = checkup::make(&mut session(&topology.servers[0], "baton").await, 5000).await.unwrap();
     assert_eq!(found.open_at_start, ["skip_replica_start"], "{series:?}");
@@ -79,7 +79,7 @@ async fn holders(server: &Server, name: &str) -> Vec<Holder> {
     seen.holders.unwrap()
 }
 
-async fn whoever_writes_or_locks_for_long_is_found(series: Series) {
+async fn long_running_writes_and_table_locks_are_reported(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     let server = &topology.servers[0];
     server.query("CREATE TABLE app.t (id INT)").await.unwrap();
@@ -101,7 +101,7 @@ async fn whoever_writes_or_locks_for_long_is_found(series: Series) {
 }
 
 /// A transaction that is idle between two statements does not block `read_only`, but it cannot commit afterward.
-async fn whoever_has_not_committed_for_long_is_found(series: Series) {
+async fn long_uncommitted_transactions_are_reported(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     let server = &topology.servers[0];
     let few = if series == Series::MariaDb1011 { "REPLICATION CLIENT, SLAVE MONITOR" } else { "REPLICATION CLIENT" };
@@ -136,8 +136,8 @@ async fn whoever_has_not_committed_for_long_is_found(series: Series) {
 }
 
 on_series! {
-    a_server_that_started_closed_is_not_accused: Mysql80 Mysql97;
-    settings_for_the_next_start_and_full_tables_are_told: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
-    whoever_has_not_committed_for_long_is_found: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
-    whoever_writes_or_locks_for_long_is_found: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
+    server_that_started_read_only_gets_no_super_read_only_warning: Mysql80 Mysql97;
+    unsafe_startup_settings_and_full_tables_are_reported: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
+    long_uncommitted_transactions_are_reported: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
+    long_running_writes_and_table_locks_are_reported: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }

@@ -148,7 +148,7 @@ async fn course_of(topology: &Topology, plan: &Plan) -> Course {
 /// On a clean shutdown, MySQL confirms waiting commits even if no replica has them (M1), so the errant transactions
 /// must not be discarded. Only the end of the process that wrote them counts, not later restarts.
 #[tokio::test]
-async fn one_that_was_asked_to_stop_keeps_what_it_has_alone() {
+async fn cleanly_shut_down_primary_keeps_its_errant_transactions() {
     let mut topology = left_behind(&["--skip-replica-start=ON"]).await;
     topology.servers[0].query("FLUSH BINARY LOGS").await.unwrap();
     stop(&mut topology.servers[0]).await;
@@ -163,7 +163,7 @@ async fn one_that_was_asked_to_stop_keeps_what_it_has_alone() {
 }
 
 #[tokio::test]
-async fn an_old_primary_gets_the_data_of_a_replica_and_follows_the_primary() {
+async fn old_primary_is_cloned_from_a_replica_and_rejoins() {
     let mut topology = left_behind(&["--skip-replica-start=ON"]).await;
     let plan = planned(&topology, "baton").await.unwrap();
     assert_eq!((&plan.donor, plan.note.as_str(), plan.extra.count()), (topology.servers[2].addr(), "", 3), "{plan:?}");
@@ -203,7 +203,7 @@ const UNTOUCHED: &str = "SELECT CONCAT_WS('-', @@super_read_only, @@offline_mode
 
 /// Covers each condition that the recipient itself checks before it discards any data.
 #[tokio::test]
-async fn nothing_is_discarded_when_the_server_is_not_as_it_was() {
+async fn clone_is_refused_if_the_recipient_has_changed() {
     let topology = left_behind(&[]).await;
     let plan = planned(&topology, "baton").await.unwrap();
     let old = &topology.servers[0];
@@ -262,7 +262,7 @@ async fn nothing_is_discarded_when_the_server_is_not_as_it_was() {
 
 /// The documented failover account cannot clone. After the grants that the error messages name, it can.
 #[tokio::test]
-async fn rights_that_are_missing_are_told_exactly() {
+async fn missing_clone_privileges_are_reported_as_grant_statements() {
     let mut topology = left_behind(&[]).await;
     for statement in super::grants::statements(Series::Mysql97) {
         topology.servers[1].query(&statement).await.unwrap();

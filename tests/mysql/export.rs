@@ -176,7 +176,7 @@ async fn purged_is_not_saved(old: &Server, found: &GtidSet) {
 }
 
 #[tokio::test]
-async fn what_an_old_primary_of_mysql_97_has_alone_is_saved() {
+async fn errant_transactions_of_mysql_97_are_exported() {
     saved(Series::Mysql97, &[]).await;
 }
 
@@ -186,12 +186,12 @@ async fn compressed_transactions_are_saved_as_they_are() {
 }
 
 #[tokio::test]
-async fn what_an_old_primary_of_mysql_56_has_alone_is_saved() {
+async fn errant_transactions_of_mysql_56_are_exported() {
     saved(Series::Mysql56, &[]).await;
 }
 
 #[tokio::test]
-async fn what_an_old_primary_of_mariadb_has_alone_is_saved() {
+async fn errant_transactions_of_mariadb_are_exported() {
     saved(Series::MariaDb1011, &[]).await;
 }
 
@@ -232,7 +232,7 @@ async fn errant_transactions_of_a_replica_are_picked_out() {
 /// Baton's export connection is ignored. Any other binlog reader is reported, because it could be a replica that Baton
 /// does not know.
 #[tokio::test]
-async fn what_reads_binary_logs_for_baton_is_no_replica() {
+async fn export_connection_is_not_reported_as_a_replica_or_reader() {
     let topology = Topology::start(&Options { durable: false, ..Options::new(Series::Mysql97, 0) }).await.unwrap();
     let server = &topology.servers[0];
     let file: String = server.query("SHOW BINARY LOGS").await.unwrap()[0].get(0).unwrap();

@@ -129,7 +129,7 @@ async fn executed(server: &Server) -> GtidSet {
 }
 
 #[tokio::test]
-async fn what_an_old_primary_has_alone_is_saved_to_object_storage() {
+async fn errant_transactions_are_exported_to_object_storage() {
     let options = Options { durable: false, ..Options::new(Series::Mysql97, 0) };
     let (topology, storage) = tokio::join!(Topology::start(&options), Storage::start());
     let (mut topology, storage) = (topology.unwrap(), storage.unwrap());

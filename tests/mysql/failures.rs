@@ -52,7 +52,7 @@ async fn listener(greeting: &'static [u8]) -> ServerAddr {
 }
 
 #[tokio::test]
-async fn what_is_no_server_is_told_apart() {
+async fn endpoints_without_mysql_are_classified() {
     let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
     assert_eq!(kind(options(), &ServerAddr::new("127.0.0.1", free).unwrap()).await, FailureKind::Refused);
     assert_eq!(kind(options(), &listener(b"").await).await, FailureKind::Silent);
@@ -61,18 +61,18 @@ async fn what_is_no_server_is_told_apart() {
     assert_eq!(kind(options(), &ServerAddr::new("no-such-host.invalid", 3306).unwrap()).await, FailureKind::Address);
 }
 
-async fn a_living_server_that_refuses_is_alive(series: Series) {
+async fn rejected_login_is_classified_as_credentials_failure(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     let wrong = Reach { operator: account("nobody"), ..options() };
     assert_eq!(kind(wrong, topology.servers[0].addr()).await, FailureKind::Credentials, "{series:?}");
 }
 
 on_series! {
-    a_living_server_that_refuses_is_alive: Mysql57 Mysql97 MariaDb1011;
+    rejected_login_is_classified_as_credentials_failure: Mysql57 Mysql97 MariaDb1011;
 }
 
 #[tokio::test]
-async fn the_password_before_the_last_change_is_tried_once_more() {
+async fn previous_credentials_are_tried_after_a_rejected_login() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
     let changed = Reach { operator: account("nobody"), operator_before: Some(account("baton")), ..options() };
     Acts::new(changed).act(topology.servers[0].addr(), Action::Look).await;
@@ -90,7 +90,7 @@ async fn wait_for(looks: &mut mpsc::Receiver<(ServerAddr, Look)>, wanted: impl F
 }
 
 #[tokio::test]
-async fn a_standing_watch_sees_a_crash_at_once_and_a_freeze_in_time() {
+async fn watch_reports_a_freeze_as_timeout_and_a_crash_as_refused() {
     let mut topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
     let (_reach, reach) = watch::channel(Arc::new(options()));
     let pace = Pace { interval_ms: 500, answer_ms: 500, hurry_ms: None, held: true, closes: false, lag: true };

@@ -195,7 +195,7 @@ async fn http(port: u16, method: &str, path: &str, body: &str) -> (String, Strin
 }
 
 #[tokio::test]
-async fn served_writers_answer_while_they_write() {
+async fn writers_http_api_responds_while_writing() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
     let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let address = topology.servers[0].addr().to_string();

@@ -69,7 +69,7 @@ async fn mysql_84_counts_each_semi_sync_replica_once() {
 }
 
 #[tokio::test]
-async fn a_host_name_that_mysql_57_would_cut_is_refused() {
+async fn source_host_name_that_mysql_57_would_truncate_is_rejected() {
     let topology = start(Series::Mysql57, 1, Vec::new()).await;
     let replica = &topology.servers[1];
     let source = ServerAddr::new(&format!("{}.localhost", "a".repeat(55)), 3306).unwrap();

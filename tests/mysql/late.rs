@@ -12,12 +12,12 @@ use baton::{
 
 use super::hung::{BUDGET, did};
 
-async fn only_in_time(series: Series) {
+async fn statement_has_no_effect_after_its_deadline(series: Series) {
     let mut topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     assert_eq!(did(&mut topology, BUDGET / 10).await, (true, None), "{series:?}: in time");
     assert_eq!(did(&mut topology, BUDGET * 2).await, (false, Some(FailureKind::Silent)), "{series:?}: too late");
 }
 
 on_series! {
-    only_in_time: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
+    statement_has_no_effect_after_its_deadline: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }

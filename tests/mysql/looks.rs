@@ -138,7 +138,7 @@ on_series! {
 /// A server at `max_connections` that still answers on the probe connection is alive. Its rejection of new connections
 /// is reported separately.
 #[tokio::test]
-async fn a_full_server_is_alive() {
+async fn server_at_max_connections_counts_as_alive() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
     let server = &topology.servers[0];
     server.query("CREATE USER 'plain'@'%' IDENTIFIED BY 'plain'").await.unwrap();
@@ -160,7 +160,7 @@ async fn a_full_server_is_alive() {
 }
 
 /// A probe succeeds without the parts that the account lacks the privileges for.
-async fn few_privileges(series: Series) {
+async fn probe_omits_parts_that_the_account_cannot_read(series: Series) {
     let topology = Topology::start(&Options { heartbeat_ms: Some(300), ..Options::new(series, 1) }).await.unwrap();
     topology.servers[0].query("CREATE USER 'few'@'%' IDENTIFIED BY 'few'").await.unwrap();
     topology.servers[0].query("GRANT REPLICATION CLIENT ON *.* TO 'few'@'%'").await.unwrap();
@@ -177,7 +177,7 @@ async fn few_privileges(series: Series) {
 }
 
 on_series! {
-    few_privileges: Mysql57 Mysql97 MariaDb1011;
+    probe_omits_parts_that_the_account_cannot_read: Mysql57 Mysql97 MariaDb1011;
 }
 
 /// A probe fills in every field that the server version supports.
@@ -216,7 +216,7 @@ on_series! {
 
 /// A crash is noticed while the server is in `DO SLEEP`, and urgent probing interrupts the sleep.
 #[tokio::test]
-async fn a_long_wait_is_no_blind_one() {
+async fn server_side_sleep_delays_neither_crash_detection_nor_urgent_probes() {
     let mut topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
     let mut watched = Watched::start(topology.servers[0].addr(), options(), pace(5000));
     assert!(watched.next().await.is_ok());
@@ -280,7 +280,7 @@ fn certificates(folder: &Path) {
 
 /// Each TLS mode encrypts and verifies as specified.
 #[tokio::test]
-async fn tls_is_what_was_asked_for() {
+async fn each_tls_mode_encrypts_and_verifies_as_specified() {
     let folder = Folder::new().unwrap();
     certificates(folder.path());
     let file = |name: &str| folder.path().join(name);
@@ -357,7 +357,7 @@ async fn replication_keeps_its_tls() {
 
 /// The primary lists its semi-sync replicas by UUID, so that a stale connection is not counted as another replica.
 #[tokio::test]
-async fn who_acknowledges_is_known_by_name() {
+async fn semi_sync_replicas_are_identified_by_uuid() {
     let options = Options { semi_sync_acks: Some(1), ..Options::new(Series::Mysql97, 2) };
     let topology = Topology::start(&options).await.unwrap();
     let acts = Acts::new(super::setup::options());

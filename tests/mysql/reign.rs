@@ -42,7 +42,7 @@ fn epoch(epoch: u64, wait_ms: u64) -> Action {
 
 /// A promotion with a higher epoch kills the session of a lower one. The lower epoch cannot take the promotion lock
 /// again.
-async fn later_reigns_win(series: Series) {
+async fn higher_epoch_takes_over_the_promotion_lock(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let addr = topology.servers[1].addr();
     let (old, new) = (Acts::new(options()), Acts::new(options()));
@@ -74,13 +74,13 @@ async fn later_reigns_win(series: Series) {
 }
 
 on_series! {
-    later_reigns_win: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
+    higher_epoch_takes_over_the_promotion_lock: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
 /// Without a semi-sync replica, the commit of the epoch row waits and the server stays read-only. The promotion
 /// completes once a replica connects.
 #[tokio::test]
-async fn an_epoch_waits_for_an_acker() {
+async fn epoch_write_waits_for_a_semi_sync_replica() {
     let topology =
         Topology::start(&Options { semi_sync_acks: Some(1), ..Options::new(Series::Mysql97, 2) }).await.unwrap();
     let addrs = topology.addresses();
@@ -111,7 +111,7 @@ async fn an_epoch_waits_for_an_acker() {
 
 /// A server that hangs while the promotion lock is being taken does not extend the promotion deadline.
 #[tokio::test]
-async fn a_hung_server_does_not_lengthen_a_claim() {
+async fn hung_server_does_not_extend_the_promotion_deadline() {
     let mut topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
     let acts = Acts::new(options());
     let addr = topology.servers[1].addr().clone();
@@ -132,7 +132,7 @@ async fn a_hung_server_does_not_lengthen_a_claim() {
 
 /// Fencing disconnects ordinary clients on every version, with or without `offline_mode`, and leaves the server
 /// read-only.
-async fn a_fence_ends_clients(series: Series) {
+async fn fence_disconnects_clients(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let acts = Acts::new(options());
     let server = &topology.servers[0];
@@ -152,13 +152,13 @@ async fn a_fence_ends_clients(series: Series) {
 }
 
 on_series! {
-    a_fence_ends_clients: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
+    fence_disconnects_clients: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
 /// Without `offline_mode`, clients whose commits are waiting must be killed before semi-sync is disabled. No write may
 /// be confirmed, although the clients reconnect immediately.
 #[tokio::test]
-async fn a_fence_without_offline_mode_acknowledges_nothing() {
+async fn fence_without_offline_mode_confirms_no_commit() {
     let more =
         ["--rpl-semi-sync-slave-enabled=ON", "--rpl-semi-sync-master-timeout=1000000000"].map(str::to_owned).to_vec();
     let topology = Topology::start(&Options { more, ..Options::new(Series::MariaDb1011, 1) }).await.unwrap();
@@ -200,7 +200,7 @@ async fn a_fence_without_offline_mode_acknowledges_nothing() {
 /// Setting `super_read_only` takes two locks. A server that got only the first is already `read_only`, so the failure
 /// must not be reported as "nothing changed".
 #[tokio::test]
-async fn a_server_that_refuses_writes_by_half_is_not_as_it_was() {
+async fn partly_read_only_server_is_not_reported_as_unchanged() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
     let (acts, server) = (Acts::new(options()), &topology.servers[0]);
     server.query("CREATE TABLE app.t (id INT PRIMARY KEY)").await.unwrap();
@@ -230,7 +230,7 @@ async fn unfencing_ends_offline_mode() {
 
 /// Enabling the semi-sync source side on a replica stalls its applier (M10). Disabling it releases the applier.
 #[tokio::test]
-async fn a_stalled_applier_goes_on_without_the_source_side() {
+async fn disabling_semi_sync_source_releases_a_stalled_applier() {
     let topology =
         Topology::start(&Options { semi_sync_acks: Some(1), ..Options::new(Series::Mysql97, 2) }).await.unwrap();
     let addrs = topology.addresses();
@@ -254,7 +254,7 @@ async fn a_stalled_applier_goes_on_without_the_source_side() {
 
 /// MariaDB has semi-sync built in, but can wait for only one ACK. The MySQL 5.6 fixture has no semi-sync plugins.
 #[tokio::test]
-async fn semi_sync_where_it_is_different() {
+async fn semi_sync_actions_respect_limits_of_mariadb_and_missing_plugins() {
     let topology = Topology::start(&Options::new(Series::MariaDb1011, 1)).await.unwrap();
     let acts = Acts::new(options());
     let addr = topology.servers[0].addr();
@@ -278,7 +278,7 @@ async fn semi_sync_where_it_is_different() {
 }
 
 /// No epoch row exists yet, so only the tag on its session shows that a promotion with a higher epoch is in progress.
-async fn a_claim_of_a_higher_reign_stands(series: Series) {
+async fn lower_epoch_cannot_take_a_held_promotion_lock(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let addr = topology.servers[1].addr();
     let (old, new) = (Acts::new(options()), Acts::new(options()));
@@ -291,13 +291,13 @@ async fn a_claim_of_a_higher_reign_stands(series: Series) {
 }
 
 on_series! {
-    a_claim_of_a_higher_reign_stands: Mysql57 Mysql80 Mysql97;
+    lower_epoch_cannot_take_a_held_promotion_lock: Mysql57 Mysql80 Mysql97;
 }
 
 /// A statement sent on a standby session while the server was unreachable, such as a fence, could otherwise arrive
 /// after the server is writable again.
 #[tokio::test]
-async fn a_claim_ends_sessions_that_were_ready_for_actions() {
+async fn taking_the_promotion_lock_kills_standby_sessions() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
     let addr = topology.servers[1].addr();
     let mut ready = Session::connect(addr, &options(), &Known::default(), "baton/act", 5000).await.unwrap();

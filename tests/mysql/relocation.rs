@@ -52,7 +52,7 @@ fn follow(view: &ClusterView, replicas: &[ServerAddr], source: &ServerAddr) -> b
     replicas.iter().all(follows)
 }
 
-async fn the_middle_of_a_chain_dies(series: Series) {
+async fn replicas_are_relocated_when_an_intermediate_source_dies(series: Series) {
     let (_, mut topology) = chain(series, 3).await;
     let addrs = topology.addresses();
     let whole = Whole::start(policy(&topology), &addrs[0], 7);
@@ -95,5 +95,5 @@ async fn the_middle_of_a_chain_dies(series: Series) {
 }
 
 on_series! {
-    the_middle_of_a_chain_dies: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
+    replicas_are_relocated_when_an_intermediate_source_dies: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }

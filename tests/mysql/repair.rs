@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::{relocation::policy, whole::Whole};
 
 #[tokio::test]
-async fn replicas_of_mysql_97_are_repaired_and_one_with_an_error_is_told() {
+async fn replicas_of_mysql_97_are_repaired_and_an_applier_error_is_reported() {
     let options = Options {
         heartbeat_ms: Some(500),
         connect_retry_s: Some(1),

@@ -118,7 +118,7 @@ on_series! {
 /// A delayed replica is repointed without waiting for its applier. Applying the relay logs would take an hour, and the
 /// new source may need its semi-sync ACKs.
 #[tokio::test]
-async fn a_delayed_replica_takes_its_relay_logs_along() {
+async fn delayed_replica_keeps_its_relay_logs_when_repointed() {
     let topology = pair(Series::Mysql97).await;
     let (addrs, acts) = (topology.addresses(), Acts::new(options()));
     let [primary, sibling, delayed] = &topology.servers[..] else { panic!("three servers") };
@@ -190,7 +190,7 @@ on_series! {
 
 /// A transaction that was only partly received when the source died is not applied, and does not block replication from
 /// a new source.
-async fn half_a_transaction_is_left_behind(series: Series) {
+async fn partially_received_transaction_is_discarded(series: Series) {
     let mut topology = pair(series).await;
     let addrs = topology.addresses();
     let acts = Acts::new(Reach { operator: account("least"), ..options() });
@@ -242,7 +242,7 @@ async fn half_a_transaction_is_left_behind(series: Series) {
 }
 
 on_series! {
-    half_a_transaction_is_left_behind: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
+    partially_received_transaction_is_discarded: Mysql56 Mysql57 Mysql80 Mysql84 Mysql97 MariaDb1011;
 }
 
 /// A receiver whose source is unreachable stops well before its own connection timeout.
@@ -319,7 +319,7 @@ on_series! {
 
 /// Quotes, backslashes and other special characters in a password are preserved, and the password never appears in an
 /// error.
-async fn hostile_passwords_are_only_passwords(series: Series) {
+async fn passwords_with_special_characters_are_quoted_and_never_printed(series: Series) {
     let password = r#"a'b"c\ ''$(id)`;-- "#;
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
     let addrs = topology.addresses();
@@ -343,5 +343,5 @@ async fn hostile_passwords_are_only_passwords(series: Series) {
 }
 
 on_series! {
-    hostile_passwords_are_only_passwords: Mysql57 Mysql97 MariaDb1011;
+    passwords_with_special_characters_are_quoted_and_never_printed: Mysql57 Mysql97 MariaDb1011;
 }

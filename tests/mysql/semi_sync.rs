@@ -114,7 +114,7 @@ const KEPT: (Option<bool>, &str) = (Some(true), "SemiSync");
 
 /// Baton enables semi-sync from scratch, reverts each manual change, and disables semi-sync on a replica that it did
 /// not select.
-async fn semi_sync_is_set_and_kept(series: Series) {
+async fn semi_sync_is_enabled_and_manual_changes_are_reverted(series: Series) {
     let [source, replica] = ["rpl_semi_sync_source", "rpl_semi_sync_replica"].map(|name| series.words(name));
     let [stop, start] = ["STOP REPLICA IO_THREAD", "START REPLICA IO_THREAD"].map(|text| series.words(text));
     let mut keeper = Keeper::new(series, 3, 1).await;
@@ -168,7 +168,7 @@ async fn semi_sync_is_set_and_kept(series: Series) {
 }
 
 on_series! {
-    semi_sync_is_set_and_kept: Mysql57 Mysql80 Mysql97 MariaDb1011;
+    semi_sync_is_enabled_and_manual_changes_are_reverted: Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
 /// The MySQL 5.6 fixture has no semi-sync plugin. Baton changes no setting and reports the missing plugin.
@@ -183,7 +183,7 @@ async fn a_missing_plugin_is_reported_on_mysql_56() {
 }
 
 #[tokio::test]
-async fn a_server_that_refuses_all_writes_loads_plugins_and_refuses_them_again() {
+async fn loading_plugins_restores_super_read_only() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
     let (acts, replica) = (Acts::new(options()), topology.servers[1].addr().clone());
     let before = acts.act(&replica, Action::Look).await;
@@ -199,7 +199,7 @@ async fn a_server_that_refuses_all_writes_loads_plugins_and_refuses_them_again()
 /// The cached probe shows no plugin. If the action only enabled semi-sync and skipped the other settings, the source
 /// would fall back to asynchronous replication after ten seconds.
 #[tokio::test]
-async fn a_plugin_that_was_loaded_a_moment_ago_is_set_as_a_whole() {
+async fn newly_loaded_plugin_gets_all_lossless_settings() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
     let (acts, primary) = (Acts::new(options()), &topology.servers[0]);
     assert!(acts.act(primary.addr(), Action::Look).await.semi_sync.source.is_none());
@@ -211,7 +211,7 @@ async fn a_plugin_that_was_loaded_a_moment_ago_is_set_as_a_whole() {
 
 /// Semi-sync is not enabled on the primary while it has fewer replicas than a commit would wait for.
 #[tokio::test]
-async fn a_primary_is_not_switched_to_wait_for_too_few() {
+async fn semi_sync_is_not_enabled_with_too_few_replicas() {
     let mut keeper = Keeper::new(Series::Mysql97, 1, 2).await;
     assert_eq!(keeper.settle().await, None);
     assert_eq!(keeper.state(), (Some(false), "TooFewAckers"));

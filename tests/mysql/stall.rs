@@ -65,7 +65,7 @@ fn hang(look: &Look) -> bool {
 
 /// Probes show hanging commits and no binary log writes. With `offline_mode`, fencing takes effect immediately, and the
 /// hanging commit is never confirmed, even after the disk recovers.
-async fn a_disk_stalls(series: Series) {
+async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
     let disk = Disk::new(400).unwrap();
     let server = server(series, &disk, free_port()).await;
     let (acknowledged, writing) = writer(&server).await;
@@ -111,7 +111,7 @@ async fn a_disk_stalls(series: Series) {
 }
 
 on_series! {
-    a_disk_stalls: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
+    disk_stall_is_detected_and_fencing_confirms_no_commit: Mysql56 Mysql57 Mysql80 Mysql97 MariaDb1011;
 }
 
 /// The write canary reveals a stall when no client is writing. A second canary does not write while the first one's

@@ -59,7 +59,7 @@ fn manifest(file: &str) -> Vec<Value> {
 }
 
 #[test]
-fn manifests_to_begin_with_are_accepted() {
+fn starter_manifests_are_accepted() {
     for file in ["existing-servers.yaml", "pods.yaml"] {
         let objects = manifest(file);
         let cluster = objects.iter().find(|object| object["kind"] == "MysqlCluster").unwrap();
@@ -84,7 +84,7 @@ fn yaml_keywords(schema: &Value, found: &mut Vec<String>) {
 }
 
 #[test]
-fn only_the_words_with_an_alternative_need_quotes_in_yaml() {
+fn specs_use_no_new_yaml_1_1_keywords() {
     let mut found = Vec::new();
     schemas().values().for_each(|schema| yaml_keywords(&schema["properties"]["spec"], &mut found));
     found.sort();
@@ -139,7 +139,7 @@ fn evaluated(schema: &Value, object: &Value, found: &mut Vec<String>) {
 }
 
 #[test]
-fn every_rule_lets_an_accepted_example_pass() {
+fn every_rule_is_exercised_by_an_accepted_example() {
     let schemas = schemas();
     let (mut all, mut passed) = (Vec::new(), Vec::new());
     schemas.values().for_each(|schema| messages(schema, &mut all));

@@ -126,7 +126,7 @@ fn every_other_alert_has_its_runbook() {
 }
 
 #[test]
-fn every_safety_rule_is_on_its_page_with_what_misses_it() {
+fn every_safety_rule_is_documented_with_a_test_that_detects_its_removal() {
     let page = page("docs/safety-rules.md");
     let rows: Vec<_> = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| rule")).collect();
     let rows: Vec<_> = rows.into_iter().filter(|line| !line.starts_with("| ---")).collect();

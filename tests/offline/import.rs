@@ -76,7 +76,7 @@ fn accepted(object: &Object, value: Value) {
 }
 
 #[test]
-fn a_production_file_of_orchestrator_is_only_watched() {
+fn orchestrator_production_file_imports_as_detect_only() {
     let imported = orchestrator::import(&file("production.json"), &named(), &Options::default()).unwrap();
     let text = told(&imported);
     assert!(!text.contains("only-for-orchestrator") && !text.contains("secret-of"), "{text}");
@@ -84,7 +84,7 @@ fn a_production_file_of_orchestrator_is_only_watched() {
 }
 
 #[test]
-fn a_production_file_of_orchestrator_is_taken_over_with_its_hooks() {
+fn orchestrator_production_file_imports_as_automatic_with_hooks() {
     let imported = orchestrator::import(&file("production.json"), &named(), &with_hooks(true)).unwrap();
     insta::assert_snapshot!(told(&imported));
 }
@@ -96,7 +96,7 @@ fn seeds_become_clusters() {
 }
 
 #[test]
-fn a_fleet_is_made_of_clusters_that_are_alike() {
+fn fleet_requires_clusters_with_identical_settings() {
     let options = Options { secret: Some("there".to_owned()), ..with_hooks(true) };
     let import = |text: &str, named: &[&str]| {
         let named = named.iter().map(|text| text.parse().unwrap()).collect();
@@ -120,7 +120,7 @@ fn a_file_without_clusters_has_a_report_and_no_manifests() {
 }
 
 #[test]
-fn a_running_operator_takes_over_what_is_the_same_for_all_clusters() {
+fn reload_applies_only_settings_shared_by_all_clusters() {
     let (mut spec, report) = orchestrator::reload::read(&file("production.json")).unwrap();
     let wanted = json!({
         "discovery": { "from": "ReplicaHosts" },
@@ -149,7 +149,7 @@ fn a_running_operator_takes_over_what_is_the_same_for_all_clusters() {
 }
 
 #[test]
-fn passwords_are_written_where_that_is_asked_for() {
+fn passwords_are_written_on_request() {
     let options = Options { passwords: true, ..with_hooks(false) };
     let text = told(&orchestrator::import(&file("production.json"), &named(), &options).unwrap());
     assert!(text.contains("password: only-for-orchestrator") && text.contains("access_token=d2f0"), "{text}");
@@ -159,7 +159,7 @@ fn passwords_are_written_where_that_is_asked_for() {
 }
 
 #[test]
-fn a_cluster_of_mha_is_only_watched() {
+fn mha_file_imports_as_detect_only() {
     let global = file("masterha_default.cnf");
     let imported = mha::import(&file("app1.cnf"), Some(&global), "app1", &Options::default()).unwrap();
     let text = told(&imported);
@@ -168,13 +168,13 @@ fn a_cluster_of_mha_is_only_watched() {
 }
 
 #[test]
-fn a_cluster_of_mha_is_taken_over_with_its_scripts() {
+fn mha_file_imports_as_automatic_with_scripts() {
     let imported = mha::import(&file("app1.cnf"), None, "App_1", &with_hooks(true)).unwrap();
     insta::assert_snapshot!(told(&imported));
 }
 
 #[test]
-fn what_the_old_programs_refuse_is_refused_with_the_reason() {
+fn invalid_files_are_refused_with_the_reason() {
     let folder = root().join("tests/import/refused");
     let mut refusals = BTreeMap::new();
     for entry in fs::read_dir(folder).unwrap() {
@@ -193,7 +193,7 @@ fn what_the_old_programs_refuse_is_refused_with_the_reason() {
 }
 
 #[test]
-fn what_is_too_much_for_a_cluster_is_left_out_and_told() {
+fn values_beyond_schema_limits_are_omitted_and_reported() {
     let commands: Vec<_> = (0..40).map(|index| format!("/scripts/{index}")).collect();
     let long = "x".repeat(5000);
     let text = json!({
@@ -220,7 +220,7 @@ fn what_is_too_much_for_a_cluster_is_left_out_and_told() {
 }
 
 #[test]
-fn nothing_is_automatic_while_who_may_refuse_is_not_asked() {
+fn failover_stays_off_if_an_aborting_hook_is_omitted() {
     let automatic = |text: &str, image: bool| {
         let text = format!(r#"{{ "RecoverMasterClusterFilters": ["*"], {text} }}"#);
         let options =
@@ -243,7 +243,7 @@ fn nothing_is_automatic_while_who_may_refuse_is_not_asked() {
 /// Runs each command twice, once with values pasted in as orchestrator does and once with variables. The output must be
 /// the same.
 #[test]
-fn a_shell_reads_commands_with_variables_as_those_that_were_completed() {
+fn rewritten_commands_behave_like_commands_with_pasted_values() {
     let values = [("failedHost", "db-1"), ("countReplicas", "3"), ("failureDescription", "no writes, 3 replicas")];
     let variables = ["ORC_FAILED_HOST", "ORC_COUNT_REPLICAS", "ORC_FAILURE_DESCRIPTION"];
     let run = |command: &str| {
@@ -340,7 +340,7 @@ fn current(path: &str, text: &str) {
 }
 
 #[test]
-fn what_is_made_is_among_the_examples_for_a_real_api_server() {
+fn imported_example_for_the_api_server_tests_is_current() {
     let options = Options { secret: Some("shop-mysql".to_owned()), ..with_hooks(true) };
     let of_orchestrator = orchestrator::import(&file("production.json"), &named(), &options).unwrap();
     let verified = Clusters { fleet: Some("imported".to_owned()), named: vec!["tls=10.0.0.1".parse().unwrap()] };

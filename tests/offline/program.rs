@@ -109,7 +109,7 @@ impl Operator {
 }
 
 #[test]
-fn one_signal_ends_it_in_order() {
+fn first_signal_shuts_down_gracefully() {
     let mut operator = Operator::start(1, "json");
     operator.terminate();
     let line = operator.line("stopping");
@@ -118,7 +118,7 @@ fn one_signal_ends_it_in_order() {
 }
 
 #[test]
-fn a_second_signal_ends_it_at_once() {
+fn second_signal_exits_immediately() {
     let mut operator = Operator::start(2, "text");
     // Leave a request incomplete. A graceful shutdown waits several seconds for it.
     let mut begun = operator.connect().unwrap();
@@ -133,7 +133,7 @@ fn a_second_signal_ends_it_at_once() {
 }
 
 #[test]
-fn wrong_settings_are_refused_with_the_right_ones() {
+fn invalid_option_values_are_refused_with_a_hint() {
     for (option, value, hint) in [
         ("--log-format", "loud", "auto, json, text"),
         ("--lease-tier", "slow", "Fast, Standard, Relaxed"),

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::scene::{API_SERVER, Scene, servers};
 
 #[tokio::test]
-async fn whoever_had_another_object_before_fails_over_at_once() {
+async fn recreated_cluster_continues_from_the_epoch_stored_on_servers() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
     let scene = Scene::new("anew").await;

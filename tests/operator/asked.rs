@@ -30,7 +30,7 @@ fn message(response: &Value) -> &str {
 }
 
 #[tokio::test]
-async fn scripts_for_orchestrator_go_on() {
+async fn orchestrator_api_shows_topology_relocates_and_switches_over() {
     let _calm = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
     let scene = Scene::new("asked").await;
@@ -112,7 +112,7 @@ async fn clients_get_orchestrators_answers_through_a_switchover_and_a_failover()
 }
 
 #[tokio::test]
-async fn what_clients_register_counts_at_once() {
+async fn candidates_downtimes_and_global_pause_take_effect_immediately() {
     let _calm = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
     let scene = Scene::new("registered").await;
@@ -167,7 +167,7 @@ fn standby(scene: &Scene, logs: &Folder) -> (Operator, String) {
 }
 
 #[tokio::test]
-async fn a_replica_of_the_operator_that_does_not_lead_has_done_what_it_is_asked() {
+async fn requests_to_a_standby_operator_are_executed_by_the_leader() {
     let _calm = API_SERVER.read().await;
     let (topology, logs) = (servers(2, &[]).await, Folder::new().unwrap());
     let scene = Scene::new("standby").await;

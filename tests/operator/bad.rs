@@ -36,7 +36,7 @@ fn addr(text: &str) -> ServerAddr {
 }
 
 #[tokio::test]
-async fn each_mistake_is_a_condition_and_the_healthy_cluster_stays_healthy() {
+async fn misconfiguration_sets_a_condition_without_affecting_other_clusters() {
     let _calm = API_SERVER.read().await;
     let (good, spare) = tokio::join!(servers(1, &[]), servers(0, &[]));
     let scene = Scene::new("bad").await;
@@ -104,7 +104,7 @@ async fn each_mistake_is_a_condition_and_the_healthy_cluster_stays_healthy() {
 }
 
 #[tokio::test]
-async fn servers_that_cannot_take_part_are_named() {
+async fn unsuitable_server_settings_and_replication_cycles_are_reported() {
     let _calm = API_SERVER.read().await;
     let (plain, ring, statement) = tokio::join!(
         servers(0, &["--gtid-mode=OFF", "--enforce-gtid-consistency=OFF", "--skip-log-bin"]),
@@ -144,7 +144,7 @@ async fn servers_that_cannot_take_part_are_named() {
 }
 
 #[tokio::test]
-async fn what_servers_say_is_data() {
+async fn malicious_values_from_servers_are_treated_as_data() {
     let _calm = API_SERVER.read().await;
     let long = format!("--report-host={}", "a".repeat(60));
     let long = [long.as_str()];

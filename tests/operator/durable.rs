@@ -67,7 +67,7 @@ async fn is_kept_out(scene: &Scene, old: &Server, extra: &str) {
 }
 
 #[tokio::test]
-async fn semi_sync_is_switched_on_mended_and_survives_a_failover_without_loss() {
+async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
     let scene = Scene::new("durable").await;

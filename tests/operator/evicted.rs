@@ -83,7 +83,7 @@ async fn endpoints(scene: &Scene) -> BTreeMap<String, Value> {
 }
 
 #[tokio::test]
-async fn the_primary_hands_over_before_its_pod_ends_and_clients_read_from_who_replicates() {
+async fn pod_deletion_triggers_switchover_and_reads_go_to_healthy_replicas() {
     let _calm = API_SERVER.read().await;
     let options = Options {
         durable: false,

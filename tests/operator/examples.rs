@@ -228,7 +228,7 @@ async fn every_file_in_manifests_applies() {
 }
 
 #[tokio::test]
-async fn words_that_need_no_quotes_apply_and_a_wrong_duration_is_explained() {
+async fn yaml_safe_spellings_apply_and_an_invalid_duration_is_explained() {
     let _calm = API_SERVER.read().await;
     let kubectl = Kubectl::new("words").await;
     let hook =

@@ -120,7 +120,7 @@ async fn web(says: &Arc<Mutex<String>>) -> String {
 }
 
 #[tokio::test]
-async fn an_inventory_may_be_a_web_server() {
+async fn fleet_reads_an_http_inventory() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::new("web").await;
     let line = |name: &str, port: u16| json!({ "name": name, "host": "192.0.2.1", "port": port });
@@ -156,7 +156,7 @@ async fn an_inventory_may_be_a_web_server() {
 }
 
 #[tokio::test]
-async fn a_fleet_may_list_its_clusters_itself_and_keeps_them_while_an_inventory_is_silent() {
+async fn fleet_creates_clusters_from_seeds_and_keeps_them_if_inventory_times_out() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::new("seeds").await;
     let apply = async |source: Value| {

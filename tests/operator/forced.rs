@@ -8,7 +8,7 @@ use super::{
 };
 
 #[tokio::test]
-async fn a_person_moves_the_primary_and_what_cannot_be_done_is_refused() {
+async fn forced_failover_succeeds_and_invalid_requests_are_refused() {
     let _calm = API_SERVER.read().await;
     let (topology, (collector, traces)) = (servers(2, &[]).await, receiver().await);
     let scene = Scene::with("forced", &["--otlp-endpoint", &collector]).await;

@@ -60,7 +60,7 @@ async fn kill(scene: &Scene, topology: &mut Topology, index: usize) -> Value {
 }
 
 #[tokio::test]
-async fn what_is_foretold_of_a_server_happens_when_it_dies() {
+async fn predicted_failover_matches_the_real_one() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
     let scene = Scene::new("foretold").await;

@@ -120,7 +120,7 @@ async fn remove(scene: &Scene, cluster: &Tracked, topology: &Topology) {
 }
 
 #[tokio::test]
-async fn failovers_leave_gitops_nothing_to_put_back() {
+async fn failovers_cause_no_gitops_drift() {
     let _calm = API_SERVER.read().await;
     let topologies = [servers().await, servers().await];
     let scene = Scene::new("gitops").await;
@@ -166,7 +166,7 @@ async fn failovers_leave_gitops_nothing_to_put_back() {
 }
 
 #[tokio::test]
-async fn argo_cd_finds_nothing_to_put_back() {
+async fn argo_cd_stays_synced_across_failovers() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::new("argocd").await;
     let argo = ArgoCd::start(scene.namespace()).unwrap().expect("Argo CD needs micromamba");

@@ -75,7 +75,7 @@ pub async fn hooked(scene: Scene, topology: &Topology, hooks: &Value) -> Scene {
 }
 
 #[tokio::test]
-async fn a_failover_is_told_to_everybody_once_and_in_order() {
+async fn failover_runs_each_hook_once_and_in_order() {
     let _calm = API_SERVER.read().await;
     let (mut topology, platform, (url, heard)) = (servers(1, &[]).await, servers(0, &[]).await, receiver().await);
     let platform = &platform.servers[0];
@@ -133,7 +133,7 @@ async fn a_failover_is_told_to_everybody_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn the_loss_of_an_intermediate_primary_has_hooks_of_its_own() {
+async fn intermediate_primary_failover_runs_intermediate_hooks() {
     let _calm = API_SERVER.read().await;
     let (mut topology, (url, heard)) = (servers(2, &[]).await, receiver().await);
     let on = ["PostPrimaryFailover", "PostIntermediateFailover", "PostFailover"];
@@ -162,7 +162,7 @@ async fn the_loss_of_an_intermediate_primary_has_hooks_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_hook_may_refuse_a_failover_and_a_switchover() {
+async fn hook_can_veto_a_failover_and_a_switchover() {
     let _calm = API_SERVER.read().await;
     let topology = servers(1, &[]).await;
     let refuse = |name: &str, on: &str| shell(name, &[on], "Abort", "echo \"frozen until monday\"; exit 1");
@@ -195,7 +195,7 @@ async fn a_hook_may_refuse_a_failover_and_a_switchover() {
 /// A hung hook with `failurePolicy: Abort` delays a failover until its timeout. One with `Ignore` does not delay it at
 /// all.
 #[tokio::test]
-async fn a_hook_that_hangs_is_ended_in_time() {
+async fn hung_hook_is_terminated_at_its_timeout() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(1, &[]).await;
     let slow = |on: &[&str], policy: &str, timeout: &str| {
@@ -229,7 +229,7 @@ async fn a_hook_that_hangs_is_ended_in_time() {
 }
 
 #[tokio::test]
-async fn what_people_write_stays_a_text_wherever_it_is_told() {
+async fn user_input_cannot_inject_into_http_sql_or_shell_hooks() {
     let _calm = API_SERVER.read().await;
     let (topology, platform, (url, heard)) = (servers(1, &[]).await, servers(0, &[]).await, receiver().await);
     let platform = &platform.servers[0];
@@ -271,7 +271,7 @@ async fn what_people_write_stays_a_text_wherever_it_is_told() {
 
 /// The chart's admission policy must reject hooks from a user who may write MysqlClusters but may not create Jobs.
 #[tokio::test]
-async fn only_who_may_create_jobs_may_write_hooks() {
+async fn configuring_hooks_requires_permission_to_create_jobs() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::new("hooks-policy").await;
     let folder = Folder::new().unwrap();

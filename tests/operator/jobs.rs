@@ -97,7 +97,7 @@ async fn exit_code(jobs: &mut JobRunner, job: &str) -> Option<i32> {
 }
 
 #[tokio::test]
-async fn a_job_carries_out_a_failover_under_load() {
+async fn job_executes_a_failover_under_load() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::with("job", WITH_JOBS).await;
     let rights = format!("KUBECONFIG={}", scene.rights_of_jobs());
@@ -117,7 +117,7 @@ async fn a_job_carries_out_a_failover_under_load() {
 }
 
 #[tokio::test]
-async fn a_job_that_dies_is_replaced_at_the_recorded_step() {
+async fn operator_resumes_failover_of_a_crashed_job() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::with("job-dies", WITH_JOBS).await;
     for (name, point) in
@@ -143,7 +143,7 @@ async fn a_job_that_dies_is_replaced_at_the_recorded_step() {
 }
 
 #[tokio::test]
-async fn a_job_that_froze_wakes_harmless() {
+async fn frozen_job_changes_nothing_when_it_resumes() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::with("job-freezes", WITH_JOBS).await;
     for (name, point) in [("fenced", "STOP after:StopReceiver"), ("opens", "STOP before:Unfence")] {
@@ -168,7 +168,7 @@ async fn a_job_that_froze_wakes_harmless() {
 }
 
 #[tokio::test]
-async fn a_job_that_never_starts_is_done_without() {
+async fn operator_executes_failover_if_job_never_starts() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::with("job-missing", WITH_JOBS).await;
     let lost = Lost::primary_of(&scene, "shop", "Job").await;
@@ -188,7 +188,7 @@ async fn a_job_that_never_starts_is_done_without() {
 }
 
 #[tokio::test]
-async fn a_job_completes_what_the_operator_began() {
+async fn job_completes_a_failover_that_the_operator_started() {
     let _calm = API_SERVER.read().await;
     let scene = Scene::with("job-completes", WITH_JOBS).await;
     let rights = format!("KUBECONFIG={}", scene.rights_of_jobs());

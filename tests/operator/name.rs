@@ -22,7 +22,7 @@ fn run(server: &NameServer, to: &str, changed: &[(&str, &str)]) -> Output {
 }
 
 #[tokio::test]
-async fn a_name_leads_to_the_new_primary() {
+async fn dns_hook_points_name_to_new_primary_and_rejects_older_epochs() {
     let server = NameServer::start().await.unwrap();
     let reign = |to: &str, epoch: &str| {
         let output = run(&server, to, &[("BATON_EPOCH", epoch)]);
@@ -43,7 +43,7 @@ async fn a_name_leads_to_the_new_primary() {
 }
 
 #[tokio::test]
-async fn a_name_is_made_where_the_zone_has_an_answer_for_all() {
+async fn dns_hook_creates_a_name_that_a_wildcard_covers() {
     let server = NameServer::start().await.unwrap();
     for (name, to) in [("*.db.example", "mail.db.example:3306"), ("shop.db.example", "10.0.0.1:3306")] {
         let output = run(&server, to, &[("BATON_DNS_NAME", name)]);
@@ -52,7 +52,7 @@ async fn a_name_is_made_where_the_zone_has_an_answer_for_all() {
 }
 
 #[tokio::test]
-async fn what_the_server_does_not_do_is_told() {
+async fn dns_hook_reports_failed_and_ignored_updates() {
     let server = NameServer::start().await.unwrap();
     for (changed, told) in [
         (("BATON_DNS_KEY_SECRET", "d3Jvbmc="), "name server 127.0.0.1"),

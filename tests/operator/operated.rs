@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::scene::{API_SERVER, Scene, curl, request, root, servers};
 
 #[tokio::test]
-async fn what_happens_can_be_seen_and_an_idle_cluster_costs_no_write() {
+async fn metrics_logs_and_events_work_and_idle_cluster_causes_no_writes() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(1, &[]).await;
     let mut scene = Scene::new("operated").await;
@@ -90,7 +90,7 @@ async fn what_happens_can_be_seen_and_an_idle_cluster_costs_no_write() {
 
 /// There is no standby in this test, so the same process acquires the Lease again under a new holder identity.
 #[tokio::test]
-async fn a_leader_that_is_not_wanted_gives_its_lease_back_and_stands_by() {
+async fn leader_releases_lease_on_yield_request_and_rejoins_election() {
     let _calm = API_SERVER.read().await;
     let mut scene = Scene::new("unwanted").await;
     let holder = async || {
@@ -130,7 +130,7 @@ fn apiserver(what: &str) {
 }
 
 #[tokio::test]
-async fn without_the_api_server_nothing_is_demoted_and_all_goes_on_when_it_is_back() {
+async fn without_the_api_server_primary_stays_writable_and_operator_recovers() {
     let _alone = API_SERVER.write().await;
     let topology = servers(1, &[]).await;
     let mut scene = Scene::new("frozen").await;

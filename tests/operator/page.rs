@@ -62,7 +62,7 @@ async fn newest(scene: &Scene, kind: &str) -> Value {
 }
 
 #[tokio::test]
-async fn what_people_do_on_the_page_happens_to_the_servers() {
+async fn web_page_actions_take_effect_on_the_servers() {
     let _calm = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
     let scene = Scene::new("page").await;

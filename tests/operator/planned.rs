@@ -36,7 +36,7 @@ async fn is_over(scene: &Scene, topology: &Topology, to: &Value) {
 }
 
 #[tokio::test]
-async fn one_of_two_switchovers_is_done_at_its_time_and_one_that_is_only_tried_touches_nothing() {
+async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
     let _calm = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
     let scene = Scene::new("planned").await;

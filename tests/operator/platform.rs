@@ -310,7 +310,7 @@ impl Stage {
 }
 
 #[tokio::test]
-async fn the_example_platform_does_its_runbook() {
+async fn example_platform_handles_switchovers_vetoes_and_failovers() {
     let _calm = API_SERVER.read().await;
     let shop = servers_apart().await;
     let scene = Scene::with("platform", WITH_JOBS).await;

@@ -157,18 +157,18 @@ fn manifest_name(file: &Path) -> String {
 }
 
 #[tokio::test]
-async fn what_an_old_primary_has_alone_is_saved_by_a_job_once() {
+async fn errant_transactions_of_old_primary_are_exported_once() {
     saved(Series::Mysql97, "export").await;
 }
 
 #[tokio::test]
-async fn an_old_primary_of_mariadb_with_rows_of_its_own_is_told_and_saved() {
+async fn errant_transactions_of_old_mariadb_primary_are_exported_once() {
     saved(Series::MariaDb1011, "export-mariadb").await;
 }
 
 /// Without an export destination, the errant transactions are still reported, but no Job is created.
 #[tokio::test]
-async fn without_a_volume_the_instructions_tell_how_to_save_it() {
+async fn status_gives_manual_export_instructions_without_a_volume() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
     let scene = Scene::new("no-export").await;

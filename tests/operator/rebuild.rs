@@ -167,7 +167,7 @@ async fn stage(name: &str, more: &[&str], export: &Value) -> (Topology, Scene, F
 }
 
 #[tokio::test]
-async fn an_old_primary_is_overwritten_and_becomes_a_replica() {
+async fn old_primary_is_rebuilt_by_clone_and_becomes_a_replica() {
     let _calm = API_SERVER.read().await;
     let storage = Storage::start().await.unwrap();
     let bucket = storage.bucket("saved").unwrap();
@@ -200,7 +200,7 @@ async fn an_old_primary_is_overwritten_and_becomes_a_replica() {
 }
 
 #[tokio::test]
-async fn a_leader_that_dies_leaves_a_copy_that_the_next_one_follows() {
+async fn next_leader_tracks_a_running_clone_without_restarting_it() {
     let _calm = API_SERVER.read().await;
     let (mut topology, mut scene, _volume, _logs, _runner) = stage("rebuild-killed", &SLOW, &volume()).await;
     let old = left_behind(&scene, &mut topology).await;
@@ -224,7 +224,7 @@ async fn a_leader_that_dies_leaves_a_copy_that_the_next_one_follows() {
 /// Kills the server during the clone, which leaves it empty and apparently free of errant transactions. The operator
 /// must leave it alone until a user has rebuilt it manually.
 #[tokio::test]
-async fn a_copy_that_is_broken_off_is_left_to_a_person() {
+async fn interrupted_clone_requires_a_manual_rebuild() {
     let _calm = API_SERVER.read().await;
     let (mut topology, scene, _volume, _logs, _runner) = stage("rebuild-broken", &SLOW, &volume()).await;
     let old = left_behind(&scene, &mut topology).await;
@@ -262,7 +262,7 @@ async fn a_copy_that_is_broken_off_is_left_to_a_person() {
 
 /// During the clone, a server with a different UUID takes over the old primary's address.
 #[tokio::test]
-async fn another_server_at_its_address_is_left_alone() {
+async fn different_server_at_the_same_address_is_not_rebuilt() {
     let _calm = API_SERVER.read().await;
     let (mut topology, scene, _volume, _logs, _runner) = stage("rebuild-strange", &SLOW, &volume()).await;
     let old = left_behind(&scene, &mut topology).await;
@@ -296,7 +296,7 @@ async fn another_server_at_its_address_is_left_alone() {
 /// Without semi-sync, the old primary's errant transactions were confirmed to clients, so it must not be rebuilt
 /// automatically.
 #[tokio::test]
-async fn what_may_have_been_acknowledged_is_left_to_a_person() {
+async fn server_with_possibly_confirmed_writes_is_not_rebuilt() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(None, &[]).await;
     let scene = Scene::with("rebuild-possible", &["--job-image", "localhost/baton:test"]).await;

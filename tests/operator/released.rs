@@ -16,7 +16,7 @@ fn chart_accepts_the_released_values() {
 }
 
 #[tokio::test]
-async fn failover_continues_the_released_tables() {
+async fn failover_works_with_tables_of_the_released_version() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers_of(Series::Mysql57, 1, &[]).await;
     topology.servers[0].query(include_str!("../released/6b150e1/tables.sql")).await.unwrap();

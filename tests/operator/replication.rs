@@ -65,7 +65,7 @@ impl Shop {
 }
 
 #[tokio::test]
-async fn replicas_are_worked_on_by_objects() {
+async fn mysql_operations_change_replication_as_requested() {
     let _calm = API_SERVER.read().await;
     let topology = servers(3, &[]).await;
     let scene = Scene::new("replication").await;
@@ -133,7 +133,7 @@ async fn replicas_are_worked_on_by_objects() {
 }
 
 #[tokio::test]
-async fn a_replica_below_another_one_is_moved_before_it_becomes_the_primary() {
+async fn indirect_replica_is_relocated_before_a_switchover_to_it() {
     let _calm = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
     let scene = Scene::new("moved-first").await;
@@ -159,7 +159,7 @@ async fn a_replica_below_another_one_is_moved_before_it_becomes_the_primary() {
 /// Interrupts `ResetErrant`. The operator is killed after persisting the replica's GTID set, and the replica is left
 /// reset without that set being restored. The next leader must finish the operation.
 #[tokio::test]
-async fn a_replica_forgets_its_errant_transactions_though_that_is_broken_off() {
+async fn interrupted_reset_of_errant_transactions_is_resumed() {
     let _calm = API_SERVER.read().await;
     let topology = servers(2, &[]).await;
     let scene = Scene::new("reset").await;

@@ -26,7 +26,7 @@ fn problems(status: &Value, server: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_primary_is_opened_again_after_a_restart_of_all_servers() {
+async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     let _calm = API_SERVER.read().await;
     // Start the servers without replication, as docs/mysql.md recommends.
     let mut topology = servers(2, &["--skip-replica-start=ON"]).await;

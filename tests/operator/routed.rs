@@ -123,7 +123,7 @@ async fn clients_follow_the_primary_through_mysql_router() {
 
 /// The keys have the same layout as orchestrator's, so that existing consumers keep working.
 #[tokio::test]
-async fn the_keys_in_consul_tell_the_primary() {
+async fn consul_keys_point_to_the_primary() {
     let _calm = API_SERVER.read().await;
     let consul = Consul::start().await.unwrap().expect("Consul needs micromamba");
     let (mut topology, scene) = (servers_apart().await, Scene::new("keys").await);
@@ -154,7 +154,7 @@ async fn the_keys_in_consul_tell_the_primary() {
 }
 
 #[tokio::test]
-async fn what_leads_clients_elsewhere_is_told_and_mended() {
+async fn routing_drift_is_repaired_and_update_failures_are_reported() {
     let _calm = API_SERVER.read().await;
     let (topology, names) = (servers_apart().await, NameServer::start().await.unwrap());
     let scene = Scene::new("misrouted").await;

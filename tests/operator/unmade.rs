@@ -32,7 +32,7 @@ async fn no_room(scene: &Scene, what: &str) {
 }
 
 #[tokio::test]
-async fn a_hook_that_a_quota_has_no_room_for_is_told_and_holds_up_nothing() {
+async fn hook_rejected_by_quota_is_reported_and_does_not_block_failover() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(1, &[]).await;
     let hooks = json!([shell("note", &["OnFailureDetection", "PostFailover"], "Ignore", "true")]);
@@ -45,7 +45,7 @@ async fn a_hook_that_a_quota_has_no_room_for_is_told_and_holds_up_nothing() {
 }
 
 #[tokio::test]
-async fn a_hook_that_may_refuse_tells_why_it_gets_no_pod() {
+async fn veto_hook_reports_why_its_pod_cannot_be_created() {
     let _calm = API_SERVER.read().await;
     let topology = servers(1, &[]).await;
     let mut ask = shell("ask", &["PreFailover"], "Abort", "true");
@@ -89,7 +89,7 @@ fn end_namespace(scene: &Scene) {
 }
 
 #[tokio::test]
-async fn a_hook_that_may_refuse_does_so_when_its_namespace_is_being_deleted_and_no_failover_begins() {
+async fn terminating_namespace_fails_veto_hooks_and_prevents_new_failovers() {
     let _calm = API_SERVER.read().await;
     let mut topology = servers(1, &[]).await;
     let hooks = json!([
@@ -122,7 +122,7 @@ async fn a_hook_that_may_refuse_does_so_when_its_namespace_is_being_deleted_and_
 }
 
 #[tokio::test]
-async fn a_failover_goes_on_without_its_hooks_when_their_namespace_is_being_deleted() {
+async fn requested_failover_completes_without_hooks_in_terminating_namespace() {
     let _calm = API_SERVER.read().await;
     let topology = servers(1, &[]).await;
     let hooks = json!([shell("note", &["PreFailover", "PostFailover"], "Ignore", "true")]);

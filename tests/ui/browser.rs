@@ -14,7 +14,7 @@ async fn serve(world: Arc<World>, address: &str) -> String {
 }
 
 #[tokio::test]
-async fn people_use_it_in_a_browser() {
+async fn pages_work_in_a_real_browser() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let fetched = Command::new(root.join("dev/browser/fetch.sh")).stderr(Stdio::inherit()).output().await.unwrap();
     assert!(fetched.status.success(), "there is no browser");

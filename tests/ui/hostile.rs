@@ -336,7 +336,7 @@ async fn play(seed: u64) -> BTreeMap<u16, u32> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn hostile_requests_are_answered_as_others_are() {
+async fn hostile_requests_get_well_formed_responses() {
     let seeds = match std::env::var("BATON_SEED") {
         Ok(seed) => vec![seed.parse().expect("BATON_SEED is a number")],
         Err(_) => (0..SEEDS).collect(),

@@ -47,7 +47,7 @@ async fn led(router: &Router, path: &str) -> String {
 }
 
 #[tokio::test]
-async fn every_link_leads_on_below_the_prefix() {
+async fn every_link_works_under_a_path_prefix() {
     let served = orchestrator::below("/baton", pages(&World::of(5)));
     for typed in ["/baton", "/baton/", "/baton/web"] {
         assert_eq!(led(&served, typed).await, "/baton/web/", "{typed}");
@@ -65,7 +65,7 @@ async fn every_link_leads_on_below_the_prefix() {
 }
 
 #[tokio::test]
-async fn the_whole_history_of_a_cluster_is_a_few_links_away() {
+async fn pagination_links_reach_the_whole_history() {
     let world = World::of(5);
     let records = (0..230).map(|number| {
         let mut record = failover("shop", "Succeeded", 60 + number);
@@ -89,7 +89,7 @@ async fn the_whole_history_of_a_cluster_is_a_few_links_away() {
 }
 
 #[tokio::test]
-async fn addresses_of_orchestrator_lead_to_the_pages_that_tell_the_same() {
+async fn orchestrator_urls_redirect_to_equivalent_pages() {
     let served = orchestrator::below("/orc", pages(&World::of(5)));
     for (old, new) in [
         ("clusters", ""),

@@ -75,7 +75,7 @@ fn words(html: &str) -> String {
 }
 
 #[tokio::test]
-async fn what_is_broken_comes_first() {
+async fn overview_lists_the_most_urgent_clusters_first() {
     let pages = pages(&World::of(8));
     let text = words(&read(&pages, "/web/").await);
     let place = |what: &str| text.find(what).unwrap_or_else(|| panic!("no {what} in {text}"));
@@ -95,7 +95,7 @@ async fn clusters_are_found_by_their_servers() {
 }
 
 #[tokio::test]
-async fn a_cluster_is_told_in_the_words_of_the_command_line() {
+async fn cluster_page_uses_the_same_text_as_the_plugin() {
     let pages = pages(&World::of(5));
     let text = words(&read(&pages, "/web/clusters/prod/crm").await);
     for told in [
@@ -115,7 +115,7 @@ async fn a_cluster_is_told_in_the_words_of_the_command_line() {
 }
 
 #[tokio::test]
-async fn a_recovery_is_a_time_line() {
+async fn recovery_page_shows_a_timeline() {
     let pages = pages(&World::of(5));
     let text = words(&read(&pages, "/web/clusters/prod/shop/recoveries/shop-4").await);
     for told in [
@@ -135,7 +135,7 @@ async fn a_recovery_is_a_time_line() {
 
 /// Names and error messages come from MySQL servers and are untrusted, so pages must escape them.
 #[tokio::test]
-async fn nothing_that_a_server_says_becomes_markup() {
+async fn text_from_servers_is_html_escaped() {
     let world = World::of(5);
     let evil = "<img src=x onerror=alert(1)>\"'&`<script>`\r\n";
     world.made().get_mut(&key("shop")).unwrap().records = {
@@ -185,7 +185,7 @@ async fn post(router: &Router, path: &str, asked: Value) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn plans_tell_what_would_be_done_and_change_nothing() {
+async fn plans_describe_the_action_and_change_nothing() {
     let world = World::of(5);
     let labels = [("kustomize.toolkit.fluxcd.io/name".to_owned(), "databases".to_owned())];
     world.made().get_mut(&key("mail")).unwrap().object.metadata.labels = Some(labels.into());
@@ -220,7 +220,7 @@ async fn plans_tell_what_would_be_done_and_change_nothing() {
 }
 
 #[tokio::test]
-async fn what_is_asked_for_becomes_what_the_command_line_makes() {
+async fn actions_make_the_same_requests_as_the_plugin() {
     let world = World::of(5);
     let pages = pages(&world);
     let server = "shop-db-3:3306";
@@ -262,7 +262,7 @@ async fn what_is_asked_for_becomes_what_the_command_line_makes() {
 }
 
 #[tokio::test]
-async fn operations_are_history_with_who_asked_for_them() {
+async fn history_lists_operations_with_their_requester() {
     let pages = pages(&World::of(5));
     let moved = json!({ "act": "move", "server": "shop-db-3:3306", "source": "shop-db-2:3306", "reason": "new disk" });
     post(&pages, "shop/do", moved).await;
@@ -274,7 +274,7 @@ async fn operations_are_history_with_who_asked_for_them() {
 }
 
 #[tokio::test]
-async fn the_end_of_maintenance_ends_what_began_through_the_api_too() {
+async fn ending_maintenance_also_ends_downtimes_from_the_api() {
     let world = World::of(5);
     let [resting, other] = ["shop-db-3:3306", "shop-db-2:3306"];
     let rest = |server: &str| {
@@ -293,7 +293,7 @@ async fn the_end_of_maintenance_ends_what_began_through_the_api_too() {
 }
 
 #[tokio::test]
-async fn what_holds_the_next_failover_back_has_its_button() {
+async fn recovery_in_cooldown_has_an_acknowledge_button() {
     let world = World::of(5);
     world.made().get_mut(&key("shop")).unwrap().records = vec![failover("shop", "Succeeded", 5)];
     let pages = pages(&world);
@@ -307,7 +307,7 @@ async fn what_holds_the_next_failover_back_has_its_button() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_for_a_request_that_does_not_arrive() {
+async fn stalled_or_oversized_request_bodies_are_refused() {
     let pages = pages(&World::of(5));
     let endless = Body::from_stream(stream::pending::<Result<Vec<u8>, std::io::Error>>());
     let request = Request::post("/web/clusters/prod/shop/do").header("content-type", "application/json");
@@ -318,7 +318,7 @@ async fn nobody_waits_for_a_request_that_does_not_arrive() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_watches_is_told_what_changed_and_no_more() {
+async fn event_stream_sends_only_changed_parts() {
     let world = World::of(100);
     // Remove `billing`, whose row changes every second because it shows the duration of a running failover.
     world.made().remove(&key("billing"));
@@ -351,7 +351,7 @@ async fn pages_are_small() {
 }
 
 #[tokio::test]
-async fn pages_are_packed_and_events_are_not() {
+async fn pages_are_compressed_and_events_are_not() {
     let pages = pages(&World::of(500));
     let ask = async |path: &str| {
         let request = Request::get(path).header("accept-encoding", "gzip, deflate, br, zstd");

@@ -14,7 +14,7 @@ fn menu(page: &str, server: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_server_is_offered_what_there_is_to_do_to_it() {
+async fn server_menu_offers_only_applicable_operations() {
     let world = World::of(5);
     world.change("crm", |made| {
         let seen = &mut made.seen.server("crm-db-4").observation;
@@ -37,7 +37,7 @@ async fn a_server_is_offered_what_there_is_to_do_to_it() {
 }
 
 #[tokio::test]
-async fn an_operation_is_judged_by_the_rules_of_the_operator_before_it_is_asked_for() {
+async fn operation_plan_applies_the_operators_checks() {
     let world = World::of(5);
     {
         let mut clusters = world.made();
@@ -81,7 +81,7 @@ async fn an_operation_is_judged_by_the_rules_of_the_operator_before_it_is_asked_
 }
 
 #[tokio::test]
-async fn all_clusters_are_paused_and_resumed_where_the_operator_is_told_of() {
+async fn operator_page_pauses_and_resumes_all_clusters() {
     let world = World::of(5);
     let pages = pages(&world);
     for (act, plan, acts, after) in [

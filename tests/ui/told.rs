@@ -14,7 +14,7 @@ fn api(world: &Arc<World>) -> Router {
 }
 
 #[tokio::test]
-async fn whatever_people_had_done_is_in_the_audit_with_who_wanted_it() {
+async fn audit_page_lists_every_change_with_its_requester() {
     let world = World::of(5);
     let (pages, api) = (pages(&world), api(&world));
     for call in [
@@ -47,7 +47,7 @@ async fn whatever_people_had_done_is_in_the_audit_with_who_wanted_it() {
 }
 
 #[tokio::test]
-async fn the_audit_of_a_cluster_has_nothing_of_others_that_have_its_name_in_theirs() {
+async fn audit_filter_by_cluster_excludes_clusters_with_similar_names() {
     let world = World::of(5);
     for (namespace, name) in [("preprod", "shop"), ("prod", "shop-eu")] {
         let made = Made { records: vec![failover(name, "Succeeded", 5)], ..Made::new(name, 1) };
@@ -63,7 +63,7 @@ async fn the_audit_of_a_cluster_has_nothing_of_others_that_have_its_name_in_thei
 }
 
 #[tokio::test]
-async fn a_downtime_from_the_api_holds_baton_back_with_its_owner_and_reason() {
+async fn downtime_from_the_api_is_shown_with_its_owner_and_reason() {
     let world = World::of(5);
     read(&api(&world), "/api/begin-downtime/shop-db-1/3306/bob/disk/1h").await;
     let text = words(&read(&pages(&world), "/web/clusters/prod/shop").await);
@@ -72,7 +72,7 @@ async fn a_downtime_from_the_api_holds_baton_back_with_its_owner_and_reason() {
 }
 
 #[tokio::test]
-async fn a_pause_of_all_clusters_is_told_and_outlasts_that_of_one() {
+async fn global_pause_is_shown_and_outlasts_resuming_one_cluster() {
     let (world, all) = (World::of(5), "all clusters are paused by ann");
     world.change("mail", |made| made.policy.all_paused = Some(all.to_owned()));
     let pages = pages(&world);
@@ -84,7 +84,7 @@ async fn a_pause_of_all_clusters_is_told_and_outlasts_that_of_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failover_that_may_be_refused_is_warned_of_and_can_be_forced() {
+async fn failover_plan_warns_of_failed_checks_but_allows_forcing() {
     let world = World::of(5);
     let pages = pages(&world);
     let planned = async |server: &str, told: &str, fine: bool| {
@@ -110,7 +110,7 @@ async fn a_failover_that_may_be_refused_is_warned_of_and_can_be_forced() {
 }
 
 #[tokio::test]
-async fn what_hooks_said_is_found_by_a_command() {
+async fn recovery_page_names_the_command_for_hook_logs() {
     let text = words(&read(&pages(&World::of(5)), "/web/clusters/prod/shop/recoveries/shop-4").await);
     assert!(text.contains("kubectl baton logs shop-4 prints all that they said"), "{text}");
 }

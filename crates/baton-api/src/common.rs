@@ -166,7 +166,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn durations_are_read_as_people_write_them() {
+    fn valid_durations_are_parsed() {
         for (text, ms) in [
             ("500ms", 500),
             ("10s", 10_000),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn invalid_durations_are_rejected() {
         for text in ["", "1", "s", "-1s", "1d", "1s ", ".5s", "1..5s", "1s\n", "1e3s"] {
             assert!(text.parse::<Duration>().is_err(), "{text:?}");
         }
@@ -188,13 +188,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_printed_is_read_back(ms in 0u64..1 << 50) {
+        fn duration_round_trips_through_display_and_parse(ms in 0u64..1 << 50) {
             let text = Duration::from_ms(ms).to_string();
             prop_assert_eq!(text.parse(), Ok(Duration::from_ms(ms)));
         }
 
         #[test]
-        fn the_schema_accepts_only_what_can_be_read(text in r"([0-9]{1,6}(\.[0-9]{1,3})?(ms|s|m|h)){1,3}") {
+        fn strings_matching_the_schema_pattern_can_be_parsed(text in r"([0-9]{1,6}(\.[0-9]{1,3})?(ms|s|m|h)){1,3}") {
             let pattern = regex::Regex::new(DURATION_PATTERN).unwrap();
             prop_assert!(pattern.is_match(&text) && text.parse::<Duration>().is_ok());
         }

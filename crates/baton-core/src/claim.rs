@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_claim_counts_from_before_the_request_and_ends_before_others_take_over() {
+    fn executor_lease_counts_from_the_request_and_ends_before_takeover() {
         let mut right = Right::claimed(Timing::FAST, Mono(1000), Mono(1100));
         assert_eq!(right.until(), Some(Mono(3000)));
         right.renewed(Mono(1500), Mono(1600));
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_ended_is_never_renewed() {
+    fn ended_executor_lease_is_never_renewed() {
         let mut late = Right::claimed(Timing::FAST, Mono(0), Mono(10));
         late.renewed(Mono(1900), Mono(2000));
         assert_eq!(late.until(), None, "the answer came when it had ended");

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_death_is_seen_as_one_that_happened() {
+    fn simulated_death_gives_the_same_analyses_as_a_real_one() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
         let foretold = after(&cluster.look(), &addr("p"));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn looks_of_different_moments_make_nobody_errant() {
+    fn simulated_death_reports_no_false_errant_transactions() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
         // The replica is probed after the primary, and shows transactions that the primary's latest probe did not show.
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_primary_misses_the_acknowledgements_of_a_dead_replica() {
+    fn simulated_replica_death_lowers_the_semi_sync_client_count() {
         let mut cluster = Cluster::primary_and_replicas(1);
         cluster.semi_sync(1);
         let snapshot = cluster.look();

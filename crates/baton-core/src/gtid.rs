@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn mariadb_positions_mean_everything_before() {
+    fn mariadb_position_contains_all_earlier_transactions() {
         assert!(set("0-1-100,1-2-7").contains(&set("0-9-99")));
         assert_eq!(set("0-1-100").compare(&set("1-1-1")), SetOrder::Incomparable);
     }
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_by_source_has_its_tags() {
+    fn of_source_includes_tagged_gtids() {
         let both = set(&format!("{A}:1-2:x:9,{B}:4"));
         assert_eq!(both.of_source(A), set(&format!("{A}:1-2:x:9")));
     }
@@ -369,7 +369,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sets_obey_the_laws(a in any_set(), b in any_set()) {
+        fn union_and_subtraction_obey_set_algebra(a in any_set(), b in any_set()) {
             let (both, left) = (a.union(&b), a.subtract(&b));
             prop_assert_eq!(&both, &b.union(&a));
             prop_assert!(both.contains(&a) && both.contains(&b));

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_has_happened_when_the_record_says_so() {
+    fn events_fire_according_to_the_recovery_phase() {
         let happens = |phase: Phase| {
             let mut record = recovery(7, "a", &addr("p"));
             record.phase = phase;
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_holds_up_a_hook_that_may_refuse_and_a_refusal_is_the_end() {
+    fn veto_hook_waits_only_for_veto_hooks_and_a_veto_cancels_later_ones() {
         let on = [Event::PreFailover];
         let wanted = [hook("note", &on, false, true), hook("ask", &on, true, true), hook("again", &on, true, true)];
         assert_eq!(running(&wanted, &[None, None, None]), ["note", "ask"]);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_refusal_nobody_says_that_it_begins() {
+    fn veto_cancels_hooks_that_waited_for_it() {
         let on = [Event::PreFailover];
         let running = |ask_waits, ended: &[Option<bool>]| {
             running(&[hook("ask", &on, true, ask_waits), hook("tell", &on, false, true)], ended)

@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_servers_tell_are_checked() {
+    fn cluster_names_and_domains_are_validated() {
         for good in ["shop", "Shop-2.eu_west"] {
             assert!(is_cluster_name(good), "{good}");
         }

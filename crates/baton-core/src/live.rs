@@ -110,7 +110,7 @@ mod tests {
     };
 
     #[test]
-    fn each_server_is_shown_as_it_is_now() {
+    fn live_values_reflect_the_latest_probe() {
         let mut cluster = Cluster::primary_and_replicas(3);
         cluster.semi_sync(1);
         cluster.server("p").observation.executed = transactions(1, 120);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_acknowledges_to_a_source_that_does_not_wait() {
+    fn replica_has_no_semi_sync_role_if_its_source_is_asynchronous() {
         let mut cluster = Cluster::primary_and_replicas(1);
         cluster.server("r1").observation.semi_sync.replica_enabled = Some(true);
         assert_eq!(Live::of(&cluster.look(), &addr("r1")).unwrap().semi_sync, None);

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_that_were_made_anew_count_once_and_nobody_is_forgotten() {
+    fn readdressing_recreated_pods_neither_duplicates_nor_drops_replicas() {
         let at = |name: &str| ServerAddr::new(name, 3306).unwrap();
         let mut written = membership(&["a:3306", "b:3306"]).unwrap();
         written.uuids = [(at("p"), "0".to_owned()), (at("a"), "1".to_owned()), (at("b"), "2".to_owned())].into();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_is_written_down_at_both_of_its_addresses_counts_once() {
+    fn pod_persisted_at_both_of_its_addresses_counts_once() {
         let at = |name: &str| ServerAddr::new(name, 3306).unwrap();
         let mut written = membership(&["was-p:3306", "was-a:3306", "a:3306"]).unwrap();
         let uuids = [("p", "0"), ("was-p", "0"), ("a", "1"), ("was-a", "1")];
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_read_changes_nothing_and_one_after_what_was_written_does() {
+    fn stale_read_is_ignored_but_a_later_change_ends_certainty() {
         let (old, new) = (membership(&["a:3306"]), membership(&["a:3306", "b:3306"]));
         let mut ledger = Ledger { read: old.clone(), written: new.clone(), ..Ledger::default() };
         ledger.renew(old.clone());

@@ -197,7 +197,7 @@ mod tests {
 
     /// `r1` is dead, and `new` has its UUID.
     #[test]
-    fn a_pod_has_moved_if_nothing_is_left_of_it_where_it_was() {
+    fn pod_counts_as_moved_only_if_it_cannot_be_at_its_old_address() {
         let mut cluster = Cluster::primary_and_replicas(1);
         cluster.add("new").observation.identity.uuid = uuid(2);
         cluster.fail("r1", FailureKind::Silent);
@@ -219,7 +219,7 @@ mod tests {
 
     /// The UUID of `r1` appears at the address of `r2`.
     #[test]
-    fn a_pod_is_known_again_where_another_one_was_unless_it_may_be_a_copy() {
+    fn pod_is_recognized_at_another_pods_address_unless_it_may_be_a_clone() {
         let came_from = |host: &str, pods: &[&str], answers: bool| {
             let mut cluster = Cluster::primary_and_replicas(2);
             cluster.look();
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_known_by_what_nobody_else_can_have() {
+    fn pod_is_identified_only_by_a_unique_uuid() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let (ackers, uuids) = ([addr("r1")].into(), [(addr("r1"), uuid(2))].into());
         let written = Membership { source: addr("p"), acks: 1, ackers, uuids };
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_missed_at_another_ip_address_alone() {
+    fn source_address_is_outdated_only_if_it_is_a_different_ip() {
         let mut channel = Cluster::primary_and_replicas(1).server("r1").observation.channels[0].clone();
         channel.receiver = Receiver::Connecting;
         let source = addr("10.0.0.1");

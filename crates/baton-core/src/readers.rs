@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_lags_at_the_limit_does_not_come_and_go() {
+    fn replica_near_the_lag_limit_does_not_flap() {
         let mut cluster = Cluster::primary_and_replicas(2);
         let policy = wished(Some(10.0), 1);
         for (behind, was, is) in [(10, true, true), (11, true, false), (10, false, false), (5, false, true)] {
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_late_stay_when_too_few_would_be_left() {
+    fn least_lagging_replicas_are_kept_to_meet_the_minimum() {
         let mut cluster = Cluster::primary_and_replicas(3);
         for (name, behind) in [("r1", Some(500)), ("r2", Some(60)), ("r3", None)] {
             lag(&mut cluster, name, behind);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn one_missed_look_costs_nobody_a_reader() {
+    fn one_timed_out_probe_does_not_remove_a_read_replica() {
         let mut cluster = Cluster::primary_and_replicas(3);
         cluster.look();
         cluster.fail("r1", FailureKind::Silent);
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_late_on_purpose_is_not_read_from() {
+    fn delayed_replica_serves_no_reads() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.server("r2").observation.channels[0].delay_s = 3600;
         for limit in [None, Some(9000.0)] {
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn while_clients_are_moved_replicas_cannot_tell_their_lag() {
+    fn unknown_lag_during_a_recovery_keeps_the_read_replicas() {
         let mut cluster = Cluster::primary_and_replicas(2);
         lag(&mut cluster, "r1", None);
         lag(&mut cluster, "r2", None);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_reads_from_a_quarantined_replica_however_few_are_left() {
+    fn quarantined_replica_serves_no_reads_even_below_the_minimum() {
         let (snapshot, policy) = (Cluster::primary_and_replicas(2).look(), wished(None, 2));
         let quarantined = &[Quarantined {
             server: addr("r2"),
@@ -236,7 +236,7 @@ mod tests {
 
     /// An operator that has just started must not remove all replicas from the read endpoints.
     #[test]
-    fn nobody_can_say_before_every_server_was_looked_at() {
+    fn read_replicas_are_unknown_until_every_server_is_probed() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.server("r2").looked_at = false;
         let (snapshot, policy) = (cluster.look(), wished(None, 1));

@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_stays_while_transactions_come() {
+    fn readiness_is_stable_under_write_load() {
         for semi_sync in [false, true] {
             let mut cluster = Cluster::primary_and_replicas(2);
             if semi_sync {
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_stays_whichever_replica_was_looked_at_last() {
+    fn readiness_does_not_depend_on_probe_order() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
         let first = assess_now(&mut cluster, &policy());
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_stopped_receiving_lacks_what_came_since() {
+    fn replica_with_a_stopped_receiver_counts_as_missing_transactions() {
         let mut cluster = Cluster::primary_and_replicas(1);
         cluster.semi_sync(1);
         cluster.server("r1").observation.channels[0].receiver = Receiver::Stopped;
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backlog_counts_where_the_owner_refuses_one() {
+    fn relay_log_backlog_prevents_readiness_only_with_relay_log_refuse() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let seen = &mut cluster.server("r1").observation;
         (seen.executed, seen.channels[0].seconds_behind) = (transactions(1, 50), Some(600));
@@ -386,7 +386,7 @@ mod tests {
 
     /// A replica of the future primary can send ACKs to it immediately.
     #[test]
-    fn too_few_ackers_are_told_and_those_below_count() {
+    fn semi_sync_shortage_is_reported_and_replicas_of_the_candidate_count() {
         let mut cluster = Cluster::primary_and_replicas(1);
         cluster.semi_sync(1);
         let found = assess_now(&mut cluster, &policy());
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn every_excluded_server_is_there_with_its_reason() {
+    fn every_excluded_server_is_listed_with_its_reason() {
         let mut cluster = Cluster::primary_and_replicas(5);
         cluster.server("r1").observation.settings.log_bin = false;
         cluster.look();
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_a_failover_back_is_said() {
+    fn reason_names_what_blocks_a_failover() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let reason = |cluster: &mut Cluster, policy: &Policy| assess_now(cluster, policy).reason;
         let with = |change: fn(&mut Policy)| {

@@ -391,7 +391,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_are_alike_if_they_differ_by_how_long_was_waited() {
+    fn failures_that_differ_only_in_duration_are_alike() {
         let failed = |text: &str| Outcome::Failed(text.to_owned());
         let one = failed("no answer within 993 ms (1045)");
         assert!(one.is_like(&failed("no answer within 1000 ms (1045)")));

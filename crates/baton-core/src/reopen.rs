@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_primary_that_lacks_nothing_is_opened_once() {
+    fn up_to_date_primary_is_made_writable_once_per_cooldown() {
         assert!(is_due(closed(&[], |_, _| {})));
         let done = |acknowledged| reopened(Phase::Succeeded, 60_000, acknowledged);
         assert!(reason(closed(&[done(false)], |_, _| {})).contains("shop-3 tried that not long ago"));
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_person_who_asks_for_it_need_not_have_it_in_the_spec_but_gets_no_less_proof() {
+    fn explicit_request_overrides_the_spec_but_not_the_proof() {
         let (mut cluster, policy) = (Cluster::primary_and_replicas(2), policy());
         assert_eq!(policy.failover.read_only, Mode::DetectOnly);
         cluster.server("p").observation.settings.read_only = true;
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_owner_does_not_want_is_told() {
+    fn spec_setting_that_keeps_the_primary_read_only_is_reported() {
         let text = reason(closed(&[], |_, policy| policy.failover.read_only = Mode::DetectOnly));
         assert_eq!(text, "not made writable: failover.readOnlyPrimary is DetectOnly");
         let text = reason(closed(&[], |_, policy| policy.paused = true));
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_lack_something_stays_closed() {
+    fn primary_stays_read_only_if_it_may_lack_transactions() {
         let more = |cluster: &mut Cluster, _: &mut Policy| {
             cluster.server("r1").observation.channels[0].received = transactions(1, 101);
         };
@@ -366,7 +366,7 @@ mod tests {
     /// With one required ACK, either replica may have sent it, so both must respond. With two required ACKs, one
     /// replica is enough for the proof but not for a commit.
     #[test]
-    fn as_many_ackers_answer_as_a_failover_would_stop() {
+    fn quorum_of_semi_sync_replicas_must_respond() {
         let away = |cluster: &mut Cluster, _: &mut Policy| cluster.fail("r2", FailureKind::Refused);
         assert_eq!(reason(closed(&[], away)), "not made writable: r2:3306 may have more than it");
         assert!(reason(closed_with(2, 2, &[], away)).contains("a commit would wait for 2 replicas, and 1 answer"));
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_person_who_closes_it_for_a_moment_is_left_alone() {
+    fn briefly_read_only_primary_is_left_alone() {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
         policy.failover.read_only = Mode::Automatic;
         cluster.server("p").observation.settings.read_only = true;

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_that_stopped_for_no_reason_are_started_and_others_are_told() {
+    fn stopped_threads_are_started_unless_they_have_an_error_to_report() {
         assert_eq!(found(|_, _| {}), Ok(None));
         assert_eq!(channel(|channel| stopped(channel, None)), Ok(Some(Action::StartReceiver)));
         assert_eq!(channel(|channel| stopped(channel, Some(2003))), Ok(Some(Action::StartReceiver)));
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writable_replica_is_closed() {
+    fn writable_replica_is_made_read_only() {
         let writable = |cluster: &mut Cluster, _: &mut Policy| {
             let settings = &mut cluster.server("r1").observation.settings;
             (settings.read_only, settings.super_read_only) = (false, false);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_to_be_left_alone_is() {
+    fn excluded_servers_are_not_repaired() {
         let stop = |cluster: &mut Cluster| stopped(&mut cluster.server("r1").observation.channels[0], None);
         assert_eq!(
             found(|cluster, policy| {

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_after_a_death_and_a_death_after_a_stall_are_another_failure_once() {
+    fn different_failure_symptom_bypasses_the_cooldown_once() {
         let (dead, stalled) = (Code::DeadPrimary.name(), Code::StalledPrimary.name());
         let once = [past(Phase::Succeeded, 1000, false)];
         for (analysis, sign, replaced) in [
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_last_one_was_for_counts_only_if_it_is_known() {
+    fn different_symptom_counts_only_if_the_last_failovers_cause_is_known() {
         let once = [past(Phase::Succeeded, 1000, false)];
         let other = recovery(6, "baton-0", &addr("p"));
         let failing = Failing { server: &addr("r1"), sign: Sign::Stalled };

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn mariadb_is_never_newer_than_mysql() {
+    fn mariadb_version_numbers_do_not_enable_mysql_features() {
         assert!(!Version::mariadb(11, 8, 1).has_replica_words());
         assert!(Version::mysql(8, 0, 22).has_replica_words());
     }

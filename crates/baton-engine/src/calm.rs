@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_all_the_time_is_no_news() {
+    fn transactions_and_heartbeats_do_not_count_as_a_change() {
         let mut cluster = Cluster::primary_and_replicas(1);
         assert!(!again(&mut cluster, |_| {}));
         assert!(!again(&mut cluster, |seen| {
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn what_means_something_is() {
+    fn thread_state_settings_and_reachability_count_as_a_change() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let changes: [fn(&mut Observation); 7] = [
             |seen| seen.channels[0].receiver = Receiver::Connecting,
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_calm_cluster_rests_but_not_for_long() {
+    fn healthy_cluster_skips_passes_for_at_most_two_seconds() {
         let mut rhythm = Rhythm::new(Mono(0));
         assert!(rhythm.due(Mono(1), false, true), "nobody knows yet whether it is calm");
         rhythm.passed(Mono(1), true);
@@ -316,14 +316,14 @@ mod tests {
     }
 
     #[test]
-    fn a_standby_thinks_about_what_is_new_and_with_each_tick() {
+    fn standby_runs_a_pass_on_each_change_and_each_tick() {
         let rhythm = Rhythm::new(Mono(0));
         assert!(!rhythm.due(Mono(TICK_MS - 1), false, false) && rhythm.due(Mono(TICK_MS), false, false));
         assert!(rhythm.due(Mono(1), true, false));
     }
 
     #[test]
-    fn only_a_cluster_in_which_all_is_well_is_calm() {
+    fn steady_state_requires_responding_servers_and_no_failure() {
         let mut cluster = Cluster::primary_and_replicas(2);
         let calm = |snapshot: &Snapshot| is_calm(snapshot, &analyse(snapshot, &policy()));
         assert!(!calm(&cluster.snapshot), "nothing was looked at");

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wall_shows_this_century() {
+    fn wall_clock_returns_unix_milliseconds() {
         assert!(SystemClock::start().wall_ms() > 1_700_000_000_000);
     }
 }

@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hook_that_would_refuse_every_failover_is_told_of_before_one() {
+    fn readiness_reports_a_hook_that_would_veto_every_failover() {
         let readiness = |on, never: Option<&str>| {
             let mut cluster = Cluster::primary_and_replicas(1);
             let hook = Wanted {
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_lost_its_data_is_said_to_be_empty() {
+    fn server_that_lost_its_data_is_reported_as_empty() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let empty = |cluster: &Cluster| problems(cluster).iter().any(|problem| problem == candidate::EMPTY);
         cluster.look();
@@ -319,7 +319,7 @@ mod tests {
 
     /// `p` replaced `r1`. `r2` still replicates from `r1`, which has restarted writable.
     #[test]
-    fn whom_a_failover_replaced_is_not_the_primary_again_because_the_new_one_is_away() {
+    fn replaced_primary_stays_replaced_while_the_new_primary_is_down() {
         let mut cluster = Cluster::default();
         ["p", "r1", "r2"].into_iter().for_each(|name| {
             cluster.add(name);
@@ -344,7 +344,7 @@ mod tests {
 
     /// `r1` was replaced two failovers ago, and `r2` still replicates from it.
     #[test]
-    fn whom_an_earlier_failover_replaced_is_the_primary_again_only_if_it_was_there_since() {
+    fn earlier_replaced_primary_counts_again_only_if_it_caught_up_since() {
         let found = |follows: bool| {
             let mut cluster = Cluster::default();
             ["p", "r1", "r2"].into_iter().for_each(|name| {

@@ -188,7 +188,7 @@ mod tests {
 
     /// A lagging watch must not allow another failover during the cooldown, or cause a finished recovery to be resumed.
     #[test]
-    fn a_late_read_does_not_undo_what_this_process_has_done() {
+    fn stale_read_does_not_undo_a_recovery_of_this_process() {
         let done = recovery(7, "a", &addr("p"));
         let own = || History { past: vec![past(Phase::Succeeded)], last: Some(done.clone()), ..History::default() };
         let begun =
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_jumps_makes_no_record_older() {
+    fn wall_clock_jump_does_not_age_a_record() {
         let read = |age_ms| History { past: vec![Past { age_ms, ..past(Phase::Succeeded) }], ..History::default() };
         let mut history = read(5000);
         for (clock_says, is) in [(3_605_500, 5500), (6000, 6000), (3_606_500, 6500), (0, 0)] {
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_of_several_counts_also_when_its_record_is_gone() {
+    fn latest_recovery_is_kept_after_its_record_is_deleted() {
         let named = |epoch: u64| Past { name: format!("shop-{epoch}"), ..past(Phase::Succeeded) };
         let opened = Past { reopened: true, ..named(8) };
         let read = |past: &[Past], epoch| {

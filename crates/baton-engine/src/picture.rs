@@ -82,7 +82,7 @@ mod tests {
     use baton_core::testing::snapshot::{Cluster, addr, policy};
 
     #[test]
-    fn a_replica_that_is_to_be_late_is_not_the_worst() {
+    fn worst_lag_excludes_delayed_replicas_and_those_under_maintenance() {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(4), policy());
         policy.maintenance.insert(addr("r3"));
         cluster.server("r2").observation.channels[0].delay_s = 3600;
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn nor_is_one_below_such_a_replica() {
+    fn worst_lag_excludes_replicas_below_an_excluded_replica() {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(3), policy());
         for (replica, source, behind) in [("below", "r1", 3600), ("lowest", "below", 3600), ("other", "r2", 700)] {
             cluster.add(replica);

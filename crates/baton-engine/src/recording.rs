@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_down_is_decided_in_the_same_way() {
+    fn replaying_a_recording_gives_the_same_decision() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
         cluster.look();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_played_says_why() {
+    fn unreadable_recording_reports_the_reason() {
         let error = |text: &str| Recording::read(text).unwrap_err().to_string();
         assert!(error("{}").starts_with("this is no recording of Baton: missing field `format`"));
         assert!(error(r#"{"format": 2}"#).starts_with("it is a recording of format 2, and this program reads 1"));

@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_that_froze_before_its_first_word_has_no_time_left() {
+    async fn pause_before_the_first_statement_uses_up_the_action_timeout() {
         for (frozen_ms, all_late) in [(0, false), (5000, true)] {
             let mut cluster = Cluster::primary_and_replicas(2);
             cluster.semi_sync(1);
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_that_is_made_late_is_valid_for_less() {
+    fn delayed_promotion_lock_has_a_shorter_validity() {
         let claim = |valid_ms| Action::Claim { epoch: Epoch(7), valid_ms };
         assert_eq!(begun_late(claim(1500), 600), claim(900));
         assert_eq!(begun_late(claim(500), 600), claim(0), "the server refuses it");

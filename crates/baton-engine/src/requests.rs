@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_is_not_taken_again_from_a_late_read() {
+    fn stale_read_does_not_requeue_a_request_that_is_being_answered() {
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1"), request("b", "2")], Mono(10));
         assert_eq!(first(&requests, 15), Some(("a".to_owned(), 5)));
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn who_cannot_begin_yet_is_in_nobodys_way_and_says_why_once() {
+    fn deferred_switchover_blocks_no_other_request_and_reports_each_reason_once() {
         let lags = |name| Checked::refused(name, "");
         let mut requests = Requests::default();
         requests.read(vec![switchover("a", "1", 60_000), switchover("b", "2", 3000)], Mono(0));
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_could_answer_before_its_deadline_is_late() {
+    fn unanswered_switchover_expires_after_its_deadline_and_grace_period() {
         let mut requests = Requests::default();
         requests.read(vec![switchover("a", "1", 5000)], Mono(0));
         let late = || Request { problem: Some(("InTime", "late".to_owned())), ..switchover("a", "1", 3000) };
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switchover_is_about_the_primary_that_it_was_first_about() {
+    fn request_stays_pinned_to_its_first_primary() {
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1")], Mono(0));
         for primary in ["db-1:3306", "db-2:3306"] {
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_renewed_has_its_time_anew_and_keeps_its_place() {
+    fn renewed_request_gets_more_time_and_keeps_its_queue_position() {
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1"), request("b", "2")], Mono(0));
         requests.renew("1", Mono(500));
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_answered_comes_again_after_a_pause() {
+    fn request_is_retried_after_a_backoff_if_answering_it_failed() {
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1")], Mono(0));
         requests.take(Mono(0));

@@ -177,7 +177,7 @@ fn says(view: &ClusterView, code: &str) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_closed_connection_is_thought_about_at_once() {
+async fn refused_connection_triggers_an_immediate_pass() {
     let mut fed = Fed::start().await;
     fed.rest().await;
     assert_eq!(fed.watching.borrow().hurry_ms, None);
@@ -188,7 +188,7 @@ async fn a_closed_connection_is_thought_about_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_lost_its_source_is_thought_about_at_once() {
+async fn replica_that_lost_its_source_triggers_an_immediate_pass() {
     let mut fed = Fed::start().await;
     fed.rest().await;
     fed.seen.lose_source("r1");
@@ -197,7 +197,7 @@ async fn a_replica_that_lost_its_source_is_thought_about_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_heartbeat_that_is_overdue_is_thought_about_with_the_look_that_shows_it() {
+async fn overdue_heartbeat_is_detected_by_the_first_probe_that_shows_it() {
     let mut fed = Fed::start().await;
     fed.rest().await;
     fed.seen.fail("p", FailureKind::Silent);
@@ -218,7 +218,7 @@ async fn a_heartbeat_that_is_overdue_is_thought_about_with_the_look_that_shows_i
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unknown_replica_is_looked_at_at_once() {
+async fn discovered_replica_is_probed_immediately() {
     let mut fed = Fed::start().await;
     fed.rest().await;
     let below = |host: &str| Downstream { host: host.to_owned(), port: None, server_id: None, uuid: None };
@@ -231,7 +231,7 @@ async fn an_unknown_replica_is_looked_at_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_only_time_brings_comes_with_the_tick() {
+async fn pause_of_the_task_is_detected_at_the_next_tick() {
     let mut fed = Fed::start().await;
     fed.rest().await;
     // Pause the task. Its probe results are then stale until every server has been probed again.
@@ -242,7 +242,7 @@ async fn what_only_time_brings_comes_with_the_tick() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_who_ask_are_given_one_picture_until_something_comes() {
+async fn readers_share_one_copy_of_the_state_until_the_next_input() {
     let mut fed = Fed::start().await;
     fed.rest().await;
     let first = fed.ask().await;
@@ -254,7 +254,7 @@ async fn all_who_ask_are_given_one_picture_until_something_comes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_new_is_published_at_once_and_the_rest_within_seconds() {
+async fn state_is_published_on_each_change_and_at_least_every_two_seconds() {
     let mut fed = Fed::start().await;
     fed.rest().await;
     let published = |fed: &Fed| fed.published.borrow().clone().unwrap();
@@ -272,7 +272,7 @@ async fn what_is_new_is_published_at_once_and_the_rest_within_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_asks_again_and_again_puts_off_no_tick() {
+async fn frequent_state_requests_do_not_delay_the_tick() {
     let mut fed = Fed::start().await;
     fed.rest().await;
     for _ in 0..10 {

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_have_a_turn_and_the_others_in_the_order_in_which_they_asked() {
+    fn permits_are_limited_and_granted_in_request_order() {
         let turns = Turns::default();
         // Request in reverse name order, to show that names do not determine the order.
         let wanted: Vec<_> = (0..AT_ONCE + 3).rev().map(key).collect();
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn who_matters_more_comes_first_but_not_for_ever() {
+    fn higher_priority_comes_first_without_starving_others() {
         let turns = Turns::default();
         let mut held: Vec<_> = (0..AT_ONCE).map(|number| turns.ask(&key(number), 0, Mono(0))).collect();
         let (usual, dear) = (key(100), key(101));
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn who_wants_no_turn_any_more_holds_nobody_up() {
+    fn stale_request_does_not_block_the_queue() {
         let turns = Turns::default();
         let mut held: Vec<_> = (0..AT_ONCE).map(|number| turns.ask(&key(number), 0, Mono(0))).collect();
         assert!(turns.ask(&key(100), 0, Mono(0)).is_none() && turns.ask(&key(101), 0, Mono(STALE_MS)).is_none());
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_waited_long_ago_has_not_waited_since() {
+    fn stale_request_earns_no_waiting_time() {
         let turns = Turns::default();
         let mut held: Vec<_> = (0..AT_ONCE).map(|number| turns.ask(&key(number), 0, Mono(0))).collect();
         assert!(turns.ask(&key(100), 0, Mono(0)).is_none());
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_free_turn_is_nobodys() {
+    fn free_permit_does_not_count_against_the_limit() {
         let turns = Turns::default();
         drop(Turn::free());
         assert_eq!(turns.queue().taken, 0);

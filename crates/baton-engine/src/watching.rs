@@ -107,7 +107,7 @@ mod tests {
     /// Lag measured by a heartbeat table grows while the primary cannot commit, and would eventually exclude every
     /// candidate.
     #[test]
-    fn nobody_asks_for_lag_while_the_primary_takes_no_writes() {
+    fn lag_query_is_skipped_while_the_primary_cannot_commit() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let lag = |cluster: &mut Cluster| watching(&cluster.look(), &policy(), false).lag;
         cluster.fail("p", FailureKind::Silent);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn something_is_written_only_on_the_one_open_primary_of_a_cluster_that_baton_may_change() {
+    fn epoch_table_is_created_only_on_the_sole_writable_primary_in_automatic_mode() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let automatic = policy();
         let prepared = |cluster: &mut Cluster, policy: &Policy| watching(&cluster.look(), policy, false).prepared;

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn the_account_of_a_promoted_replica_stays_known() {
+    fn account_is_remembered_after_replica_is_promoted() {
         let mut promoted = Found::default();
         assert!(!promoted.none(), "nobody has asked yet");
         promoted.note(None);

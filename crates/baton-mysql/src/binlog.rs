@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_must_be_found_and_of_mariadb_the_last_of_each_run() {
+    fn export_needs_every_gtid_or_on_mariadb_the_last_of_each_interval() {
         let set = |text: &str| text.parse::<GtidSet>().unwrap();
         let lost = |extra: &str, found: &str, flavor| missing(&set(extra), &set(found), flavor).to_string();
         const A: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_those_of_sets() {
+    fn uuid_is_formatted_as_in_gtid_sets() {
         assert_eq!(uuid(&(0..16).collect::<Vec<u8>>()), "00010203-0405-0607-0809-0a0b0c0d0e0f");
     }
 }

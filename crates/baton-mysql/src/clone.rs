@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_begins_says_what_must_hold() {
+    fn clone_batch_checks_preconditions_on_the_server() {
         let set = |text: &str| text.parse::<GtidSet>().unwrap();
         let (extra, allowed) =
             (set("3e11fa47-71ca-11e1-9e33-c80aa9429562:9"), set("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-9"));

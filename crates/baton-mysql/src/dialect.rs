@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_ends_a_quoted_text_but_its_quote() {
+    fn quote_doubles_single_quotes_and_removes_nul() {
         assert_eq!(quote("a'b"), "'a''b'");
         assert_eq!(quote("a\\' OR 1=1 -- $(x)\n\0"), "'a\\'' OR 1=1 -- $(x)\n'");
     }

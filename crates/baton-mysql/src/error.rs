@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn error_numbers_say_what_is_wrong() {
+    fn mysql_error_numbers_map_to_failure_kinds() {
         for (code, kind) in [
             (1045, FailureKind::Credentials),
             (1698, FailureKind::Credentials),
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_gone_is_not_one_that_hangs() {
+    fn refused_connection_is_distinguished_from_timeout() {
         let io = |kind: ErrorKind| SessionError::from(Error::from(std::io::Error::from(kind))).kind;
         for kind in [ErrorKind::ConnectionRefused, ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof] {
             assert_eq!(io(kind), FailureKind::Refused);
@@ -222,7 +222,7 @@ mod tests {
 
     /// If the message included the time of the attempt, every attempt would cause a write to the API server.
     #[test]
-    fn an_expired_certificate_is_told_in_the_same_words() {
+    fn expired_certificate_message_has_no_timestamp() {
         let expired = |second| {
             let at = |second| rustls::pki_types::UnixTime::since_unix_epoch(std::time::Duration::from_secs(second));
             let expired = CertificateError::ExpiredContext { time: at(second), not_after: at(1) };

@@ -446,7 +446,7 @@ mod tests {
     use super::refuses_writes;
 
     #[test]
-    fn every_word_for_read_only_but_off_refuses_writes() {
+    fn every_read_only_value_except_off_means_read_only() {
         let closed = ["0", "1", "OFF", "ON", "NO_LOCK", "NO_LOCK_NO_ADMIN"].map(refuses_writes);
         assert_eq!(closed, [false, true, false, true, true, true]);
     }

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rights_for_everything_are_told_from_others() {
+    fn only_global_privileges_are_parsed_from_grants() {
         let found = rights("GRANT BACKUP_ADMIN,clone_admin ON *.* TO `baton`@`%` WITH GRANT OPTION");
         assert_eq!(found, ["BACKUP_ADMIN", "CLONE_ADMIN"].map(str::to_owned).into());
         assert!(rights("GRANT CLONE_ADMIN ON `a`.* TO `baton`@`%`").is_empty());
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named() {
+    fn missing_privileges_are_listed_per_version() {
         let version = |text: &str| text.parse::<Version>().unwrap();
         let held = |grant: &str| rights(&format!("GRANT {grant} ON *.* TO `baton`@`%`"));
         let old = "PROCESS, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT";

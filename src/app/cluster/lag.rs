@@ -43,7 +43,7 @@ mod tests {
     };
 
     #[tokio::test(start_paused = true)]
-    async fn the_lag_is_there_while_somebody_looks() {
+    async fn lag_metric_is_exported_only_while_the_cluster_task_runs() {
         let (pictures, metrics) = (Pictures::default(), Arc::new(Metrics::new("1").unwrap()));
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let mut cluster = Cluster::primary_and_replicas(2);

@@ -37,7 +37,7 @@ mod tests {
     use crate::telemetry::event::EventType;
 
     #[tokio::test(start_paused = true)]
-    async fn the_same_is_published_once_a_minute_and_nothing_is_kept_without_limit() {
+    async fn identical_events_are_limited_to_one_per_minute_with_bounded_memory() {
         let event = |note: &str| KubernetesEvent::new(EventType::Warning, "DeadReplica", "Analyse", note);
         let mut seldom = Seldom::default();
         assert!(seldom.admits(&event("a")) && seldom.admits(&event("b")));

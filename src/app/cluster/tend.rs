@@ -78,7 +78,7 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn of_old_switchovers_as_many_stay_as_the_owner_keeps() {
+    async fn finished_switchovers_beyond_the_retention_limit_are_deleted() {
         let server = ApiServer::new();
         for minute in 1..4 {
             let time = format!("2026-01-01T00:0{minute}:00Z");

@@ -62,7 +62,7 @@ fn shared() -> Shared {
 }
 
 #[tokio::test]
-async fn an_engine_that_has_failed_makes_room_for_another() {
+async fn dead_engine_is_dropped_so_that_it_can_restart() {
     let wanted = wanted().await;
     let started = Engine::start(&shared(), &wanted.key, &wanted, &Wanted::default());
     // A closed view channel simulates an engine task that has died.
@@ -72,7 +72,7 @@ async fn an_engine_that_has_failed_makes_room_for_another() {
 }
 
 #[tokio::test]
-async fn clients_are_told_that_the_pod_of_the_primary_is_being_deleted() {
+async fn endpoint_is_terminating_while_the_primary_pod_is_being_deleted() {
     let server = ApiServer::new();
     let shared = Shared { client: server.client(), ..shared() };
     let spec = json!({ "servers": [{ "host": "10.0.0.1" }], "routing": { "primaryService": "shop" } });
@@ -94,7 +94,7 @@ async fn clients_are_told_that_the_pod_of_the_primary_is_being_deleted() {
 }
 
 #[tokio::test]
-async fn a_server_is_looked_at_again_after_its_watch_has_failed() {
+async fn probe_task_is_restarted_after_a_panic() {
     let (_options, options) = watch::channel(Arc::new(feed::options(&wanted().await.connect)));
     let defect = Arc::new(AtomicBool::new(true));
     let fails = Arc::clone(&defect);
@@ -116,7 +116,7 @@ async fn a_server_is_looked_at_again_after_its_watch_has_failed() {
 }
 
 #[tokio::test]
-async fn lists_do_without_a_cluster_only_if_its_resource_was_refused_and_it_is_not_served() {
+async fn lists_omit_a_cluster_only_if_it_is_rejected_and_unmanaged() {
     let (shared, wanted) = (shared(), wanted().await);
     let refused = |category: &str| {
         let problem = Problem { category: category.to_owned(), message: String::new() };
@@ -166,7 +166,7 @@ async fn leading(server: &ApiServer) -> (Shared, watch::Sender<Option<ClusterVie
 
 /// If the switchover were interrupted, writes would stay blocked until the next leader resumed it.
 #[tokio::test]
-async fn an_orderly_stop_lets_a_switchover_end_first() {
+async fn graceful_shutdown_waits_for_a_running_switchover() {
     let server = ApiServer::new();
     let (shared, shown) = leading(&server).await;
     let (stop, ready, (sender, changes)) = (CancellationToken::new(), watch::Sender::new(false), mpsc::channel(1));
@@ -212,7 +212,7 @@ async fn acts(shared: &Shared) -> Arc<ClusterWorld> {
 
 /// A server that is cloned from the primary has no replication channel, and so no replication account of its own.
 #[tokio::test]
-async fn a_server_can_be_rebuilt_with_the_account_that_a_replica_shows() {
+async fn rebuild_can_use_the_replication_account_read_from_a_replica() {
     let unnamed = Options { replication: None, ..feed::options(&wanted().await.connect) };
     let servers = MysqlServers::new(watch::channel(Arc::new(unnamed)).1, Arc::new(|| Mono(1)));
     assert!(!servers.has_account());
@@ -224,7 +224,7 @@ async fn a_server_can_be_rebuilt_with_the_account_that_a_replica_shows() {
 
 /// The shutdown would interrupt the recovery. The next leader decides instead, from the spec at that time.
 #[tokio::test]
-async fn who_is_about_to_stop_begins_no_recovery() {
+async fn no_recovery_starts_during_shutdown() {
     let server = ApiServer::new();
     let shared = Shared { client: server.client(), ..shared() };
     let world = acts(&shared).await;
@@ -237,7 +237,7 @@ async fn who_is_about_to_stop_begins_no_recovery() {
 
 /// The running failover may be waiting for servers that never return, and must not delay another cluster's failover.
 #[tokio::test]
-async fn a_failover_that_has_to_wait_for_the_next_leader_ends_the_wait_for_another_one() {
+async fn blocked_failover_ends_the_shutdown_wait_for_a_running_recovery() {
     let server = ApiServer::new();
     let (shared, _shown) = leading(&server).await;
     let world = acts(&shared).await;
@@ -256,7 +256,7 @@ async fn a_failover_that_has_to_wait_for_the_next_leader_ends_the_wait_for_anoth
 /// If the Lease were released, the next leader could find the primary writable and take no action, just before the late
 /// statement blocks writes.
 #[tokio::test]
-async fn a_server_that_may_be_closed_yet_keeps_the_lease() {
+async fn unanswered_write_block_prevents_releasing_the_lease() {
     let (shared, server) = (shared(), "127.0.0.1:1".parse().unwrap());
     let world = acts(&shared).await;
     for (action, counts) in [(Action::Look, false), (Action::BlockWrites, true)] {

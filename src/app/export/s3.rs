@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_can_be_a_key_goes_into_a_request() {
+    fn credentials_are_trimmed_and_must_be_printable_ascii() {
         let key = |text: &str| plain("session-token", &text.into());
         assert_eq!(key(" IQoJb3JpZ2lu/+=\n").as_deref(), Ok("IQoJb3JpZ2lu/+="));
         for text in ["", "\n", "one\ntwo", "one two", "schl\u{fc}ssel"] {

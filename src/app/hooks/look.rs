@@ -229,7 +229,7 @@ mod tests {
     /// Kubernetes keeps the Event about a rejected pod for an hour, and deletes the pods of a Job that times out. That
     /// Event without any pod therefore does not prove that the Job never had one.
     #[tokio::test]
-    async fn why_no_pod_could_be_made_is_told_only_where_there_never_was_one() {
+    async fn pod_creation_error_is_reported_only_if_the_job_never_had_a_pod() {
         let late = || Outcome::Failed("too late".to_owned());
         let pod = |said: Option<&str>| Some(Ok(Told { succeeded: false, said: said.map(str::to_owned), log: None }));
         for (job, pod, wanted) in [

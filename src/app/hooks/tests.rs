@@ -159,7 +159,7 @@ fn end_pod(server: &ApiServer, job: &str, uid: &str, message: &str) {
 
 /// A hook's Job is deleted a day after it finishes, and must not be created again after that.
 #[tokio::test]
-async fn a_hook_runs_once_however_long_a_failover_goes_on() {
+async fn hook_is_not_rerun_if_the_failover_outlives_its_job() {
     let (server, hooks) = Stage::new().await.lead();
     let mut long = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
     long.phase = Phase::Completing;
@@ -174,7 +174,7 @@ async fn a_hook_runs_once_however_long_a_failover_goes_on() {
 }
 
 #[tokio::test]
-async fn what_happens_at_once_has_its_jobs_at_once() {
+async fn jobs_for_simultaneous_events_are_created_concurrently() {
     let (server, hooks) = Stage::new().await.lead();
     server.set_faults(|call| (call.resource == "jobs" && call.verb == Verb::Create).then_some(Fault::Hang));
     hooks.told(&failover(&[Event::OnFailureDetection, Event::PreFailover]));
@@ -184,7 +184,7 @@ async fn what_happens_at_once_has_its_jobs_at_once() {
 }
 
 #[tokio::test]
-async fn what_happens_next_has_its_job_at_once_though_an_earlier_one_hangs() {
+async fn hanging_job_request_does_not_delay_the_job_of_a_later_event() {
     for hangs in [Verb::Create, Verb::Get] {
         let (server, hooks) = Stage::new().await.lead();
         server.set_faults(move |call| (call.resource == "jobs" && call.verb == hangs).then_some(Fault::Hang));
@@ -199,7 +199,7 @@ async fn what_happens_next_has_its_job_at_once_though_an_earlier_one_hangs() {
 }
 
 #[tokio::test]
-async fn a_hook_that_has_ended_is_seen_at_once_though_the_look_at_another_hangs() {
+async fn hanging_poll_does_not_delay_the_outcome_of_another_hook() {
     let (server, hooks) = Stage::new().await.lead();
     let mut failover = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
     hooks.told(&failover);
@@ -215,7 +215,7 @@ async fn a_hook_that_has_ended_is_seen_at_once_though_the_look_at_another_hangs(
 }
 
 #[tokio::test]
-async fn a_hook_that_hangs_is_waited_for_no_longer_than_its_timeout() {
+async fn hanging_hook_vetoes_the_failover_at_its_timeout() {
     let (_server, hooks) = Stage::patient("1s").await.lead();
     let began = Instant::now();
     let refused = hooks.ask(&failover(&[Event::PreFailover])).await;
@@ -225,7 +225,7 @@ async fn a_hook_that_hangs_is_waited_for_no_longer_than_its_timeout() {
 
 /// The Job reports completion about a second after its pod, and a failover should not wait for that.
 #[tokio::test]
-async fn a_hook_has_ended_when_its_pod_has() {
+async fn hook_succeeds_as_soon_as_its_pod_does() {
     let (server, hooks) = Stage::new().await.lead();
     let asking = failover(&[Event::PreFailover]);
     hooks.told(&asking);
@@ -237,7 +237,7 @@ async fn a_hook_has_ended_when_its_pod_has() {
 
 /// Otherwise any user who can create pods could approve a failover in place of the hook.
 #[tokio::test]
-async fn a_pod_that_its_job_did_not_make_answers_for_no_hook() {
+async fn pod_not_owned_by_the_job_is_ignored() {
     let (server, hooks) = Stage::patient("2s").await.lead();
     let asking = failover(&[Event::PreFailover]);
     hooks.told(&asking);
@@ -247,7 +247,7 @@ async fn a_pod_that_its_job_did_not_make_answers_for_no_hook() {
 }
 
 #[tokio::test]
-async fn a_new_leader_gives_a_hook_all_its_time() {
+async fn new_leader_restarts_the_hook_timeout() {
     let stage = Stage::new().await;
     let asking = failover(&[Event::PreFailover]);
     stage.hooks.told(&asking);
@@ -262,7 +262,7 @@ async fn a_new_leader_gives_a_hook_all_its_time() {
 }
 
 #[tokio::test]
-async fn a_hook_whose_job_may_be_there_has_not_failed() {
+async fn hook_stays_pending_if_its_job_may_exist() {
     let (server, hooks) = Stage::new().await.lead();
     server.set_faults(|call| match (call.resource.as_str(), call.verb) {
         ("jobs", Verb::Create) => Some(Fault::Refuse(403)),
@@ -276,7 +276,7 @@ async fn a_hook_whose_job_may_be_there_has_not_failed() {
 
 /// The Job has the same name each time, so the API server keeps one Job however often it is created.
 #[tokio::test]
-async fn a_failure_that_is_held_back_runs_its_hook_once() {
+async fn blocked_failover_runs_the_detection_hook_once() {
     let stage = Stage::new().await;
     let view = stage.view.clone();
     let show = |code: Option<&str>| {
@@ -299,7 +299,7 @@ async fn a_failure_that_is_held_back_runs_its_hook_once() {
 }
 
 #[tokio::test]
-async fn hooks_hear_of_a_refused_switchover() {
+async fn refused_switchover_runs_the_unsuccessful_failover_hook() {
     let (server, hooks) = Stage::new().await.lead();
     let stalled = json!({ "type": "Stalled", "status": "True", "reason": "Refused", "message": "",
         "lastTransitionTime": jiff::Timestamp::now().to_string() });

@@ -66,7 +66,7 @@ fn answer(mut asked: mpsc::Receiver<Ask>, picture: Arc<Picture>) {
 }
 
 #[tokio::test]
-async fn a_list_lacks_no_cluster_that_is_served() {
+async fn list_fails_if_a_managed_cluster_would_be_missing() {
     let served = served(&with_shop()).await;
     let lacks = "prod/shop does not answer now, and the list would lack it: ask again";
     assert_eq!(served.complete().await.unwrap_err(), lacks, "its task has not begun");
@@ -81,7 +81,7 @@ async fn a_list_lacks_no_cluster_that_is_served() {
 }
 
 #[tokio::test]
-async fn a_list_has_a_cluster_as_it_was_a_moment_ago_and_asks_only_for_what_is_older() {
+async fn list_uses_cached_state_and_queries_the_task_only_if_it_is_stale() {
     let served = served(&with_shop()).await;
     let (shown, mut asked) = open(&served, "shop", Wanted::default());
     let (publish, published) = watch::channel(None);
@@ -96,7 +96,7 @@ async fn a_list_has_a_cluster_as_it_was_a_moment_ago_and_asks_only_for_what_is_o
 }
 
 #[tokio::test]
-async fn nobody_waits_for_others_than_the_cluster_that_is_named() {
+async fn lookup_by_name_queries_only_the_matching_cluster() {
     let servers = |port: u16| json!({ "servers": [{ "host": "db-1", "port": port }] });
     let served = with(&[("shop", servers(3306)), ("crm", servers(3307))]).await;
     let ((shown, mut shop), (_shown, mut crm)) =
@@ -116,7 +116,7 @@ async fn nobody_waits_for_others_than_the_cluster_that_is_named() {
 }
 
 #[tokio::test]
-async fn no_cluster_is_taken_for_one_that_has_the_name_and_does_not_answer() {
+async fn name_of_an_unresponsive_cluster_does_not_resolve_to_another() {
     let spec = json!({ "clusterName": "old", "servers": [{ "host": "db-1", "port": 3307 }] });
     let served = with(&[("shop", json!({ "servers": [{ "host": "db-1" }] })), ("old", spec.clone())]).await;
     let (mut old, alias) = (desired(spec).await.unwrap(), Some("shop".to_owned()));
@@ -136,7 +136,7 @@ async fn no_cluster_is_taken_for_one_that_has_the_name_and_does_not_answer() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_is_refused_for_its_name_is_not_in_the_way_of_the_older_one() {
+async fn rejected_duplicate_name_does_not_shadow_the_older_cluster() {
     let spec = json!({ "clusterName": "shop", "servers": [{ "host": "db-1" }] });
     for (category, older, found) in
         [("DuplicateClusterName", false, true), ("InvalidSpec", false, false), ("InvalidSpec", true, true)]
@@ -173,7 +173,7 @@ async fn unserved_object_of_another_namespace_contests_a_name_only_if_it_has_bee
 }
 
 #[tokio::test]
-async fn there_is_no_list_before_the_clusters_are_read() {
+async fn list_fails_before_the_initial_sync() {
     let mut served = served(&ApiServer::new()).await;
     assert_eq!(served.complete().await.unwrap().len(), 0, "there is none");
     served.synced = watch::channel(false).1;
@@ -181,7 +181,7 @@ async fn there_is_no_list_before_the_clusters_are_read() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_cannot_be_served_is_in_nobodys_way() {
+async fn unmanaged_cluster_does_not_fail_the_list() {
     let served = served(&with_shop()).await;
     for refused in [true, false] {
         served.pictures.refuse(&key("shop"), refused.then(Wanted::default));
@@ -190,7 +190,7 @@ async fn a_cluster_that_cannot_be_served_is_in_nobodys_way() {
 }
 
 #[tokio::test]
-async fn no_other_cluster_is_taken_for_one_that_cannot_be_served() {
+async fn name_of_an_unmanaged_cluster_does_not_resolve_to_another() {
     let served = served(&with_shop()).await;
     served.pictures.refuse(&key("shop"), Some(Wanted::default()));
     let (_shown, asked) = open(&served, "shop-eu", Wanted::default());
@@ -204,7 +204,7 @@ async fn no_other_cluster_is_taken_for_one_that_cannot_be_served() {
 }
 
 #[tokio::test]
-async fn what_another_replica_of_the_operator_did_is_told_after_the_next_look() {
+async fn standby_waits_for_a_fresh_probe_after_a_change() {
     let served = served(&with_shop()).await;
     let (_shown, mut asked) = open(&served, "shop", Wanted::default());
     let (key, servers, before) = (key("shop"), [snapshot::addr("r1")], served.clock.now());

@@ -10,7 +10,7 @@ fn addr(text: &str) -> ServerAddr {
 }
 
 #[tokio::test]
-async fn writing_clients_stay_where_they_are_while_nobody_accepts_writes() {
+async fn write_routes_are_unchanged_while_no_primary_is_writable() {
     let routing = json!({
         "replicaService": "shop-replicas",
         "dns": { "server": "10.0.0.53:53", "zone": "example" },

@@ -90,7 +90,7 @@ async fn told(settings: Settings, count: usize) -> (String, String) {
 }
 
 #[tokio::test]
-async fn a_trace_arrives_once_its_collector_is_well() {
+async fn trace_is_retried_until_the_collector_recovers() {
     let (collector, settings) = Collector::start(&[None, Some(StatusCode::SERVICE_UNAVAILABLE)]).await;
     assert_eq!(told(settings, 1).await, ("0".to_owned(), "0".to_owned()));
     let heard = collector.heard.lock().unwrap().clone();
@@ -105,7 +105,7 @@ async fn a_trace_arrives_once_its_collector_is_well() {
 }
 
 #[tokio::test]
-async fn what_nobody_takes_is_counted() {
+async fn undelivered_traces_are_counted_as_lost() {
     let (collector, settings_of_refuser) = Collector::start(&[Some(StatusCode::BAD_REQUEST)]).await;
     assert_eq!(told(settings_of_refuser, 1).await.1, "1");
     assert_eq!(collector.heard.lock().unwrap().len(), 1, "what is refused is not sent again");

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn only_its_own_page_changes_something_from_a_browser() {
+    fn browser_can_write_only_from_batons_own_page() {
         let browser = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64)");
         let own = (OWN_PAGE, "page");
         let site = |by| (FETCHED_BY, by);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_somebody_lets_mean_this_machine_is_not_its_own() {
+    fn only_localhost_and_loopback_addresses_are_accepted_as_host() {
         for host in ["localhost", "LOCALHOST:3000", "127.0.0.1:3000", "127.8.9.1", "[::1]:3000"] {
             assert!(asks_this_machine(&headers(&[("host", host)])), "{host}");
         }

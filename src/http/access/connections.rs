@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_address_with_most_anonymous_connections_loses_its_oldest() {
+    async fn full_listener_evicts_oldest_anonymous_connection_of_busiest_address() {
         let mut connections = Connections::new(5);
         let mut slots = Vec::new();
         for host in [1, 2, 2, 2, 2] {

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_wrong_too_often_waits_and_nobody_else_does() {
+    async fn failed_logins_block_only_the_same_user_and_address() {
         let failures = Failures::default();
         let guess = claim("2001:db8::1", "ann");
         for _ in 0..FAILURES {
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_right_does_not_count_and_memory_has_an_end() {
+    async fn successful_logins_are_not_counted_and_tracking_is_bounded() {
         let failures = Failures::default();
         for _ in 0..FAILURES * 2 {
             failures.count(&claim("10.0.0.1", "ann"));

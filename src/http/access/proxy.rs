@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_that_somebody_sent_past_the_proxy_counts_for_nobody() {
+    fn duplicate_proxy_headers_are_rejected() {
         let proxies = Proxies {
             from: Vec::new(),
             user: HeaderName::from_static("x-forwarded-user"),
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proxy_is_an_address_a_network_or_a_certificate() {
+    fn proxy_is_trusted_by_address_network_or_certificate() {
         let proxies = |from: &str| Proxies {
             from: vec![from.parse().unwrap()],
             user: HeaderName::from_static("x-forwarded-user"),

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nobody_thought_about_takes_power() {
+    fn unlisted_paths_require_write_permission() {
         for path in [
             "/api/clusters",
             "/api/instance-slaves/db-1/3306",

@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_listens_at_all_addresses_knows_clients_by_their_own() {
+    async fn dual_stack_listener_reports_ipv4_clients_as_ipv4() {
         let server = Server::bind("[::]:0".parse().unwrap(), None).await.unwrap();
         let port = server.address().unwrap().port();
         let told = |Extension(peer): Extension<Peer>| async move { peer.address.ip().to_string() };
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kernel_without_ipv6_has_the_addresses_of_ipv4() {
+    fn wildcard_address_falls_back_to_ipv4_without_ipv6() {
         // 97 is Linux's `EAFNOSUPPORT`, "Address family not supported by protocol".
         let (unsupported, taken) = (io::Error::from_raw_os_error(97), io::Error::from(io::ErrorKind::AddrInUse));
         for (address, error, instead) in [
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_certificate_says_who_asks() {
+    async fn client_certificate_authenticates_the_user() {
         let folder = Folder::new().unwrap();
         let folder = folder.path();
         certify(folder, "ca", "/CN=ca", None);

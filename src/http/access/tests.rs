@@ -119,7 +119,7 @@ fn password(name: &str, password: &str) -> String {
 const TAKEOVER: &str = "/api/force-master-failover/shop";
 
 #[tokio::test]
-async fn every_route_asks_who_is_there_and_readers_change_nothing() {
+async fn api_routes_require_authentication_and_readers_cannot_write() {
     let house = House::new(Method::Certificate);
     let paths: BTreeSet<_> = Known::paths().into_iter().map(|(_, asked)| asked).collect();
     assert!(paths.len() > 80 && paths.contains(&format!("{TAKEOVER}?")), "the routes were not found: {paths:?}");
@@ -150,7 +150,7 @@ fn pages() -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn every_route_of_the_page_asks_who_is_there_and_readers_change_nothing() {
+async fn page_routes_require_authentication_and_readers_cannot_write() {
     let house = House::new(Method::Certificate);
     let (paths, forced) = (pages(), json!({ "act": "failover", "reason": "fire ".repeat(60) }).to_string());
     let act = "/web/clusters/prod/shop/do";
@@ -177,7 +177,7 @@ async fn every_route_of_the_page_asks_who_is_there_and_readers_change_nothing() 
 }
 
 #[tokio::test]
-async fn users_have_passwords_and_nobody_learns_who_is_one() {
+async fn basic_auth_checks_passwords_without_revealing_user_names() {
     let folder = Folder::new().unwrap();
     let file = folder.path().join("users");
     let hash = bcrypt::hash("secret", 4).unwrap();
@@ -209,7 +209,7 @@ async fn users_have_passwords_and_nobody_learns_who_is_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn tokens_give_the_rights_of_their_holders_and_wrong_ones_have_to_wait() {
+async fn tokens_grant_their_holders_permissions_and_invalid_ones_are_rate_limited() {
     let house = House::new(Method::Token);
     for (token, reads, changes) in [("root", 200, 200), ("ann", 200, 403), ("guest", 403, 403)] {
         for said in [format!("Bearer {token}"), password("whoever", token)] {
@@ -233,7 +233,7 @@ async fn tokens_give_the_rights_of_their_holders_and_wrong_ones_have_to_wait() {
 
 /// Uses tokens because their verification works with a paused clock. Password attempts are queued in the same way.
 #[tokio::test(start_paused = true)]
-async fn who_guesses_on_many_connections_keeps_nobody_else_out() {
+async fn concurrent_guessing_does_not_block_other_addresses() {
     let house = House::new(Method::Token);
     let ask = |token: &str, from: &str| {
         let request = Request::builder().uri("/api/clusters").header("authorization", format!("Bearer {token}"));
@@ -250,7 +250,7 @@ async fn who_guesses_on_many_connections_keeps_nobody_else_out() {
 }
 
 #[tokio::test]
-async fn a_header_counts_only_from_a_proxy() {
+async fn user_header_is_accepted_only_from_a_trusted_proxy() {
     let proxies = |from: &str| {
         let (user, groups) = (HeaderName::from_static("x-user"), HeaderName::from_static("x-groups"));
         House::new(Method::Proxy(Proxies { from: vec![from.parse().unwrap()], user, groups }))
@@ -276,7 +276,7 @@ async fn a_header_counts_only_from_a_proxy() {
 /// A page of another site could send a request through an image URL, or use DNS rebinding to point its own name at the
 /// loopback address.
 #[tokio::test]
-async fn pages_of_others_cannot_use_the_api_of_this_machine() {
+async fn cross_site_requests_to_the_loopback_api_are_refused() {
     let house = House::new(Method::None);
     let (host, own) = (("host", "localhost:3000"), ("x-baton", "page"));
     let (site, browser) = (|by| ("sec-fetch-site", by), ("user-agent", "Mozilla/5.0"));
@@ -299,7 +299,7 @@ async fn pages_of_others_cannot_use_the_api_of_this_machine() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_changes_something_is_done_to_its_end_also_for_who_leaves() {
+async fn write_request_completes_after_the_client_disconnects() {
     let (told, mut ended) = tokio::sync::mpsc::channel(1);
     let slow = move || {
         let told = told.clone();
@@ -319,7 +319,7 @@ async fn what_changes_something_is_done_to_its_end_also_for_who_leaves() {
 }
 
 #[tokio::test]
-async fn a_request_that_nobody_can_place_is_not_answered() {
+async fn request_without_a_peer_address_is_refused() {
     let house = House::new(Method::None);
     let answer =
         house.router.oneshot(Request::builder().uri("/api/clusters").body(Body::empty()).unwrap()).await.unwrap();

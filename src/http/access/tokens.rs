@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_holds_for_some_seconds_and_memory_has_an_end() {
+    async fn token_cache_expires_and_is_bounded() {
         let tokens = Tokens::new(Arc::new(Server));
         let ann = SecretString::from("ann");
         assert_eq!(tokens.remembers(&ann), None);

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_file_is_asked_as_it_is_now() {
+    async fn password_file_changes_take_effect_immediately() {
         let folder = Folder::new().unwrap();
         let file = folder.path().join("users");
         fs::write(&file, format!("# people\n\nann:{}\nbob:{}\n", hash("one"), hash("two"))).unwrap();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_that_anybody_could_read_is_refused_at_start() {
+    fn unusable_password_hashes_are_refused_at_startup() {
         let folder = Folder::new().unwrap();
         let file = folder.path().join("users");
         for (hash, why) in [

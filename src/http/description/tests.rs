@@ -45,7 +45,7 @@ fn fault(all: &Value, schema: &Value, value: &Value) -> Option<String> {
 }
 
 #[tokio::test]
-async fn every_call_answers_as_it_is_described() {
+async fn every_response_matches_its_openapi_schema() {
     let all = serde_json::to_value(document()).unwrap();
     let mut answered = 0;
     for (path, asked) in Known::paths() {
@@ -78,7 +78,7 @@ fn every_parameter_is_explained_and_used() {
 }
 
 #[test]
-fn operations_have_names_of_their_own() {
+fn operation_ids_are_unique() {
     let all = document().paths;
     let names: BTreeSet<_> = all.values().map(|path| path["get"]["operationId"].to_string()).collect();
     assert_eq!(names.len(), all.len());

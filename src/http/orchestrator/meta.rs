@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_replica_is_healthy_while_it_knows_who_leads() {
+    async fn operator_replica_is_healthy_only_while_a_leader_is_known() {
         for (leader, leads, code) in [
             (Some("baton-1"), true, 200),
             (Some("baton-0"), false, 200),

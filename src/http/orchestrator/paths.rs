@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_names_mean_the_new_ones() {
+    fn old_endpoint_names_map_to_current_ones() {
         for (asked, route) in [
             ("/api/instance-slaves/db-1/3306", "/api/instance-replicas/db-1/3306"),
             ("/api/start-slave/slave-1/3306/", "/api/start-replica/slave-1/3306"),

@@ -278,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_are_read_as_orchestrator_reads_them() {
+    fn durations_are_parsed_as_in_orchestrator() {
         for (text, seconds) in [("30s", 30), ("10m", 600), ("2h", 7200), ("3d", 259_200), ("1w", 604_800)] {
             assert_eq!(length(text), Ok(SignedDuration::from_secs(seconds)), "{text}");
         }

@@ -60,7 +60,7 @@ mod tests {
     use crate::{core::version::Version, testing::snapshot::Cluster};
 
     #[test]
-    fn only_what_runs_is_stopped_and_started() {
+    fn only_running_threads_are_stopped_and_restarted() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let statements = |seen: &Observation| around(seen, " SET GLOBAL x = 1; ").join(" ");
         assert_eq!(statements(&cluster.server("p").observation), "SET GLOBAL x = 1;");

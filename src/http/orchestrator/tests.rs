@@ -274,7 +274,7 @@ async fn a_cluster_is_found_by_every_name_it_has() {
 }
 
 #[tokio::test]
-async fn servers_are_told_in_the_order_that_scripts_rely_on() {
+async fn servers_are_listed_in_orchestrators_order() {
     for (path, servers) in [
         ("search?s=r", "r1:3306 r3:3306 r2:3306"),
         ("all-instances", "p:3306 r1:3306 r3:3306 r2:3306"),
@@ -300,7 +300,7 @@ async fn servers_are_told_in_the_order_that_scripts_rely_on() {
 }
 
 #[tokio::test]
-async fn the_tree_is_drawn_as_programs_expect_it() {
+async fn topology_text_has_orchestrators_format() {
     let tree = async |path: &str| ask(path).await.1["Details"].as_str().unwrap().to_owned();
     let plain = [
         "p:3306      [0s,ok,9.7.4,rw,ROW,>>,GTID]",
@@ -320,7 +320,7 @@ async fn the_tree_is_drawn_as_programs_expect_it() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_has_its_old_name() {
+async fn analyses_use_orchestrators_codes() {
     let mut seen = snapshot::Cluster::primary_and_replicas(1);
     seen.server("r1").observation.channels[0].receiver = Receiver::Stopped;
     let mut shop = cluster("shop", &mut seen);
@@ -342,7 +342,7 @@ async fn what_is_wrong_has_its_old_name() {
 
 /// `orchestrator-client` takes eleven seconds to give up on a response that is not JSON.
 #[tokio::test]
-async fn whatever_is_asked_is_answered_with_json() {
+async fn invalid_paths_get_a_json_error() {
     for path in ["/api/no-such-thing", "/api/instance/p", "/", "/api/instance/p/none", "/api/audit-recovery/new"] {
         let (status, told) = ask(path).await;
         assert_eq!((status, &told["Code"]), (500, &json!("ERROR")), "{path}");
@@ -353,7 +353,7 @@ async fn whatever_is_asked_is_answered_with_json() {
 }
 
 #[tokio::test]
-async fn the_api_is_below_a_prefix_too_and_answers_briefly_if_asked() {
+async fn api_is_served_under_a_prefix_and_supports_gzip() {
     let api = below("/orc/", router(Known::new(vec![shop()])));
     let ask = async |path: &str, encoding: &str| {
         let request = Request::builder().uri(path).header(ACCEPT_ENCODING, encoding);
@@ -371,7 +371,7 @@ async fn the_api_is_below_a_prefix_too_and_answers_briefly_if_asked() {
 }
 
 #[tokio::test]
-async fn what_is_wanted_becomes_a_resource_and_is_told_as_it_ended() {
+async fn write_call_creates_an_operation_and_returns_the_server() {
     let known = Known::new(vec![shop()]);
     let ask = async |path: &str| {
         let asked = Request::builder().uri(format!("/api/{path}")).body(Body::empty()).unwrap();

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_process_id_survives_the_kubelet() {
+    fn double_dollar_is_escaped_for_the_kubelet() {
         assert_eq!(argument("echo $$ $(echo $$) $HOME $"), "echo $$$$ $(echo $$) $HOME $");
     }
 }

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_field_is_that_of_a_setting() {
+    fn every_reloadable_field_maps_to_a_setting() {
         let groups = settings::all();
         let is_of = |field: &str, group: &Group| matches!(group.becomes, Becomes::Field(path, _) if path == field);
         assert!(FIELDS.iter().all(|field| groups.iter().any(|group| is_of(field, group))));

@@ -79,7 +79,7 @@ mod tests {
     use super::advertised;
 
     #[test]
-    fn an_address_for_peers_has_its_three_parts_and_no_path() {
+    fn http_advertise_needs_scheme_host_and_port_but_no_path() {
         for (url, problem) in [
             ("http://10.0.0.1:3000", None),
             ("https://[::1]:3000", None),

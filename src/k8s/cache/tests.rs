@@ -105,7 +105,7 @@ fn oversized_pools_do_not_cancel_the_rest_of_a_registration() {
 }
 
 #[test]
-fn a_trimmed_pod_is_the_same_server() {
+fn trimmed_pod_yields_the_same_server() {
     let mut pod = json!({
         "metadata": { "name": "db-0", "namespace": "shop", "uid": "1", "deletionTimestamp": "2026-01-01T00:00:00Z",
             "labels": { "app": "db" }, "annotations": many("a", &json!("x")) },

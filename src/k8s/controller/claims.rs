@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_older_object_has_it() {
+    fn older_object_owns_a_duplicate_name_server_or_route() {
         let old = claimant(1, "shop", &["db-1:3306"], Some("shop"));
         for (young, why) in [
             (claimant(2, "shop", &["db-2:3306"], None), "DuplicateClusterName"),
@@ -256,14 +256,14 @@ mod tests {
     }
 
     #[test]
-    fn of_the_same_age_the_smaller_uid_has_it() {
+    fn smaller_uid_wins_if_creation_times_are_equal() {
         let a = Claimant { uid: "1".to_owned(), ..claimant(1, "shop", &[], None) };
         let b = Claimant { uid: "2".to_owned(), ..claimant(1, "shop", &[], None) };
         assert_eq!(refused(&[("z", a), ("y", b)]), [("y".to_owned(), "DuplicateClusterName")]);
     }
 
     #[test]
-    fn who_is_not_served_claims_nothing() {
+    fn rejected_object_owns_nothing() {
         let first = claimant(1, "a", &["db-1:3306"], None);
         let refused_one = claimant(2, "b", &["db-1:3306", "db-2:3306"], None);
         let third = claimant(3, "c", &["db-2:3306"], None);
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_released_claim_is_free() {
+    fn released_name_can_be_owned_by_another_object() {
         let claims = Claims::default();
         assert_eq!(claims.claim(&key("a"), claimant(1, "shop", &[], None)), None);
         assert!(claims.claim(&key("b"), claimant(2, "shop", &[], None)).is_some());

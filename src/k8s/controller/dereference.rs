@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_are_servers_while_they_run() {
+    fn only_running_pods_with_an_ip_are_servers() {
         let pods =
             [pod("a", Some("10.0.0.1"), "Running"), pod("b", None, "Pending"), pod("c", Some("10.0.0.3"), "Failed")];
         let labels = [("topology.kubernetes.io/zone".to_owned(), "z1".to_owned())].into();
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn without_nodes_pods_are_servers_of_no_place() {
+    fn pods_have_no_zone_without_node_labels() {
         let found = servers_of(&[pod("a", Some("2001:db8::1"), "Running")], &Places::new(), 3306);
         assert_eq!(found.values().next().unwrap().facts.zone, None);
     }

@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_idle_cluster_is_written_once() {
+    async fn status_of_an_idle_cluster_is_written_once() {
         let server = server();
         let mut shower = shower(&server);
         assert!(shower.write(&shown()).await.unwrap());
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_others_wrote_meanwhile_is_kept() {
+    async fn status_fields_of_other_writers_are_preserved() {
         let server = server();
         let mut shower = shower(&server);
         shower.write(&shown()).await.unwrap();
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cluster_whose_wishes_cannot_be_read_says_so() {
+    async fn unparsable_spec_is_reported_in_the_status() {
         let server = server();
         let mut object = server.object("mysqlclusters", "default", "shop").unwrap();
         object["spec"]["durability"] = json!({ "mode": "OfANewerVersion" });
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn changes_are_gathered_but_a_new_primary_is_shown_at_once() {
+    async fn ordinary_changes_are_batched_but_a_new_epoch_is_written_promptly() {
         let server = server();
         let (sender, receiver) = watch::channel(Some(shown()));
         let task = tokio::spawn(shower(&server).run(receiver, || true));
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_recovery_is_told_of_once_it_is_written_down() {
+    async fn status_write_is_held_back_at_the_start_of_a_recovery() {
         let server = server();
         let of = |epoch, recovering| {
             let view = crate::core::status::ClusterView { epoch: Epoch(epoch), recovering: Some(recovering), ..view() };
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_recovery_that_ends_soon_is_one_write_that_meets_no_conflict() {
+    async fn short_recovery_causes_one_status_write_without_a_conflict() {
         let server = server();
         let of = |epoch, recovering: Option<u64>| {
             let recovering = recovering.map(Epoch);
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_primary_that_falls_silent_is_shown_when_no_failover_begins() {
+    async fn unreachable_primary_is_reported_after_a_delay_if_no_failover_starts() {
         let server = server();
         let (sender, receiver) = watch::channel(Some(shown()));
         let task = tokio::spawn(shower(&server).run(receiver, || true));
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_recovery_that_takes_longer_is_shown() {
+    async fn long_recovery_is_reported_while_it_runs() {
         let server = server();
         let recovering = |message: &str| {
             let mut view = crate::core::status::ClusterView { recovering: Some(Epoch(3)), ..view() };
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_does_not_lead_writes_nothing() {
+    async fn standby_writes_no_status() {
         let server = server();
         let (_sender, receiver) = watch::channel(Some(shown()));
         let task = tokio::spawn(shower(&server).run(receiver, || false));

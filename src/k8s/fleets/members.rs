@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_object_is_made_once_and_again_after_somebody_changed_it() {
+    async fn cluster_is_applied_again_only_after_a_change() {
         let server = ApiServer::new();
         let key = ClusterKey { namespace: "default".to_owned(), name: "all".to_owned() };
         let mut members = Members::new(&server.client(), &key);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_inventory_tells_is_not_in_a_template() {
+    fn template_must_not_set_fields_that_come_from_the_inventory() {
         let template = json!({ "servers": [] });
         assert_eq!(twice(template.as_object().unwrap()), Some("servers"));
     }

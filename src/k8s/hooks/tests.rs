@@ -46,7 +46,7 @@ fn job_with(options: Option<PodOptions>, what: &Value, on: Event, template: Opti
 }
 
 #[test]
-fn the_pod_of_every_hook_is_confined_and_has_no_token() {
+fn hook_pods_are_restricted_and_have_no_token_by_default() {
     let name = json!({ "server": "10.0.0.53:53", "zone": "example", "name": "db.example" });
     let programs = [
         json!({ "http": { "url": "https://chat.example", "secretName": "key" } }),
@@ -71,7 +71,7 @@ fn the_pod_of_every_hook_is_confined_and_has_no_token() {
 }
 
 #[test]
-fn what_people_say_is_no_code_of_a_shell() {
+fn variable_reference_in_a_shell_script_is_rejected() {
     let line = |command: &[&str], args: &[&str]| {
         unsafe_line(&hook(&json!({ "job": { "image": "localhost/tools", "command": command, "args": args } })))
     };
@@ -90,7 +90,7 @@ fn what_people_say_is_no_code_of_a_shell() {
 }
 
 #[test]
-fn what_is_one_argument_of_a_program_is_no_code() {
+fn variable_reference_as_a_program_argument_is_accepted() {
     let harmless: [(&[&str], &[&str]); 7] = [
         (&["sh", "-c", r#"tell "$(date)" "$BATON_REASON""#], &[]),
         (&["sh", "-c", r#"tell "$1""#, "sh", "$(BATON_REASON)"], &[]),
@@ -107,7 +107,7 @@ fn what_is_one_argument_of_a_program_is_no_code() {
 }
 
 #[test]
-fn what_may_refuse_has_no_longer_however_often_it_is_tried() {
+fn retries_do_not_extend_the_deadline_of_a_hook_that_can_abort() {
     let (own, http) = (json!({ "image": "localhost/tools" }), json!({ "url": "https://chat.example" }));
     for what in [json!({ "job": own }), json!({ "http": http })] {
         let times = |on| {
@@ -131,7 +131,7 @@ async fn pod_of(template: Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_pod_of_the_owners_stays_as_it_is_but_for_what_it_is_told() {
+async fn pod_template_is_preserved_and_gets_the_event_variables() {
     let mut own = json!({ "name": "own", "image": "localhost/tools", "env": [{ "name": "MODE", "value": "fast" }] });
     own["terminationMessagePolicy"] = json!("File");
     let (labels, notes) = (json!({ "team": "dba", "mysql.baton.dev/hook": "other" }), json!({ "mesh/inject": "no" }));
@@ -158,7 +158,7 @@ async fn a_pod_of_the_owners_stays_as_it_is_but_for_what_it_is_told() {
 }
 
 #[tokio::test]
-async fn a_pod_of_the_owners_has_a_token_only_where_they_say_so() {
+async fn pod_template_gets_a_token_only_if_it_asks_for_one() {
     for (spec, token) in [
         (json!({ "containers": [] }), json!(false)),
         (json!({ "containers": [], "automountServiceAccountToken": true }), json!(true)),

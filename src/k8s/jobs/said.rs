@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_has_ended_well_tells_its_termination_message() {
+    fn succeeded_pod_reports_its_termination_message() {
         let ended = |message: &str| pod("Succeeded", &json!({ "terminated": { "exitCode": 0, "message": message } }));
         assert_eq!(
             told(&ended("ticket 42\n")),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_tells_why_it_failed_or_does_not_start() {
+    fn pod_reports_why_it_failed_or_does_not_start() {
         let said = |pod: &Pod| told(pod).said;
         let ended =
             |code: i32| pod("Failed", &json!({ "terminated": { "exitCode": code, "message": "no such host\n" } }));

@@ -46,7 +46,7 @@ fn task(key: &ClusterKey, token: bool) -> Task<'_> {
 }
 
 #[test]
-fn a_name_is_the_same_for_everybody_and_another_for_anything_else() {
+fn job_name_is_deterministic_and_unique_per_owner_record_and_purpose() {
     let first = name("uid", "shop-7", "failover");
     assert_eq!(first, "shop-7-failover-3af3dc94772dc60d", "it must not change with the version");
     for other in [name("uie", "shop-7", "failover"), name("uid", "shop-8", "failover"), name("uid", "shop-7", "export")]
@@ -60,7 +60,7 @@ fn a_name_is_the_same_for_everybody_and_another_for_anything_else() {
 }
 
 #[test]
-fn a_pod_is_confined_and_has_a_token_only_where_it_needs_one() {
+fn job_pod_is_restricted_and_has_a_token_only_if_needed() {
     let key = key();
     let wanted = |token| job(&setup(), &task(&key, token));
     let pod = |token| wanted(token).spec.unwrap().template.spec.unwrap();
@@ -70,7 +70,7 @@ fn a_pod_is_confined_and_has_a_token_only_where_it_needs_one() {
 }
 
 #[test]
-fn its_end_is_told_from_its_failure() {
+fn outcome_is_derived_from_the_job_status() {
     let job = |status: serde_json::Value| -> Job { serde_json::from_value(json!({ "status": status })).unwrap() };
     let condition = |kind: &str| json!({ "conditions": [{ "type": kind, "status": "True", "message": "why" }] });
     for (status, wanted) in [
@@ -98,7 +98,7 @@ async fn a_job_is_created_once() {
 }
 
 #[tokio::test]
-async fn a_job_without_a_pod_tells_why_it_gets_none() {
+async fn job_without_a_pod_reports_its_newest_failed_create_event() {
     let server = ApiServer::new();
     let jobs = Jobs::new(&server.client(), setup());
     assert_eq!(jobs.told("prod", "uid").await, None);
@@ -113,7 +113,7 @@ async fn a_job_without_a_pod_tells_why_it_gets_none() {
 }
 
 #[tokio::test]
-async fn a_job_of_the_name_that_does_something_else_proves_nothing() {
+async fn job_with_the_same_name_but_another_owner_or_spec_counts_as_failed() {
     let changes: [fn(&mut Job); 5] = [
         |job| job.metadata.owner_references = None,
         |job| job.metadata.owner_references.as_mut().unwrap()[0].uid = "other".to_owned(),

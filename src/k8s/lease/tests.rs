@@ -99,7 +99,7 @@ async fn a_released_lease_is_taken_and_renewed_with_one_request_a_period() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_absent_lease_is_created_and_led_after_its_duration() {
+async fn missing_lease_is_created_and_acquired_after_one_lease_duration() {
     let (server, clock) = (FakeServer::start(true), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     pass(100).await;
@@ -108,7 +108,7 @@ async fn an_absent_lease_is_created_and_led_after_its_duration() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_orderly_stop_hands_over_at_once() {
+async fn graceful_shutdown_lets_a_standby_take_over_immediately() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     a.led_at().await;
@@ -123,7 +123,7 @@ async fn an_orderly_stop_hands_over_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_learns_that_another_one_is_wanted_who_then_comes_first() {
+async fn leader_sees_a_handover_request_and_the_preferred_successor_wins() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     a.led_at().await;
@@ -147,7 +147,7 @@ async fn a_leader_learns_that_another_one_is_wanted_who_then_comes_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_cut_off_ends_before_a_standby_begins() {
+async fn partitioned_leader_stops_before_a_standby_takes_over() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     a.led_at().await;
@@ -187,7 +187,7 @@ async fn renewals_that_are_applied_but_not_answered_do_not_count() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_that_somebody_else_touched_is_read_and_kept() {
+async fn leader_survives_external_edits_of_the_lease_unless_the_holder_changes() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     a.led_at().await;
@@ -203,7 +203,7 @@ async fn a_lease_that_somebody_else_touched_is_read_and_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_process_that_was_frozen_knows_it_before_it_acts() {
+async fn frozen_process_sees_its_expired_leadership_before_it_acts() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     a.led_at().await;
@@ -229,7 +229,7 @@ async fn a_blocked_thread_loses_its_leadership() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn giving_up_ends_even_if_nobody_answers() {
+async fn release_times_out_if_the_api_server_does_not_respond() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     a.led_at().await;
@@ -240,7 +240,7 @@ async fn giving_up_ends_even_if_nobody_answers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_whose_answer_is_lost_is_looked_at_and_accepted() {
+async fn release_with_a_lost_response_is_confirmed_by_a_read() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     a.led_at().await;
@@ -254,7 +254,7 @@ async fn a_release_whose_answer_is_lost_is_looked_at_and_accepted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_fails_is_asked_once_a_period() {
+async fn failing_api_server_gets_one_request_per_retry_period() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     a.way.set(Some(Fault::Broken));

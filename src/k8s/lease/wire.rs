@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_keeps_what_is_not_its_own() {
+    fn renewal_preserves_labels_and_the_acquire_time() {
         let over = version(&lease()).unwrap();
         let claim = Claim { holder: "b".to_owned(), duration_s: 3, transitions: 4, acquired: false };
         let written = serde_json::to_value(replace(&lease(), &over, &claim, 1_767_225_601_500)).unwrap();
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_uid_or_version_is_no_lease() {
+    fn lease_without_uid_or_resource_version_is_rejected() {
         for field in ["uid", "resourceVersion"] {
             let mut value = serde_json::to_value(lease()).unwrap();
             value["metadata"].as_object_mut().unwrap().remove(field);

@@ -129,7 +129,7 @@ fn epoch_of(server: &ApiServer) -> i64 {
 }
 
 #[tokio::test]
-async fn a_begun_recovery_is_read_back_as_it_was() {
+async fn started_recovery_round_trips_through_its_record() {
     let server = server();
     let wanted = recovery(7, "a");
     records(&server).begin(&wanted).await.unwrap();
@@ -144,7 +144,7 @@ async fn a_begun_recovery_is_read_back_as_it_was() {
 
 /// The spec contains a date that the API server accepts and jiff cannot parse.
 #[tokio::test]
-async fn a_recovery_begins_also_where_the_clusters_wishes_cannot_be_read() {
+async fn recovery_begins_even_if_the_cluster_spec_cannot_be_parsed() {
     let server = server();
     let mut object = server.object("mysqlclusters", "default", "shop").unwrap();
     object["spec"]["maintenance"] =
@@ -156,7 +156,7 @@ async fn a_recovery_begins_also_where_the_clusters_wishes_cannot_be_read() {
 }
 
 #[tokio::test]
-async fn doing_it_twice_is_doing_it_once() {
+async fn begin_is_idempotent() {
     let server = server();
     let journal = records(&server);
     journal.begin(&recovery(7, "a")).await.unwrap();
@@ -166,7 +166,7 @@ async fn doing_it_twice_is_doing_it_once() {
 }
 
 #[tokio::test]
-async fn of_two_who_begin_one_loses() {
+async fn only_one_of_two_concurrent_executors_begins() {
     let server = server();
     let (a, b) = (records(&server), records(&server));
     let (ours, theirs) = (recovery(7, "a"), recovery(7, "b"));
@@ -177,7 +177,7 @@ async fn of_two_who_begin_one_loses() {
 }
 
 #[tokio::test]
-async fn an_epoch_that_has_begun_is_lost() {
+async fn begin_fails_for_an_epoch_that_is_already_taken() {
     let server = server();
     let error = records(&server).begin(&recovery(6, "a")).await.unwrap_err();
     assert!(matches!(&error, JournalError::Lost(reason) if reason.contains("epoch 6")), "{error}");
@@ -185,7 +185,7 @@ async fn an_epoch_that_has_begun_is_lost() {
 }
 
 #[tokio::test]
-async fn a_status_written_in_between_loses_nothing() {
+async fn raising_the_epoch_preserves_a_concurrent_status_write() {
     let server = server();
     let other = server.clone();
     let mut once = true;
@@ -204,7 +204,7 @@ async fn a_status_written_in_between_loses_nothing() {
 }
 
 #[tokio::test]
-async fn done_but_answered_with_an_error_is_harmless() {
+async fn write_that_took_effect_despite_an_error_succeeds() {
     for fault in [Fault::DoneBut(504), Fault::DoneButHang] {
         for faulty in [Verb::Create, Verb::Replace] {
             let server = server();
@@ -226,7 +226,7 @@ async fn done_but_answered_with_an_error_is_harmless() {
 }
 
 #[tokio::test]
-async fn not_done_and_answered_with_an_error_is_unavailable() {
+async fn call_that_failed_without_effect_returns_unavailable() {
     for verb in [Verb::Get, Verb::Create, Verb::Replace] {
         for fault in [Fault::Refuse(503), Fault::Hang] {
             let server = server();
@@ -238,7 +238,7 @@ async fn not_done_and_answered_with_an_error_is_unavailable() {
 }
 
 #[tokio::test]
-async fn a_record_that_nobody_may_create_is_told_from_one_that_may_be_there() {
+async fn forbidden_create_returns_forbidden_and_writes_nothing() {
     let server = server();
     server.set_faults(|call| (call.verb == Verb::Create).then_some(Fault::Refuse(403)));
     let error = records(&server).begin(&recovery(7, "a")).await.unwrap_err();
@@ -247,7 +247,7 @@ async fn a_record_that_nobody_may_create_is_told_from_one_that_may_be_there() {
 }
 
 #[tokio::test]
-async fn saving_keeps_what_others_wrote_and_stops_when_taken_over() {
+async fn save_preserves_the_acknowledgement_and_fails_after_a_takeover() {
     let server = server();
     let old = records(&server);
     old.begin(&recovery(7, "a")).await.unwrap();
@@ -266,7 +266,7 @@ async fn saving_keeps_what_others_wrote_and_stops_when_taken_over() {
 }
 
 #[tokio::test]
-async fn a_claim_completes_a_begin_that_was_cut_short() {
+async fn takeover_raises_the_epoch_after_an_interrupted_begin() {
     let server = server();
     server.set_faults(|call| {
         let swap = call.resource == "mysqlclusters" && call.verb == Verb::Replace;
@@ -280,7 +280,7 @@ async fn a_claim_completes_a_begin_that_was_cut_short() {
 }
 
 #[tokio::test]
-async fn saving_what_is_there_already_writes_nothing() {
+async fn saving_an_unchanged_recovery_writes_nothing() {
     let server = server();
     let journal = records(&server);
     journal.begin(&recovery(7, "a")).await.unwrap();
@@ -291,7 +291,7 @@ async fn saving_what_is_there_already_writes_nothing() {
 }
 
 #[tokio::test]
-async fn history_tells_what_is_unfinished_forced_and_acknowledged() {
+async fn history_lists_unfinished_requested_and_acknowledged_recoveries() {
     let server = server();
     for (epoch, phase) in [(7, Phase::Succeeded), (8, Phase::Failed), (9, Phase::Promoting)] {
         let mut wanted = recovery(epoch, "a");
@@ -337,7 +337,7 @@ async fn an_acknowledgement_is_written_once() {
 }
 
 #[tokio::test]
-async fn old_finished_records_go() {
+async fn old_finished_records_are_deleted() {
     let server = server();
     for (epoch, phase) in [(7, Phase::Promoting), (8, Phase::Succeeded), (9, Phase::Failed), (10, Phase::Succeeded)] {
         let mut wanted = recovery(epoch, "a");
@@ -358,7 +358,7 @@ async fn old_finished_records_go() {
 }
 
 #[tokio::test]
-async fn a_record_that_nobody_began_blocks_nobody() {
+async fn record_without_a_status_is_reused_by_the_next_recovery() {
     let server = server();
     let journal = records(&server);
     let cluster = journal.cluster().await.unwrap();
@@ -372,7 +372,7 @@ async fn a_record_that_nobody_began_blocks_nobody() {
 }
 
 #[tokio::test]
-async fn an_epoch_is_carried_out_once() {
+async fn finished_record_cannot_be_started_again() {
     let server = server();
     let journal = records(&server);
     let mut first = recovery(7, "a");

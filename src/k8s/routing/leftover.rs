@@ -54,7 +54,7 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn a_service_that_becomes_another_one_keeps_no_endpoint_of_before() {
+    async fn service_that_changes_its_role_loses_its_old_slices() {
         let server = ApiServer::new();
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let wish = |part| Wish { service: "db".to_owned(), port: 3306, part };

@@ -143,7 +143,7 @@ mod tests {
     use crate::testing::api_server::{ApiServer, Fault};
 
     #[tokio::test]
-    async fn a_key_is_known_while_the_api_server_is_away() {
+    async fn cached_secret_is_used_while_the_api_server_is_unavailable() {
         let server = ApiServer::new();
         let metadata = json!({ "name": "dns", "namespace": "default" });
         server.put("secrets", &json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {} }));

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn clients_are_led_to_all_who_may_be_read_from_and_to_nobody_else() {
+    async fn replica_service_points_to_exactly_the_given_replicas() {
         let server = ApiServer::new();
         let readers = readers(&server);
         let to = set(&["10.0.0.2:3306", "10.0.0.3:3306", "10.0.0.4:3307", "[2001:db8::1]:3306"]);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_host_name_does_not_keep_clients_from_the_others() {
+    async fn replica_with_a_host_name_does_not_block_the_other_endpoints() {
         let server = ApiServer::new();
         let error = readers(&server).lead(&wish(), &set(&["10.0.0.2:3306", "db-3:3306"]), &set(&[])).await.unwrap_err();
         assert_eq!(error.category(), "RoutingUnavailable");
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_service_of_somebody_else_gets_no_endpoint() {
+    async fn service_that_baton_does_not_own_gets_no_endpoint() {
         let server = ApiServer::new();
         server.put(
             "services",

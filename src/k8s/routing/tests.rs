@@ -40,7 +40,7 @@ fn led(server: &ApiServer) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn clients_are_led_to_the_primary_by_one_write() {
+async fn changing_the_primary_endpoint_takes_one_write() {
     let server = ApiServer::new();
     let routing = routing(&server);
     routing.ensure().await.unwrap();
@@ -61,7 +61,7 @@ async fn clients_are_led_to_the_primary_by_one_write() {
 }
 
 #[tokio::test]
-async fn what_is_there_is_not_written_again() {
+async fn unchanged_service_and_slice_are_not_written_again() {
     let server = ApiServer::new();
     let first = routing(&server);
     first.ensure().await.unwrap();
@@ -75,7 +75,7 @@ async fn what_is_there_is_not_written_again() {
 }
 
 #[tokio::test]
-async fn a_slice_that_somebody_changed_is_mended() {
+async fn externally_modified_slice_is_restored() {
     let server = ApiServer::new();
     let routing = routing(&server);
     let publish = async || {
@@ -95,7 +95,7 @@ async fn a_slice_that_somebody_changed_is_mended() {
 
 /// The terminating primary is still the only writable server, so a proxy that checks only `ready` must still find it.
 #[tokio::test]
-async fn a_primary_whose_pod_is_being_deleted_is_shown_as_terminating_and_ready() {
+async fn primary_whose_pod_is_being_deleted_is_marked_terminating_and_ready() {
     let server = ApiServer::new();
     let routing = routing(&server);
     routing.ensure().await.unwrap();
@@ -117,7 +117,7 @@ async fn a_primary_whose_pod_is_being_deleted_is_shown_as_terminating_and_ready(
 }
 
 #[tokio::test]
-async fn a_leader_that_did_not_look_first_still_leads_everybody_away() {
+async fn withdraw_removes_the_endpoint_without_cached_state() {
     let server = ApiServer::new();
     routing(&server).publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
     routing(&server).withdraw().await.unwrap();
@@ -125,7 +125,7 @@ async fn a_leader_that_did_not_look_first_still_leads_everybody_away() {
 }
 
 #[tokio::test]
-async fn never_two_servers_across_address_families() {
+async fn ipv4_and_ipv6_slices_never_point_to_two_servers() {
     let server = ApiServer::new();
     let routing = routing(&server);
     routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
@@ -140,7 +140,7 @@ async fn never_two_servers_across_address_families() {
 }
 
 #[tokio::test]
-async fn a_host_name_leads_to_nobody_and_says_so() {
+async fn primary_with_a_host_name_clears_the_endpoint_and_returns_an_error() {
     let server = ApiServer::new();
     let routing = routing(&server);
     routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
@@ -150,7 +150,7 @@ async fn a_host_name_leads_to_nobody_and_says_so() {
 }
 
 #[tokio::test]
-async fn a_write_with_an_unclear_end_is_repeated() {
+async fn endpoint_is_withdrawn_after_a_write_with_an_unknown_result() {
     let server = ApiServer::new();
     let routing = routing(&server);
     server.set_faults(|call| (call.verb == Verb::Patch).then_some(Fault::DoneBut(504)));
@@ -161,7 +161,7 @@ async fn a_write_with_an_unclear_end_is_repeated() {
 }
 
 #[tokio::test]
-async fn a_service_of_somebody_else_is_left_alone() {
+async fn service_that_baton_does_not_own_is_not_modified() {
     let owner = |uid: &str| json!([{ "apiVersion": "v1", "kind": "MysqlCluster", "name": "o", "uid": uid, "controller": true }]);
     for (owners, selector) in
         [(json!([]), Value::Null), (owner("uid-2"), Value::Null), (owner("uid-1"), json!({ "app": "shop" }))]
@@ -192,7 +192,7 @@ async fn a_changed_port_is_applied() {
 }
 
 #[tokio::test]
-async fn what_a_failover_has_overtaken_is_not_published() {
+async fn endpoint_made_obsolete_by_a_failover_is_not_published() {
     let server = ApiServer::new();
     let routing = routing(&server);
     routing.ensure().await.unwrap();
@@ -204,7 +204,7 @@ async fn what_a_failover_has_overtaken_is_not_published() {
 
 /// Kubernetes garbage-collects the slice of a deleted cluster with the same name, even if its content is correct.
 #[tokio::test]
-async fn the_slice_of_a_deleted_cluster_is_not_relied_upon() {
+async fn slice_of_a_deleted_cluster_is_rewritten_with_the_new_owner() {
     let server = ApiServer::new();
     let before = routing(&server);
     before.ensure().await.unwrap();

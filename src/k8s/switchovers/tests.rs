@@ -14,7 +14,7 @@ use crate::{
 
 /// The first `BlockWrites` got no response, so it is unknown whether the primary had blocked writes.
 #[test]
-fn a_primary_that_was_opened_last_accepts_writes_again() {
+fn failed_switchover_is_rolled_back_if_the_old_primary_ends_writable() {
     let steps = [
         (Action::BlockWrites, Outcome::Failed("no answer".to_owned())),
         (Action::SetReadOnly, Outcome::Done),
@@ -38,7 +38,7 @@ fn a_primary_that_was_opened_last_accepts_writes_again() {
 }
 
 #[test]
-fn a_dry_run_expects_what_the_last_switchovers_took() {
+fn dry_run_estimates_the_write_block_from_recent_switchovers() {
     let asked = |minute: usize, cluster: &str, status: Value| {
         let metadata = json!({ "name": "a", "creationTimestamp": format!("2026-12-20T10:{minute:02}:00Z") });
         serde_json::from_value(json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
@@ -53,7 +53,7 @@ fn a_dry_run_expects_what_the_last_switchovers_took() {
 }
 
 #[tokio::test]
-async fn a_switchover_that_cannot_be_read_hides_no_other_and_holds_up_no_dry_run() {
+async fn unparsable_switchover_affects_neither_the_list_nor_a_dry_run() {
     let server = ApiServer::new();
     let put = |name: &str, spec: Value| {
         let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
@@ -75,7 +75,7 @@ async fn a_switchover_that_cannot_be_read_hides_no_other_and_holds_up_no_dry_run
 }
 
 #[tokio::test]
-async fn what_was_made_for_a_deleted_pod_is_removed_when_it_is_over() {
+async fn finished_switchover_for_a_deleted_pod_is_garbage_collected() {
     let server = ApiServer::new();
     let switchovers = Switchovers::new(&server.client(), "default");
     let cluster = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
@@ -90,7 +90,7 @@ async fn what_was_made_for_a_deleted_pod_is_removed_when_it_is_over() {
 }
 
 #[tokio::test]
-async fn people_are_told_what_a_switchover_waits_for_and_what_its_hooks_said() {
+async fn status_reports_why_a_switchover_is_pending_and_its_hook_results() {
     let server = ApiServer::new();
     let spec = json!({ "clusterName": "shop", "notBefore": "2030-01-01T00:00:00Z" });
     let asked: MysqlSwitchover = serde_json::from_value(server.put(
@@ -131,7 +131,7 @@ async fn people_are_told_what_a_switchover_waits_for_and_what_its_hooks_said() {
 }
 
 #[test]
-fn a_server_that_cannot_be_read_and_a_deadline_that_has_passed_fail_checks_of_their_own() {
+fn invalid_target_and_expired_deadline_fail_separate_checks() {
     for (to, deadline, failed) in [
         ("db-2:99999", "2026-12-20T10:00:01Z", Some("TargetValid")),
         ("db-2:3306", "2026-12-20T09:59:59Z", Some("InTime")),
@@ -145,7 +145,7 @@ fn a_server_that_cannot_be_read_and_a_deadline_that_has_passed_fail_checks_of_th
 }
 
 #[test]
-fn a_refusal_is_told_to_hooks_once_and_only_when_it_is_new() {
+fn refusal_triggers_hooks_once_and_only_while_it_is_recent() {
     let asked = |dry_run: bool, phase: &str, hooks: Value| -> MysqlSwitchover {
         let stalled = json!({ "type": "Stalled", "status": "True", "reason": phase, "message": "",
             "lastTransitionTime": "2026-12-20T10:00:00Z" });

@@ -29,7 +29,7 @@ fn each_state_is_explained() {
 }
 
 #[test]
-fn programs_are_told_the_same() {
+fn json_output_has_readiness_blockers_and_the_last_failover() {
     let cluster = cluster(after_failover());
     let told = told(&cluster, &[handed_over(), succeeded()].map(record), now()).unwrap();
     let ready = &told["failoverReady"];
@@ -40,7 +40,7 @@ fn programs_are_told_the_same() {
 }
 
 #[tokio::test]
-async fn it_is_printed_as_it_is_asked_for() {
+async fn output_flag_selects_text_json_or_yaml() {
     let server = with(&healthy());
     let said = async |output| {
         let (mut session, screen) = session(&server);
@@ -54,7 +54,7 @@ async fn it_is_printed_as_it_is_asked_for() {
 }
 
 #[test]
-fn a_failover_that_somebody_took_note_of_holds_nothing_back() {
+fn acknowledged_failover_shows_no_cooldown() {
     let mut noted = succeeded();
     noted["metadata"]["annotations"] = json!({ "mysql.baton.dev/acknowledged-by": "ada" });
     assert!(!explained(healthy(), &[noted]).contains("holds"));
@@ -64,7 +64,7 @@ fn a_failover_that_somebody_took_note_of_holds_nothing_back() {
 }
 
 #[test]
-fn an_answer_about_an_older_object_says_so() {
+fn status_of_an_older_generation_is_marked_as_stale() {
     let mut newer = healthy();
     newer["metadata"]["generation"] = json!(3);
     newer["spec"]["failover"] = json!({ "mode": "DetectOnly" });
@@ -73,7 +73,7 @@ fn an_answer_about_an_older_object_says_so() {
 }
 
 #[test]
-fn a_pause_of_all_clusters_is_named_before_one_of_its_own() {
+fn global_pause_is_listed_before_the_cluster_pause() {
     let mut both = paused();
     set(&mut both, "Paused", "True", "AllPaused", "all clusters are paused by ann");
     let text = explained(both, &[]);

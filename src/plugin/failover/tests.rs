@@ -44,7 +44,7 @@ async fn followed(status: &Value) -> (Ended, String) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_is_followed_to_its_end() {
+async fn progress_is_printed_until_the_failover_finishes() {
     let (ended, text) = followed(&succeeded()["status"]).await;
     assert_eq!(ended, Ended::Done);
     insta::assert_snapshot!("succeeded", text);
@@ -54,7 +54,7 @@ async fn one_is_followed_to_its_end() {
 }
 
 #[tokio::test]
-async fn nothing_is_done_without_a_yes() {
+async fn failover_is_created_only_after_confirmation() {
     let server = with(&healthy());
     let (mut session, _) = session(&server);
     let asked = Ask { yes: false, ..asked() };

@@ -13,7 +13,7 @@ fn asked_and_refused() -> serde_json::Value {
 }
 
 #[test]
-fn the_newest_comes_first() {
+fn history_is_listed_newest_first() {
     let switchover = |value| serde_json::from_value::<MysqlSwitchover>(value).unwrap();
     let mut carried_out = asked_and_refused();
     carried_out["status"]["record"] = json!("shop-6");
@@ -35,7 +35,7 @@ fn the_newest_comes_first() {
 }
 
 #[test]
-fn a_record_is_told_in_order() {
+fn timeline_of_a_record_is_chronological() {
     let mut noted = succeeded();
     noted["metadata"]["annotations"] = json!({ "mysql.baton.dev/acknowledged-by": "ada" });
     insta::assert_snapshot!("succeeded", time_line(&record(noted), now()));
@@ -48,7 +48,7 @@ fn a_record_is_told_in_order() {
 }
 
 #[tokio::test]
-async fn a_name_is_that_of_a_cluster_or_of_a_record() {
+async fn target_resolves_to_a_cluster_or_a_record() {
     let server = with(&healthy());
     server.put("mysqlfailovers", &succeeded());
     server.put("mysqlswitchovers", &asked_and_refused());

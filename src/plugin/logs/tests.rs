@@ -46,7 +46,7 @@ fn asked(target: &str) -> Ask {
 }
 
 #[tokio::test]
-async fn pods_are_merged_by_time() {
+async fn pod_logs_are_merged_by_timestamp() {
     let server = spoken();
     for target in ["shop", "shop-7"] {
         let (mut session, screen) = session(&server);
@@ -56,7 +56,7 @@ async fn pods_are_merged_by_time() {
 }
 
 #[tokio::test]
-async fn a_pod_that_says_nothing_hides_no_other() {
+async fn unreadable_pod_log_does_not_hide_other_pods() {
     let server = spoken();
     server.set_faults(|call| {
         (call.name == "baton-a" && call.subresource.is_some()).then_some(api_server::Fault::Refuse(500))
@@ -71,7 +71,7 @@ async fn a_pod_that_says_nothing_hides_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_follows_on_when_the_api_server_is_back_and_ends_when_that_refuses() {
+async fn follow_retries_after_server_errors_and_stops_when_forbidden() {
     let server = spoken();
     let (mut session, screen) = session(&server);
     let fail = |status| {
@@ -98,7 +98,7 @@ async fn it_follows_on_when_the_api_server_is_back_and_ends_when_that_refuses() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_comes_is_told_once() {
+async fn follow_prints_each_line_once() {
     let server = spoken();
     let (mut session, screen) = session(&server);
     let more = async {

@@ -48,7 +48,7 @@ fn unpacked(path: &Path) -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn it_has_everything_but_secrets() {
+async fn bundle_is_complete_and_contains_no_secrets() {
     let folder = Folder::new().unwrap();
     let (mut session, screen) = session(&server());
     let to = folder.path().join("report.tar.gz");
@@ -63,7 +63,7 @@ async fn it_has_everything_but_secrets() {
 }
 
 #[tokio::test]
-async fn what_may_not_be_read_is_named_and_the_rest_is_there() {
+async fn forbidden_reads_are_noted_and_the_rest_of_the_bundle_is_written() {
     let (folder, server) = (Folder::new().unwrap(), server());
     server.set_faults(|call| {
         let forbidden = call.verb == Verb::List && ["pods", "events"].contains(&call.resource.as_str());
@@ -80,7 +80,7 @@ async fn what_may_not_be_read_is_named_and_the_rest_is_there() {
 }
 
 #[tokio::test]
-async fn hosts_get_other_names_where_that_is_wished_for() {
+async fn anonymise_replaces_hosts_consistently_across_files() {
     let folder = Folder::new().unwrap();
     let (mut session, _) = session(&server());
     let to = folder.path().join("report");

@@ -43,7 +43,7 @@ pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> Picture {
 }
 
 #[test]
-fn each_death_is_foretold_in_full() {
+fn prediction_is_printed_for_each_server_role() {
     let usual = picture(|_| {});
     let told = |picture: &Picture, server: &str| foretold(&foresee::kill(picture, &addr(server)).unwrap());
     insta::assert_snapshot!("primary", told(&usual, "p"));
@@ -55,7 +55,7 @@ fn each_death_is_foretold_in_full() {
 }
 
 #[tokio::test]
-async fn programs_get_what_the_operator_says() {
+async fn json_output_is_the_prediction_from_the_operator() {
     let server = with(&healthy());
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [{ "name": "main" }] },
         "metadata": { "name": "baton-a", "namespace": "baton", "labels": { "app": "baton" } } });

@@ -33,7 +33,7 @@ fn rest(server: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_pause_says_who_and_why_and_that_gitops_ends_it() {
+async fn pause_records_user_and_reason_and_warns_about_gitops() {
     let mut cluster = healthy();
     cluster["metadata"]["labels"] = json!({ "kustomize.toolkit.fluxcd.io/name": "databases" });
     let server = with(&cluster);
@@ -49,7 +49,7 @@ async fn a_pause_says_who_and_why_and_that_gitops_ends_it() {
 }
 
 #[tokio::test]
-async fn the_end_of_a_pause_says_what_still_holds_baton_back() {
+async fn resume_lists_what_still_blocks_automatic_failover() {
     let mut cluster = healthy();
     cluster["spec"]["paused"] = json!(true);
     set(&mut cluster, "Paused", "True", "AllPaused", "all clusters are paused since yesterday by ann");
@@ -64,7 +64,7 @@ async fn the_end_of_a_pause_says_what_still_holds_baton_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_is_told_when_the_operator_knows() {
+async fn wait_returns_once_the_operator_observes_the_generation() {
     let server = with(&healthy());
     let (mut session, screen) = session(&server);
     let wait = Wait { wait: true, timeout: Some(Duration::from_secs(5)) };
@@ -81,7 +81,7 @@ async fn who_waits_is_told_when_the_operator_knows() {
 }
 
 #[tokio::test]
-async fn what_others_write_meanwhile_is_not_undone() {
+async fn maintenance_preserves_a_concurrent_update() {
     let server = with(&healthy());
     let (mut session, _) = session(&server);
     let (other, mut first) = (server.clone(), true);
@@ -115,7 +115,7 @@ async fn what_others_write_meanwhile_is_not_undone() {
 }
 
 #[tokio::test]
-async fn the_end_of_maintenance_ends_what_began_through_the_api_too() {
+async fn ending_maintenance_also_ends_registered_downtimes() {
     let server = with(&healthy());
     let rests = json!({ "downtimes": [rest("db-2:3306"), rest("db-3:3306")], "maintenance": [rest("db-2:3306")] });
     server.put("mysqlregistrations", &registered(&rests));
@@ -132,7 +132,7 @@ async fn the_end_of_maintenance_ends_what_began_through_the_api_too() {
 }
 
 #[tokio::test]
-async fn all_that_nobody_took_note_of_is_acknowledged() {
+async fn ack_of_a_cluster_annotates_its_unacknowledged_failovers() {
     let server = with(&healthy());
     let (mut session, screen) = session(&server);
     let mut known = succeeded();

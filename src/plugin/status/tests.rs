@@ -14,7 +14,7 @@ fn shown(value: Value, records: &[Value]) -> String {
 }
 
 #[test]
-fn a_cluster_is_told_with_what_to_do() {
+fn cluster_details_are_printed_with_advice() {
     let fresh = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster",
         "metadata": { "name": "new", "namespace": "prod" },
         "spec": { "credentials": { "secretName": "s" }, "servers": [{ "host": "db-1" }] } });
@@ -28,7 +28,7 @@ fn a_cluster_is_told_with_what_to_do() {
 }
 
 #[test]
-fn clusters_are_one_line_each() {
+fn list_has_one_row_per_cluster() {
     let named = |mut value: Value, name: &str| {
         value["metadata"]["name"] = json!(name);
         cluster(value)
@@ -40,7 +40,7 @@ fn clusters_are_one_line_each() {
 }
 
 #[tokio::test]
-async fn programs_read_the_resource() {
+async fn machine_readable_formats_print_the_resource() {
     let server = with(&healthy());
     let told = async |cluster: Option<&str>, output| {
         let (mut session, screen) = session(&server);
@@ -61,7 +61,7 @@ async fn programs_read_the_resource() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_is_told() {
+async fn missing_cluster_and_empty_namespace_are_reported() {
     let server = with(&healthy());
     let (mut session, screen) = session(&server);
     let asked = Ask { cluster: Some("shpo".to_owned()), ..Ask::default() };

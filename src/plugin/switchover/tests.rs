@@ -53,7 +53,7 @@ async fn followed(server: &ApiServer, asked: &Ask, statuses: &[Value]) -> (Resul
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_is_followed_to_its_end() {
+async fn progress_is_printed_until_the_switchover_finishes() {
     let server = with(&healthy());
     let status =
         |phase: &str| json!({ "phase": phase, "from": "db-1:3306", "to": "db-2:3306", "checks": checks(true) });
@@ -78,7 +78,7 @@ async fn one_is_followed_to_its_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refused_taken_back_and_failed_are_told_apart() {
+async fn refused_rolled_back_and_failed_are_reported_differently() {
     for (phase, wanted) in [("Refused", Ended::Refused), ("RolledBack", Ended::Failed), ("Failed", Ended::Failed)] {
         let message = "db-2:3306 is more than 3 s behind";
         let status = json!({ "phase": phase, "from": "db-1:3306", "to": "db-2:3306", "checks": checks(false), "message": message });
@@ -89,7 +89,7 @@ async fn refused_taken_back_and_failed_are_told_apart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dry_run_tells_what_it_would_cost() {
+async fn dry_run_prints_the_expected_write_block() {
     let asked = Ask { dry_run: true, ..asked() };
     let status = json!({ "phase": "Succeeded", "from": "db-1:3306", "to": "db-2:3306", "checks": checks(true),
         "expectedWriteBlockMs": 120 });
@@ -101,7 +101,7 @@ async fn a_dry_run_tells_what_it_would_cost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn time_runs_out_and_the_switchover_goes_on() {
+async fn timeout_stops_waiting_without_canceling_the_switchover() {
     let asked = Ask { wait: Wait { wait: true, timeout: Some(Duration::from_secs(5)) }, ..asked() };
     let (ended, text) = followed(&with(&healthy()), &asked, &[]).await;
     assert_eq!(ended.unwrap(), Ended::TimedOut);
@@ -109,7 +109,7 @@ async fn time_runs_out_and_the_switchover_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ctrl_c_ends_the_following_alone() {
+async fn ctrl_c_stops_waiting_without_canceling_the_switchover() {
     let server = with(&healthy());
     let (mut session, screen) = session(&server);
     session.terminal.interrupted = || sleep(Duration::from_secs(2)).boxed();
@@ -123,7 +123,7 @@ async fn ctrl_c_ends_the_following_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silence_of_the_api_server_is_told_once_and_passed_over() {
+async fn transient_api_errors_are_reported_once_and_retried() {
     let server = with(&healthy());
     let reads = |call: &crate::testing::api_server::Call| call.resource == "mysqlswitchovers" && call.verb == Verb::Get;
     server.set_faults(move |call| reads(call).then_some(Broken::Refuse(503)));
@@ -139,7 +139,7 @@ async fn silence_of_the_api_server_is_told_once_and_passed_over() {
 }
 
 #[test]
-fn what_nobody_takes_up_is_told() {
+fn warns_if_no_operator_picks_up_the_switchover() {
     let made = "2026-12-20T10:00:00Z";
     let mut object: MysqlSwitchover = serde_json::from_value(json!({ "apiVersion": "mysql.baton.dev/v1alpha1",
         "kind": "MysqlSwitchover", "metadata": { "name": NAME, "creationTimestamp": made }, "spec": { "clusterName": "shop" } }))
@@ -156,7 +156,7 @@ fn what_nobody_takes_up_is_told() {
 }
 
 #[tokio::test]
-async fn a_server_is_named_as_the_cluster_knows_it() {
+async fn unknown_target_server_is_a_usage_error() {
     let server = with(&healthy());
     let (mut session, _) = session(&server);
     let asked = Ask { to: Some("db-9".to_owned()), ..asked() };
@@ -166,7 +166,7 @@ async fn a_server_is_named_as_the_cluster_knows_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn programs_get_the_object_alone() {
+async fn json_output_contains_only_the_object() {
     let server = with(&healthy());
     let (mut session, _) = session(&server);
     let out = crate::plugin::tests::Screen::default();

@@ -31,7 +31,7 @@ fn trees_begin_with_the_primary() {
 }
 
 #[test]
-fn rings_strangers_and_the_lonely_have_a_place() {
+fn rings_unknown_sources_and_detached_servers_are_drawn() {
     let both = json!([
         server("db-1:3306", "CoPrimary", Some("db-2:3306")),
         server("db-2:3306", "Primary", Some("db-1:3306")),
@@ -69,7 +69,7 @@ async fn asked(server: &ApiServer) -> String {
 }
 
 #[tokio::test]
-async fn the_operator_tells_how_well_each_server_replicates() {
+async fn live_columns_come_from_the_leader_and_are_omitted_on_error() {
     let server = with(&healthy());
     let pod = |name: &str| {
         let ports = json!([{ "name": "metrics", "containerPort": 9090 }, { "name": "health", "containerPort": 8081 }]);

@@ -107,7 +107,7 @@ fn addr(text: &str) -> ServerAddr {
 }
 
 #[tokio::test]
-async fn keys_have_the_shape_that_orchestrator_gave_them() {
+async fn keys_use_the_orchestrator_layout() {
     let (place, kept) = start().await;
     // The key as orchestrator wrote it, without an epoch.
     lock(&kept).set("mysql/master/shop", &BASE64.encode(b"127.0.0.9:3306"), 0);
@@ -128,7 +128,7 @@ async fn keys_have_the_shape_that_orchestrator_gave_them() {
 }
 
 #[tokio::test]
-async fn a_late_change_never_tells_an_old_primary() {
+async fn late_update_does_not_overwrite_a_higher_epoch() {
     let (place, kept) = start().await;
     assert!(place.lead_to(&addr("127.0.0.1:3306"), 4, LIMIT).await.unwrap());
     lock(&kept).between = Some(("mysql/master/shop".to_owned(), 5));
@@ -138,7 +138,7 @@ async fn a_late_change_never_tells_an_old_primary() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_told_without_the_token() {
+async fn permission_error_does_not_contain_the_token() {
     let (place, _kept) = start().await;
     let place = Place { token: Some("wrong-token".into()), ..place };
     let error = place.lead_to(&addr("127.0.0.1:3306"), 1, LIMIT).await.unwrap_err().to_string();

@@ -191,7 +191,7 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
 }
 
 #[tokio::test]
-async fn an_empty_hostgroup_is_filled_and_one_with_two_primaries_mended() {
+async fn empty_hostgroup_is_filled_and_a_second_primary_is_removed() {
     let admin = Admin::start("(10, 'db-1', 3306, 'ONLINE', 1, 500, 1), (10, 'db-2', 3306, 'ONLINE', 1, 500, 1)").await;
     let primary = |id| Group { id, members: Members::Primary(addr("db-2:3306")) };
     assert!(place(&admin).lead_to(&[primary(10), primary(11)], LIMIT).await.unwrap());
@@ -199,7 +199,7 @@ async fn an_empty_hostgroup_is_filled_and_one_with_two_primaries_mended() {
 }
 
 #[tokio::test]
-async fn one_that_does_not_do_it_is_told_about() {
+async fn ignored_failed_and_timed_out_updates_are_reported() {
     let admin = Admin::start("(10, 'db-1', 3306, 'ONLINE', 1, 500, 1)").await;
     let moves_back = "CREATE TRIGGER monitor AFTER INSERT ON runtime_mysql_servers BEGIN \
                       UPDATE runtime_mysql_servers SET hostname = 'db-1'; END";

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_began_or_ended_is_told() {
+    fn only_new_and_cleared_analyses_are_reported() {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let before =

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_is_counted_until_the_cluster_goes() {
+    fn cluster_metrics_are_exported_until_the_cluster_is_removed() {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let lines = Lines::of("info", |_| {
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_an_event_on_the_object() {
+    fn invalid_cluster_produces_a_warning_event() {
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let event = InvalidCluster { cluster: &cluster, reason: "SecretMissing", message: "secret \"a\" is not there" };
         let published = event.kubernetes();

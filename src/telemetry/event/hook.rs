@@ -54,7 +54,7 @@ mod tests {
     use crate::core::hook;
 
     #[test]
-    fn only_a_failure_is_told_to_people() {
+    fn only_failures_produce_kubernetes_events() {
         let cluster = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let run = Run { hook: "page".to_owned(), on: hook::Event::PostFailover };
         let told = |result| {

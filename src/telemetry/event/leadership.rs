@@ -74,7 +74,7 @@ mod tests {
     use crate::telemetry::logging::tests::Lines;
 
     #[test]
-    fn gain_and_loss_are_told_and_counted() {
+    fn leadership_changes_are_logged_and_counted() {
         let metrics = Metrics::new("1").unwrap();
         let (identity, lease) = ("baton-0_1f", "baton/baton");
         let lines = Lines::of("info", |_| {

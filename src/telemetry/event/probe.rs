@@ -78,7 +78,7 @@ mod tests {
     use crate::{core::time::Mono, telemetry::logging::tests::Lines};
 
     #[test]
-    fn a_dead_server_is_a_line_once_and_counted_always() {
+    fn repeated_probe_failures_are_logged_once_and_always_counted() {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let server = "10.0.0.7:3306".parse().unwrap();

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_is_told_when_it_comes_when_it_is_known_and_when_it_leaves() {
+    fn events_report_quarantine_evaluation_and_release() {
         let cluster = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let open = Quarantined {
             server: "db-1:3306".parse().unwrap(),

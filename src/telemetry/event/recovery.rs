@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recovery_reads_as_a_story_and_its_phases_are_measured() {
+    fn recovery_phases_are_logged_and_timed() {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let story = [
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn an_intermediate_primary_has_words_of_its_own() {
+    fn relocation_has_its_own_event_reason_and_note() {
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let mut recovery = recovery(Phase::Succeeded);
         (recovery.part, recovery.message) =
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_step_says_why() {
+    fn failed_step_logs_its_error() {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let server = "db-2:3306".parse().unwrap();

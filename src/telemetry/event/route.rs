@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_failure_is_told_to_people() {
+    fn only_failures_produce_kubernetes_events() {
         let cluster = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let told = |result| {
             let took = Duration::ZERO;

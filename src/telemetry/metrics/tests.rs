@@ -34,7 +34,7 @@ fn counts_have_names_units_and_bounded_labels() {
 }
 
 #[test]
-fn a_failed_renewal_does_not_look_like_a_renewal() {
+fn failed_renewal_does_not_update_the_renewal_timestamp() {
     let metrics = Metrics::new("1").unwrap();
     metrics.lease_renewal(WriteOutcome::Failed, 400, 1_700_000_000_000);
     assert_eq!(shown(&metrics, "baton_lease_renewed_t"), ["baton_lease_renewed_timestamp_seconds 0"]);
@@ -55,7 +55,7 @@ fn an_analysis_that_ended_reads_zero_and_two_servers_read_two() {
 }
 
 #[test]
-fn series_go_with_their_cluster_and_only_with_it() {
+fn removing_a_cluster_removes_only_its_own_series() {
     let metrics = Metrics::new("1").unwrap();
     for name in ["shop", "shop2"] {
         let key = key(name);
@@ -77,7 +77,7 @@ fn series_go_with_their_cluster_and_only_with_it() {
 }
 
 #[test]
-fn what_has_not_failed_yet_is_counted_as_none() {
+fn cluster_counters_are_initialized_to_zero() {
     let metrics = Metrics::new("1").unwrap();
     metrics.serving(&key("shop"));
     metrics.hook(&key("shop"), false);
@@ -93,7 +93,7 @@ fn what_has_not_failed_yet_is_counted_as_none() {
 }
 
 #[test]
-fn only_the_end_of_a_recovery_is_an_outcome() {
+fn only_terminal_phases_have_an_outcome() {
     let outcomes = [Phase::Pending, Phase::Writable, Phase::Succeeded, Phase::Failed, Phase::Refused];
     let outcomes = outcomes.map(|phase| RecoveryOutcome::of(phase).map(RecoveryOutcome::label));
     assert_eq!(outcomes, [None, None, Some("succeeded"), Some("failed"), Some("refused")]);

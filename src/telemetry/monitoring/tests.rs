@@ -70,7 +70,7 @@ fn asked(expr: &str) -> Vec<(String, Vec<String>)> {
 }
 
 #[test]
-fn every_alert_and_panel_asks_for_metrics_that_there_are() {
+fn alerts_and_panels_query_only_existing_metrics() {
     let there = metrics();
     let alerts = Rules::new(RUNBOOKS).groups.into_iter().flat_map(|group| group.rules).map(|rule| rule.expr);
     let expressions: Vec<_> = alerts.chain(of_dashboards()).collect();
@@ -97,7 +97,7 @@ fn every_metric_is_on_a_dashboard() {
 }
 
 #[test]
-fn every_analysis_has_its_alert_and_its_words_on_both_dashboards() {
+fn every_analysis_has_an_alert_and_its_text_on_both_dashboards() {
     let alerts: Vec<_> =
         Rules::new("https://example.org/baton/").groups.into_iter().flat_map(|group| group.rules).collect();
     let names: BTreeSet<_> = alerts.iter().map(|rule| &rule.alert).collect();
@@ -123,7 +123,7 @@ fn every_analysis_has_its_alert_and_its_words_on_both_dashboards() {
 }
 
 #[test]
-fn panels_stand_beside_each_other() {
+fn panels_fit_the_grid_and_do_not_overlap() {
     for (name, dashboard) in dashboards::all() {
         let mut taken = BTreeSet::new();
         for panel in dashboard["panels"].as_array().unwrap() {

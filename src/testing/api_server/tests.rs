@@ -53,7 +53,7 @@ async fn apply_creates_changes_and_removes_what_is_no_longer_applied() {
 }
 
 #[tokio::test]
-async fn status_is_another_side_of_a_custom_resource() {
+async fn status_subresource_is_written_separately_from_spec() {
     let server = ApiServer::new();
     let api: Api<MysqlFailover> = Api::default_namespaced(server.client());
     let mut object: MysqlFailover = serde_json::from_value(json!({
@@ -117,7 +117,7 @@ async fn a_watcher_survives_a_cut_and_a_compaction() {
 }
 
 #[tokio::test]
-async fn faults_happen_as_asked() {
+async fn injected_faults_take_effect() {
     let server = ApiServer::new();
     let api: Api<Lease> = Api::default_namespaced(server.client());
     let lease: Lease = serde_json::from_value(json!({ "metadata": { "name": "a" } })).unwrap();

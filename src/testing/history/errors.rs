@@ -59,7 +59,7 @@ mod tests {
     use crate::testing::history::RowId;
 
     #[test]
-    fn errors_of_a_writer_that_has_a_server_are_not_those_of_the_gap() {
+    fn errors_outside_a_writers_own_gap_are_counted_separately() {
         use Outcome::{Acknowledged, Refused, Unknown};
         let attempt = |writer, server, end_us, outcome| {
             let row = RowId { writer, seq: end_us };

@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_tried_in_turn_and_failed_ones_last() {
+    fn addresses_are_tried_round_robin_with_failed_ones_last() {
         assert_eq!(next_address(&[0, 0, 0], 0, 5), 1);
         assert_eq!(next_address(&[0, 0, 0], 2, 5), 0);
         assert_eq!(next_address(&[9, 0, 0], 2, 5), 1);

@@ -54,21 +54,21 @@ fn same(series: Series, setup: Setup, script: &[Line]) {
 }
 
 #[test]
-fn a_commit_waits_for_an_acker() {
+fn commit_waits_for_a_semi_sync_ack() {
     let script = [Act(1, STOP), Act(2, STOP), Write(0), Told, Look(0), Act(1, START), Told, Look(0), Look(1), Look(2)];
     same(Series::Mysql97, SEMI_SYNC, &script);
 }
 
 /// Disabling semi-sync confirms the commits that are waiting for an ACK (M2).
 #[test]
-fn semi_sync_that_is_switched_off_tells_whoever_waits() {
+fn disabling_semi_sync_confirms_waiting_commits() {
     same(Series::Mysql97, SEMI_SYNC, &[Act(1, STOP), Act(2, STOP), Write(0), Told, Act(0, SOURCE_OFF), Told, Look(0)]);
 }
 
 /// Fencing does not confirm a waiting commit, although the transaction stays on the server (M3). Replicas cannot
 /// connect until `offline_mode` is off again.
 #[test]
-fn a_fence_tells_nobody() {
+fn fence_confirms_no_waiting_commit() {
     let script = [
         Act(1, STOP),
         Act(2, STOP),
@@ -97,7 +97,7 @@ fn a_commit_that_waits_keeps_a_server_from_becoming_read_only() {
 
 /// A frozen primary that resumes confirms no commit while no semi-sync replica is connected (M5).
 #[test]
-fn a_primary_that_wakes_up_tells_nobody_while_no_acker_follows_it() {
+fn resumed_primary_confirms_no_commit_without_a_semi_sync_replica() {
     let script = [
         Process(0, Fate::Freeze),
         Act(1, STOP),
@@ -113,7 +113,7 @@ fn a_primary_that_wakes_up_tells_nobody_while_no_acker_follows_it() {
 
 /// Crash recovery commits transactions that never got a semi-sync ACK (M6).
 #[test]
-fn a_crash_brings_back_what_nobody_acknowledged() {
+fn crash_recovery_commits_transactions_without_a_semi_sync_ack() {
     let script = [
         Act(1, STOP),
         Act(2, STOP),
@@ -153,7 +153,7 @@ fn a_relay_log_survives_a_crash() {
 }
 
 #[test]
-fn relay_log_recovery_throws_away_what_was_acknowledged() {
+fn relay_log_recovery_discards_transactions_despite_a_semi_sync_ack() {
     crashes_behind(Series::Mysql97, Setup { relay_log_recovery: true, ..SEMI_SYNC });
 }
 
@@ -174,7 +174,7 @@ fn a_relay_log_of_mysql_80_survives_a_crash() {
 
 /// The server stays read-only if the unfence statement comes after the promotion deadline (M8).
 #[test]
-fn the_server_refuses_clients_after_the_deadline() {
+fn server_stays_read_only_after_the_promotion_deadline() {
     let late = [Act(1, STOP), Act(1, SHORT_CLAIM), Act(1, EPOCH_4), Pause(2000), Act(1, UNFENCE), Access(1)];
     same(Series::Mysql97, ASYNC, &late);
     let in_time = [Act(1, STOP), Act(1, CLAIM_4), Act(1, EPOCH_4), Act(1, UNFENCE), Access(1), Write(1), Told];
@@ -183,14 +183,14 @@ fn the_server_refuses_clients_after_the_deadline() {
 
 /// A promotion with a higher epoch kills the session of a lower one (M9).
 #[test]
-fn a_later_claim_ends_an_earlier_one() {
+fn higher_epoch_takes_over_the_promotion_lock() {
     let script = [Act(1, STOP), Act(1, CLAIM_4), Other(1, CLAIM_5), Act(1, UNFENCE), Access(1)];
     same(Series::Mysql97, ASYNC, &script);
 }
 
 /// Enabling the semi-sync source side on a replica stalls its applier (M10).
 #[test]
-fn the_source_side_on_a_replica_stalls_its_applier() {
+fn semi_sync_source_enabled_on_a_replica_stalls_its_applier() {
     same(Series::Mysql97, SEMI_SYNC, &[Act(1, SOURCE_ON), Write(0), Told, Look(1), Act(1, SOURCE_OFF), Look(1)]);
 }
 
@@ -214,12 +214,12 @@ fn moves(series: Series) {
 }
 
 #[test]
-fn a_replica_moves_once_it_has_applied() {
+fn replica_is_repointed_once_its_relay_log_is_applied() {
     moves(Series::Mysql97);
 }
 
 #[test]
-fn a_replica_of_mysql_56_moves_once_it_has_applied() {
+fn replica_of_mysql_56_is_repointed_once_its_relay_log_is_applied() {
     moves(Series::Mysql56);
 }
 
@@ -277,19 +277,19 @@ fn forgets(series: Series) {
 }
 
 #[test]
-fn a_new_primary_forgets_its_source_with_its_epoch() {
+fn epoch_write_removes_the_source_of_a_new_primary() {
     forgets(Series::Mysql97);
 }
 
 #[test]
-fn a_new_primary_of_mysql_56_forgets_its_source_with_its_epoch() {
+fn epoch_write_removes_the_source_of_mysql_56_primary() {
     forgets(Series::Mysql56);
 }
 
 /// A replica never sends an ACK for a transaction that it received before its current connection. The ACK for the next
 /// commit releases all earlier commits.
 #[test]
-fn what_was_received_before_is_acknowledged_with_the_next_commit() {
+fn semi_sync_ack_of_the_next_commit_releases_earlier_commits() {
     let script = [
         Act(1, NO_ACKS),
         Act(2, NO_ACKS),
@@ -308,7 +308,7 @@ fn what_was_received_before_is_acknowledged_with_the_next_commit() {
 
 /// Two ACKs must come from two replicas. A replica with semi-sync disabled still replicates, but does not count.
 #[test]
-fn a_commit_waits_for_two_ackers() {
+fn commit_waits_for_two_semi_sync_replicas() {
     let both = Setup { acks: 2, ..SEMI_SYNC };
     let script = [
         Write(0),

@@ -171,7 +171,7 @@ fn the_bundle_leaves_the_uid_to_the_platform() {
 
 /// The bundle must request exactly the rules that the chart binds to the operator's service account.
 #[test]
-fn the_bundle_gives_the_rights_of_the_chart() {
+fn bundle_requests_the_same_permissions_as_the_chart() {
     let chart = chart();
     let bound = |binding: &&Value| {
         binding["subjects"].as_array().is_some_and(|all| all.iter().any(|one| one["name"] == "baton"))

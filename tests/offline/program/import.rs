@@ -21,7 +21,7 @@ fn import(arguments: &[&str], text: &str) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn manifests_and_report_go_their_own_ways() {
+fn manifests_go_to_stdout_and_the_report_to_stderr_or_a_file() {
     let (code, manifests, report) = import(&["orchestrator", "-", "--cluster", "shop=db-1"], FILE);
     assert_eq!(code, Some(0), "{report}");
     assert!(manifests.starts_with("---\n") && manifests.contains("kind: MysqlCluster"), "{manifests}");
@@ -37,7 +37,7 @@ fn manifests_and_report_go_their_own_ways() {
 }
 
 #[test]
-fn what_cannot_be_imported_ends_with_the_reasons_and_without_manifests() {
+fn failed_import_prints_reasons_and_no_manifests() {
     for (arguments, text, reason) in [
         (["orchestrator", "-"].as_slice(), FILE, "error: the file names no cluster: give --cluster"),
         (

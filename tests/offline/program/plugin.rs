@@ -18,7 +18,7 @@ fn run(name: &str, args: &[&str]) -> (i32, String) {
 }
 
 #[test]
-fn its_name_makes_it_the_plugin() {
+fn binary_named_kubectl_baton_runs_as_the_plugin() {
     let (code, help) = run("kubectl-baton", &["--help"]);
     assert!(code == 0 && help.contains("Usage: kubectl baton"), "{help}");
     assert!(help.contains("3 refused, nothing was changed"), "{help}");
@@ -29,7 +29,7 @@ fn its_name_makes_it_the_plugin() {
 }
 
 #[test]
-fn every_command_is_in_its_page() {
+fn every_plugin_command_is_documented() {
     let (_, help) = run("kubectl-baton", &["--help"]);
     let commands = help.split_once("Commands:\n").unwrap().1.split_once("\n\n").unwrap().0;
     let commands: Vec<_> = commands.lines().filter_map(|line| line.split_whitespace().next()).collect();
@@ -60,7 +60,7 @@ fn wrong_usage_and_failure_have_their_exit_codes() {
 }
 
 #[test]
-fn shells_get_their_completion() {
+fn completion_scripts_are_generated_for_each_shell() {
     for shell in ["bash", "zsh", "fish"] {
         let (code, script) = run("kubectl-baton", &["completion", shell]);
         assert!(code == 0 && script.contains("kubectl-baton") && script.contains("switchover"), "{script}");

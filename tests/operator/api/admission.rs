@@ -180,7 +180,7 @@ fn references(name: &str) -> Vec<(&'static str, Value)> {
 }
 
 #[tokio::test]
-async fn the_author_needs_the_right_to_every_object_named() {
+async fn author_needs_access_to_every_referenced_object() {
     let chart = Installation::new("named").await;
     let operator = format!("system:serviceaccount:{0}:{0}", chart.namespace);
     for ((resource, other), (_, own)) in references("other").into_iter().zip(references("own")) {
@@ -210,7 +210,7 @@ async fn the_author_needs_the_right_to_every_object_named() {
 }
 
 #[tokio::test]
-async fn an_unchanged_reference_needs_no_right_unless_its_destination_changes() {
+async fn unchanged_reference_needs_no_access_unless_its_destination_changes() {
     let chart = Installation::new("unchanged").await;
     let all = references("other").into_iter().filter(|(resource, _)| *resource != "persistentvolumeclaims");
     let all = all.map(|(_, part)| part).fold(json!({}), merged);

@@ -102,7 +102,7 @@ fn recovery(epoch: u64, executor: &str) -> Recovery {
 }
 
 #[tokio::test]
-async fn the_journal_admits_one() {
+async fn only_one_executor_wins_an_epoch() {
     let place = Place::new("journal").await;
     place.cluster(&seed()).await;
     let (a, b) = (Records::new(&place.client, place.key.clone()), Records::new(&place.client, place.key.clone()));
@@ -129,7 +129,7 @@ async fn the_journal_admits_one() {
 }
 
 #[tokio::test]
-async fn clients_are_led_by_service_and_slice() {
+async fn routing_maintains_service_and_endpoint_slice() {
     let place = Place::new("routing").await;
     let uid = place.cluster(&seed()).await.uid().unwrap();
     let wish = Wish { service: "shop-primary".to_owned(), port: 3306, part: Part::Primary };
@@ -178,7 +178,7 @@ async fn readers_are_led(place: &Place, uid: &str) {
 }
 
 #[tokio::test]
-async fn status_is_written_once() {
+async fn unchanged_status_is_not_rewritten() {
     let place = Place::new("status").await;
     place.cluster(&seed()).await;
     let problem = Problem { category: "SecretMissing".to_owned(), message: "secret s does not exist".to_owned() };
@@ -256,7 +256,7 @@ async fn the_controller_follows_objects_pods_and_secrets() {
 }
 
 #[tokio::test]
-async fn a_token_gives_the_rights_of_its_holder() {
+async fn token_grants_the_permissions_of_its_service_account() {
     let place = Place::new("reviews").await;
     let (namespace, create) = (place.key.namespace.clone(), PostParams::default());
     let accounts: Api<ServiceAccount> = place.api();

@@ -92,7 +92,7 @@ async fn invalid_names_and_networks_are_refused_with_a_condition() {
 }
 
 #[tokio::test]
-async fn authors_that_an_editor_writes_are_marked_and_deleted_entries_stay_in_the_log() {
+async fn user_supplied_audit_authors_are_unverified_and_deletions_are_logged() {
     let site = Site::start("forged-audit", Options { replicas: 0, ..three(Series::Mysql57, &[]) }).await;
     site.watch(json!({})).await;
     let scene = &site.scene;

@@ -50,7 +50,7 @@ async fn a_restarted_mariadb_replica_does_not_prove_that_nothing_was_lost() {
 }
 
 #[tokio::test]
-async fn having_the_data_outranks_the_direction_of_an_upgrade() {
+async fn newer_replica_with_all_data_is_promoted_over_older_lagging_one() {
     let options = baton::testing::topology::Options { replicas: 0, ..three(Series::Mysql57, &[]) };
     let mut site = Site::start("upgrade", options).await;
     for _ in 0..2 {

@@ -44,7 +44,7 @@ async fn a_password_that_is_too_long_does_not_replace_a_working_one() {
 }
 
 #[tokio::test]
-async fn a_candidate_under_a_backup_lock_is_named_and_avoided() {
+async fn candidate_under_a_backup_lock_is_reported_and_not_promoted() {
     let mut site = Site::start("backup-lock", three(Series::Mysql80, &[])).await;
     site.ready(site.preferring(1)).await;
     let backup = site.session(1, "FLUSH TABLES WITH READ LOCK").await;
@@ -67,7 +67,7 @@ async fn a_candidate_under_a_backup_lock_is_named_and_avoided() {
 /// MySQL 5.7 does not expose a global read lock held by an idle session, so the failover only detects it when it tries
 /// to commit.
 #[tokio::test]
-async fn a_candidate_that_cannot_commit_is_given_up_for_an_equal_one() {
+async fn candidate_that_cannot_commit_is_replaced_by_an_equivalent_one() {
     let mut site = Site::start("hidden-lock", three(Series::Mysql57, &[])).await;
     site.ready(site.preferring(1)).await;
     site.replicated(0, &[1, 2]).await;

@@ -69,7 +69,7 @@ async fn a_candidate_without_the_replication_account_is_reported_and_avoided() {
 
 /// <https://github.com/openark/orchestrator/issues/995>
 #[tokio::test]
-async fn a_candidate_in_offline_mode_is_opened_to_its_replicas() {
+async fn new_primary_is_not_left_in_offline_mode() {
     let mut site = Site::start("offline", three(Series::Mysql57, &[])).await;
     site.ready(site.preferring(1)).await;
     site.sql(1, "SET GLOBAL offline_mode=ON").await;

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::site::{Site, assert_mentions, three};
 
 #[tokio::test]
-async fn a_leftover_channel_on_the_primary() {
+async fn leftover_channel_on_primary_is_reported_and_does_not_block_failover() {
     let mut site = Site::start("leftover", three(Series::Mysql57, &[])).await;
     site.sql(0, "CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT=1, SOURCE_USER='repl', SOURCE_AUTO_POSITION=1").await;
     site.ready(json!({})).await;
@@ -27,7 +27,7 @@ async fn a_leftover_channel_on_the_primary() {
     site.replicated(new, &[2 - new]).await;
 }
 
-async fn an_outside_feed_follows_the_primary(series: Series) {
+async fn channel_from_external_source_moves_to_the_new_primary(series: Series) {
     let mut site = Site::start(&format!("feed-{}", series.name().replace('.', "")), three(series, &[])).await;
     let domain: &[&str] = if series == Series::MariaDb1011 { &["--gtid-domain-id=9"] } else { &[] };
     let legacy = site.add(series, domain).await;
@@ -57,7 +57,7 @@ async fn an_outside_feed_follows_the_primary(series: Series) {
 }
 
 baton::on_series! {
-    an_outside_feed_follows_the_primary: Mysql57 MariaDb1011;
+    channel_from_external_source_moves_to_the_new_primary: Mysql57 MariaDb1011;
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn mariadb_replicas_follow_a_virtual_address() {
     site.replicated(new, &[3 - new]).await;
 }
 
-async fn equal_filters_exclude_nobody(series: Series) {
+async fn identical_replication_filters_exclude_no_candidate(series: Series) {
     let options = three(series, &["--replicate-wild-ignore-table=scratch.%"]);
     let mut site = Site::start(&format!("equal-filters-{}", series.name().replace('.', "")), options).await;
     site.ready(json!({ "failover": { "blockPeriod": "0s" } })).await;
@@ -116,7 +116,7 @@ async fn equal_filters_exclude_nobody(series: Series) {
 }
 
 baton::on_series! {
-    equal_filters_exclude_nobody: Mysql57 MariaDb1011;
+    identical_replication_filters_exclude_no_candidate: Mysql57 MariaDb1011;
 }
 
 /// Fails an intermediate primary whose replicas use the default heartbeat and retry interval. With those defaults,

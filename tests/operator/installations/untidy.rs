@@ -17,7 +17,7 @@ const BACKUP: usize = 3;
 const REPORTING: usize = 4;
 
 #[tokio::test]
-async fn an_untidy_cluster_switches_over_and_fails_over_without_losing_a_row() {
+async fn complex_cluster_switches_over_and_fails_over_without_losing_a_row() {
     let options = Options { replicas: 4, ..semi_sync(Series::Mysql84, &["--replicate-wild-ignore-table=scratch.%"]) };
     let mut site = Site::start("untidy", options).await;
     // MySQL does not support semi-sync on a multi-source replica.

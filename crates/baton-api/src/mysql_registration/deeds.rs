@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_registered_or_taken_back_leaves_an_entry() {
+    fn adding_or_removing_any_item_creates_an_audit_entry() {
         let (none, rested) = (MysqlRegistrationSpec::default(), "owner: ada, reason: disk, until 2999-01-01T00:00:00Z");
         let mut fields = BTreeSet::from(["changes".to_owned()]);
         for (field, value, come, gone) in [
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn who_says_the_same_again_leaves_none_and_who_says_more_does() {
+    fn renewals_and_expiry_do_not_grow_the_audit_log() {
         let rule =
             |until: &str| spec("candidates", &json!([{ "server": "db-1:3306", "rule": "Must", "until": until }]));
         assert_eq!(told(&rule("2998-01-01T00:00:00Z"), &rule(LATER)), Vec::<String>::new());
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn renewing_keeps_the_entry_of_a_longer_reason() {
+    fn renewal_keeps_the_audit_entry_of_a_reason_with_the_same_prefix() {
         let mut registered = MysqlRegistrationSpec::default();
         for (reason, until) in [("disk 2", "2500"), ("disk", "2501"), ("disk", "2502")] {
             let mut downtime = spec("downtimes", &rest("ada", &format!("{until}-01-01T00:00:00Z"))).downtimes;
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_are_kept() {
+    fn audit_log_keeps_only_the_newest_entries() {
         let mut registered = MysqlRegistrationSpec::default();
         for number in 0..250 {
             let name = |all: &mut MysqlRegistrationSpec| {

@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn orchestrator_words_stay_on_its_side() {
+    fn master_and_slave_appear_only_in_orchestrator_names() {
         for code in Code::ALL {
             assert!(!code.name().contains("Master") && !code.name().contains("Slave"), "{}", code.name());
         }

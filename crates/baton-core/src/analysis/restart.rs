@@ -46,7 +46,7 @@ mod tests {
     };
 
     #[test]
-    fn a_server_that_is_being_rebuilt_or_under_maintenance_is_left() {
+    fn receiver_is_not_restarted_during_rebuild_or_maintenance() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
         cluster.fail("p", FailureKind::Silent);

@@ -190,7 +190,7 @@ mod tests {
 
     /// The replica reports a new error with each attempt, but the cause is the network between it and the source.
     #[test]
-    fn who_could_not_reach_a_living_source_proves_nothing_when_that_falls_silent() {
+    fn replica_cut_off_before_the_failure_is_no_evidence_at_first() {
         for (before, kind, looks, dead) in [
             (2, FailureKind::Silent, 3, true),
             (40, FailureKind::Silent, 3, false),

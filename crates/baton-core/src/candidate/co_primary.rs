@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_co_primary_that_accepts_writes_is_the_one_or_nobody_is() {
+    fn only_a_writable_co_primary_can_be_promoted() {
         assert_eq!(chosen(false, None, None), Ok(addr("r")), "the rule counts");
         assert_eq!(chosen(true, None, None), Ok(addr("b")));
         assert_eq!(chosen(true, Some(2), None), Ok(addr("b")), "clients wrote there after the last look at the other");

@@ -76,7 +76,7 @@ fn formats(cluster: &mut Cluster, formats: [BinlogFormat; 3]) {
 }
 
 #[test]
-fn what_speaks_against_a_server_is_told_and_another_one_is_chosen() {
+fn excluded_server_gets_a_reason_and_another_is_chosen() {
     use BinlogFormat::{Mixed, Row, Statement};
     use Within::{Region, Zone};
     let cases: [(Change, &str); 12] = [
@@ -111,7 +111,7 @@ fn what_speaks_against_a_server_is_told_and_another_one_is_chosen() {
 }
 
 #[test]
-fn what_does_not_speak_against_it_leaves_the_choice_to_the_owners_rule() {
+fn preferred_server_is_chosen_unless_excluded() {
     use BinlogFormat::{Row, Statement};
     use Within::{Anywhere, Region, Zone};
     let cases: [Change; 9] = [
@@ -138,7 +138,7 @@ fn what_does_not_speak_against_it_leaves_the_choice_to_the_owners_rule() {
 }
 
 #[test]
-fn what_is_registered_for_a_while_comes_first_but_for_must_not_of_the_owner() {
+fn registered_rule_overrides_the_spec_except_must_not() {
     let (winner, _) = chosen(|_, p| p.promotion.registered = [(addr("r1"), PromotionRule::MustNot)].into());
     assert_eq!(winner, Ok(addr("r2")));
     let (winner, _) = chosen(|_, p| {
@@ -149,7 +149,7 @@ fn what_is_registered_for_a_while_comes_first_but_for_must_not_of_the_owner() {
 }
 
 #[test]
-fn among_servers_of_one_rule_the_nearest_is_chosen() {
+fn nearest_server_is_chosen_among_equal_rules() {
     let cases: [(Change, &str); 2] = [
         (|c, p| place(c, p, Within::Zone, ["a", "b", "b", "a"]), "r3"),
         (|c, p| place(c, p, Within::Region, ["x", "y", "x", "y"]), "r2"),
@@ -182,7 +182,7 @@ fn mariadb(cluster: &mut Cluster, last: &str) {
 }
 
 #[test]
-fn what_somebody_wrote_on_a_replica_of_mariadb_does_not_make_it_the_most_advanced() {
+fn errant_writes_do_not_make_a_mariadb_replica_the_most_advanced() {
     for saw in [true, false] {
         let (winner, reason) = chosen_by(saw, |cluster, _| mariadb(cluster, "0-2-120"));
         assert_eq!(winner, Ok(addr("r2")), "{saw}: {reason}");
@@ -219,7 +219,7 @@ fn mariadb_transactions_of_a_feed_that_has_just_started_are_not_errant() {
 
 /// `r3` lacks transactions that `r1` has purged from its binary logs.
 #[test]
-fn among_equals_who_has_the_logs_that_others_need_is_chosen() {
+fn server_with_binary_logs_that_other_replicas_need_is_preferred() {
     let purged = |cluster: &mut Cluster, policy: &mut Policy, wanted| {
         policy.servers.entry(addr("r1")).or_default().promotion = wanted;
         let lagging = &mut cluster.server("r3").observation;
@@ -253,14 +253,14 @@ fn among_equals_who_has_the_logs_that_others_need_is_chosen() {
 }
 
 #[test]
-fn nobody_is_promoted_out_of_the_zone_that_the_owner_wants() {
+fn no_server_is_promoted_outside_the_required_zone() {
     let (winner, reason) = chosen(|c, p| place(c, p, Within::Zone, ["a", "b", "b", "b"]));
     assert_eq!((winner, reason.as_str()), (Err(NoCandidate::NobodyEligible), "it is in another zone"));
 }
 
 /// If the other server were promoted, the waiting epoch row would become an errant transaction.
 #[test]
-fn of_those_that_were_chosen_before_the_one_goes_first_whose_epoch_waits() {
+fn previously_chosen_server_with_a_waiting_epoch_write_ranks_first() {
     for waits in ["r1", "r2"] {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);

@@ -59,7 +59,7 @@ fn replicas_on_other_ports_of_a_host_are_not_found_again() {
 }
 
 #[test]
-fn nobody_is_found_before_everybody_known_was_looked_at() {
+fn discovery_waits_until_all_known_servers_are_probed() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.server("r1").observation.channels[0].source = Some(addr("name-of-p"));
     cluster.look_at("r1");
@@ -69,7 +69,7 @@ fn nobody_is_found_before_everybody_known_was_looked_at() {
 }
 
 #[test]
-fn a_second_address_of_a_server_leaves() {
+fn duplicate_address_of_a_server_is_removed() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let mut snapshot = cluster.look();
     let twin = snapshot.servers[&addr("p")].clone();
@@ -84,7 +84,7 @@ fn a_second_address_of_a_server_leaves() {
 }
 
 #[test]
-fn who_is_named_no_more_leaves_even_if_something_answers_there() {
+fn server_dropped_from_the_spec_is_removed_even_if_its_address_responds() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let mut snapshot = cluster.look();
     let state = snapshot.servers.get_mut(&addr("r1")).unwrap();
@@ -110,7 +110,7 @@ fn hostile_names_and_floods_are_bounded() {
 }
 
 #[test]
-fn what_the_owner_names_always_comes() {
+fn servers_in_the_spec_are_always_added() {
     let snapshot = Cluster::primary_and_replicas(1).look();
     let mut policy = policy();
     policy.servers.insert(addr("new"), ServerFacts::default());
@@ -118,7 +118,7 @@ fn what_the_owner_names_always_comes() {
 }
 
 #[test]
-fn only_who_is_gone_for_everybody_leaves() {
+fn server_is_removed_only_if_neither_spec_nor_members_list_it() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
     cluster.fail("r1", FailureKind::Silent);
@@ -137,7 +137,7 @@ fn only_who_is_gone_for_everybody_leaves() {
 }
 
 #[test]
-fn who_was_never_seen_leaves_soon_when_the_primary_does_not_name_it() {
+fn never_seen_server_is_removed_early_if_the_primary_does_not_list_it() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.fail("r2", FailureKind::Silent);
     cluster.look();
@@ -149,7 +149,7 @@ fn who_was_never_seen_leaves_soon_when_the_primary_does_not_name_it() {
 
 /// `r2` is a persisted semi-sync replica, and was one of the cluster's pods before this process started.
 #[test]
-fn an_acker_that_the_owner_names_no_more_leaves_once_the_primary_can_tell() {
+fn dropped_semi_sync_replica_is_removed_only_while_the_primary_responds() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let ackers = ["r1", "r2"].map(addr).into();
     cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
@@ -169,7 +169,7 @@ fn an_acker_that_the_owner_names_no_more_leaves_once_the_primary_can_tell() {
 
 /// Otherwise commits that only this replica had acknowledged could be lost without notice.
 #[test]
-fn an_acker_whose_pod_is_gone_counts_until_others_have_what_it_acknowledged() {
+fn deleted_semi_sync_pod_stays_until_other_replicas_have_its_transactions() {
     for answers in [false, true] {
         let mut cluster = Cluster::primary_and_replicas(3);
         // `r3` has the newest transaction, but that does not count: it is no semi-sync replica, so a failover need not
@@ -197,7 +197,7 @@ fn an_acker_whose_pod_is_gone_counts_until_others_have_what_it_acknowledged() {
 
 /// Baton does not manage semi-sync in this test, so no semi-sync membership is persisted.
 #[test]
-fn what_a_pod_that_is_gone_acknowledged_last_only_the_primary_can_tell() {
+fn deleted_pod_stays_while_the_primary_is_down_under_unmanaged_semi_sync() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
     cluster.look();
@@ -217,7 +217,7 @@ fn what_a_pod_that_is_gone_acknowledged_last_only_the_primary_can_tell() {
 }
 
 #[test]
-fn a_dead_primary_never_leaves() {
+fn dead_primary_is_never_removed() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.look();
     cluster.fail("p", FailureKind::Refused);

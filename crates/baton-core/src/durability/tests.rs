@@ -13,7 +13,7 @@ fn durability(known: u16, unknown: u32, wait_count: u32) -> Durability {
 }
 
 #[test]
-fn the_quorum_follows_the_rule() {
+fn fencing_quorum_is_n_minus_w_plus_one() {
     // Known semi-sync replicas, unknown ones, W, and the number that must be stopped.
     for (known, unknown, wait_count, needed) in
         [(2, 0, 1, 2), (4, 0, 2, 3), (3, 0, 1, 3), (2, 1, 1, 3), (1, 0, 1, 1), (1, 0, 2, 1), (3, 0, 0, 0)]
@@ -24,7 +24,7 @@ fn the_quorum_follows_the_rule() {
 
 /// The primary counts a reconnected replica twice. Fencing must not wait for the dead connection.
 #[test]
-fn a_lingering_connection_is_no_other_acker() {
+fn lingering_connection_is_not_counted_as_another_semi_sync_replica() {
     let world = |named: Option<&[u32]>| {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
@@ -40,7 +40,7 @@ fn a_lingering_connection_is_no_other_acker() {
 
 /// The primary has just listed `r3`. Semi-sync is now disabled there, and the other replicas have all its transactions.
 #[test]
-fn who_has_ceased_to_acknowledge_is_no_other_acker() {
+fn replica_with_semi_sync_disabled_is_not_counted_as_unknown() {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.semi_sync(1);
     let source = cluster.server("p").observation.semi_sync.source.as_mut().unwrap();
@@ -73,7 +73,7 @@ fn who_has_ceased_to_acknowledge_is_no_other_acker() {
 }
 
 #[test]
-fn a_known_acker_that_is_not_connected_hides_no_stranger() {
+fn disconnected_semi_sync_replica_does_not_mask_an_unknown_one() {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.semi_sync(1);
     cluster.look();
@@ -98,7 +98,7 @@ fn a_known_acker_that_is_not_connected_hides_no_stranger() {
 
 /// A restart resets semi-sync to the configuration file. Earlier commits were confirmed under the earlier settings.
 #[test]
-fn what_a_closed_primary_acknowledged_it_acknowledged_as_it_was_set_then() {
+fn read_only_primary_is_evaluated_with_its_last_writable_settings() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
     cluster.look();
@@ -119,7 +119,7 @@ fn what_a_closed_primary_acknowledged_it_acknowledged_as_it_was_set_then() {
 
 /// A restarted operator reads the semi-sync settings from the persisted membership.
 #[test]
-fn a_closed_primary_was_set_as_it_is_written_down() {
+fn wait_count_of_a_read_only_primary_comes_from_the_persisted_membership() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
     let primary = &mut cluster.server("p").observation;
@@ -132,7 +132,7 @@ fn a_closed_primary_was_set_as_it_is_written_down() {
 
 /// A replica with a new disk has no replication channel either. The operator remembers that it was a semi-sync replica.
 #[test]
-fn who_lost_its_source_with_its_data_still_could_have_acknowledged() {
+fn replica_that_lost_its_data_and_channel_still_counts_in_n() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
     cluster.look();
@@ -158,7 +158,7 @@ fn who_lost_its_source_with_its_data_still_could_have_acknowledged() {
 
 /// `r1` lost its data. It counts as evidence again once the replicas have the set that the primary had after the loss.
 #[test]
-fn who_lost_something_vouches_for_what_the_others_have() {
+fn replica_that_lost_data_counts_once_others_have_the_primary_set() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let mut looks = |primary: u64, other: u64| {
         cluster.server("p").observation.executed = transactions(1, primary);
@@ -177,7 +177,7 @@ fn who_lost_something_vouches_for_what_the_others_have() {
 
 /// The number of semi-sync clients is unknown if the primary was never probed.
 #[test]
-fn every_server_that_was_never_seen_may_be_an_acker_of_such_a_primary() {
+fn unprobed_servers_count_as_semi_sync_replicas_of_an_unprobed_primary() {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.semi_sync(1);
     cluster.fail("p", FailureKind::Refused);
@@ -187,7 +187,7 @@ fn every_server_that_was_never_seen_may_be_an_acker_of_such_a_primary() {
 }
 
 #[test]
-fn who_is_gone_for_good_need_not_be_stopped_and_what_it_had_may_be_lost() {
+fn gone_replica_need_not_be_stopped_but_makes_loss_possible() {
     for seen in [true, false] {
         let mut cluster = Cluster::primary_and_replicas(3);
         cluster.semi_sync(1);
@@ -207,7 +207,7 @@ fn who_is_gone_for_good_need_not_be_stopped_and_what_it_had_may_be_lost() {
 
 /// Commits wait for two of five replicas. A commit that one gone replica acknowledged is also on at least one other.
 #[test]
-fn who_is_left_may_have_what_those_that_are_gone_acknowledged() {
+fn gone_replicas_still_count_in_n_for_the_quorum() {
     let mut cluster = Cluster::primary_and_replicas(5);
     cluster.semi_sync(2);
     let snapshot = cluster.look();
@@ -219,7 +219,7 @@ fn who_is_left_may_have_what_those_that_are_gone_acknowledged() {
 }
 
 #[test]
-fn only_ackers_count() {
+fn only_semi_sync_replicas_count_toward_the_quorum() {
     let two = durability(2, 0, 1);
     let stopped: Vec<_> = [1, 9].map(|port| ServerAddr::new("r", port).unwrap()).into();
     assert!(!two.fenced_by(stopped.iter()));
@@ -229,7 +229,7 @@ fn only_ackers_count() {
 /// The primary was frozen for longer than the replicas' network timeout. When it resumes, the unknown replica has not
 /// reconnected yet.
 #[test]
-fn a_stranger_that_acknowledged_before_the_primary_was_away_may_come_back() {
+fn unknown_semi_sync_replica_still_counts_after_the_primary_was_unreachable() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
     let uuids = |all: &[u32]| Some(all.iter().map(|number| uuid(*number)).collect());

@@ -89,7 +89,7 @@ fn validity_counts_from_the_start_of_the_renewal() {
 }
 
 #[test]
-fn an_answer_later_than_its_own_validity_makes_no_leader() {
+fn renewal_response_after_the_deadline_grants_no_leadership() {
     play(
         "
         0    tick              -> get                              | follower
@@ -120,7 +120,7 @@ fn a_held_lease_is_taken_a_whole_duration_after_its_last_seen_change() {
 }
 
 #[test]
-fn a_frozen_standby_looks_again_before_it_takes_over() {
+fn resumed_standby_rereads_the_lease_before_taking_over() {
     play(
         "
         0     tick             -> get                              | follower
@@ -132,7 +132,7 @@ fn a_frozen_standby_looks_again_before_it_takes_over() {
 }
 
 #[test]
-fn a_longer_duration_of_the_holder_is_waited_for_but_not_a_shorter_one_nor_nonsense() {
+fn longer_lease_duration_is_honored_but_shorter_or_invalid_ones_are_not() {
     for (duration, wait_ms) in [("15s", 15_000), ("1s", 3_000), ("-", 3_000), ("-7s", 3_000), ("2147483647s", 600_000)]
     {
         let mut machine = Election::new(ME, Timing::FAST);
@@ -148,7 +148,7 @@ fn a_longer_duration_of_the_holder_is_waited_for_but_not_a_shorter_one_nor_nonse
 }
 
 #[test]
-fn a_lease_without_holder_that_nobody_released_is_waited_for() {
+fn unreleased_lease_without_a_holder_must_expire_first() {
     play(
         "
         0    tick              -> get                              | follower
@@ -178,7 +178,7 @@ fn an_absent_lease_is_created_without_a_holder_and_waited_for() {
 }
 
 #[test]
-fn a_lease_that_another_created_first_is_waited_for() {
+fn lease_created_by_another_process_must_expire_first() {
     play(
         "
         0    tick              -> get                              | follower
@@ -240,7 +240,7 @@ fn a_tick_in_the_middle_of_a_write_leaves_its_outcome_unknown() {
 }
 
 #[test]
-fn without_answers_leadership_ends_at_its_time_and_for_good() {
+fn leadership_ends_permanently_at_the_deadline_without_responses() {
     play(
         "
         0    tick              -> get                              | follower
@@ -284,7 +284,7 @@ fn a_leader_that_reads_another_holder_has_lost() {
 }
 
 #[test]
-fn a_server_that_refuses_every_write_is_asked_once_per_period() {
+fn rejected_writes_are_retried_only_once_per_period() {
     play(
         "
         0    tick              -> get                              | follower
@@ -298,7 +298,7 @@ fn a_server_that_refuses_every_write_is_asked_once_per_period() {
 }
 
 #[test]
-fn an_orderly_stop_gives_the_lease_up_with_one_request() {
+fn graceful_shutdown_releases_the_lease_with_one_request() {
     play(
         "
         0    tick              -> get                              | follower
@@ -311,7 +311,7 @@ fn an_orderly_stop_gives_the_lease_up_with_one_request() {
 }
 
 #[test]
-fn an_orderly_stop_in_the_middle_of_a_renewal_looks_first() {
+fn graceful_shutdown_during_a_renewal_reads_the_lease_first() {
     play(
         "
         0    tick              -> get                              | follower
@@ -326,7 +326,7 @@ fn an_orderly_stop_in_the_middle_of_a_renewal_looks_first() {
 }
 
 #[test]
-fn giving_up_takes_no_longer_than_the_renew_deadline() {
+fn release_takes_no_longer_than_the_renew_deadline() {
     play(
         "
         0    tick              -> get                              | follower
@@ -352,7 +352,7 @@ fn a_standby_stops_at_once() {
 }
 
 #[test]
-fn an_earlier_process_of_the_same_pod_is_somebody_else() {
+fn lease_of_an_earlier_process_in_the_same_pod_must_expire_first() {
     play(
         "
         0    tick                -> get                              | follower

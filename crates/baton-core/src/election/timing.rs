@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tiers_keep_their_own_rule() {
+    fn preset_timings_are_valid() {
         for tier in [Timing::FAST, Timing::MEDIUM, Timing::SLOW] {
             assert_eq!(Timing::new(tier.lease_ms, tier.deadline_ms, tier.retry_ms), Ok(tier));
         }
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_that_do_not_fit_are_named() {
+    fn invalid_durations_are_rejected() {
         let lease = |ms| Err(TimingError::Lease(ms));
         assert_eq!(Timing::new(0, 500, 100), lease(0));
         assert_eq!(Timing::new(1_500, 500, 100), lease(1_500));
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_say_what_to_do() {
+    fn errors_include_a_hint() {
         let text = Timing::new(2_500, 2_000, 400).unwrap_err().to_string();
         assert_eq!(text, "lease duration is 2500 ms, hint: it must be a whole number of seconds from 1 to 600");
         let text = Timing::new(2_000, 2_000, 400).unwrap_err().to_string();

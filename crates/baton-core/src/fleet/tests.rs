@@ -31,7 +31,7 @@ fn listing(indices: impl Iterator<Item = usize>) -> Inventory {
 }
 
 #[test]
-fn lines_of_one_name_are_one_cluster() {
+fn rows_with_the_same_name_form_one_cluster() {
     let found = read(
         "name=Shop_DB host=10.0.0.1 domain=shop.example\n\
          name=Shop_DB host=10.0.0.2 port=3307 zone=b promotion=MustNot\n\
@@ -47,7 +47,7 @@ fn lines_of_one_name_are_one_cluster() {
 }
 
 #[test]
-fn a_mistake_leaves_its_cluster_alone_and_no_other() {
+fn invalid_row_is_reported_and_does_not_affect_other_clusters() {
     for (line, why) in [
         ("host=10.0.0.9", "row 3 has no column \"name\" (found: host)"),
         ("name=shop ip=10.0.0.9", "row 3 has no column \"host\" (found: ip, name)"),
@@ -107,7 +107,7 @@ fn the_order_of_lines_does_not_matter() {
 }
 
 #[test]
-fn a_column_that_says_nothing_of_the_cluster_changes_nothing() {
+fn unknown_column_does_not_change_the_inventory() {
     let seen = |first: u8, second: u8| {
         read(&format!("name=shop host=10.0.0.1 checked={first}\nname=shop host=10.0.0.2 checked={second}"))
     };
@@ -115,7 +115,7 @@ fn a_column_that_says_nothing_of_the_cluster_changes_nothing() {
 }
 
 #[test]
-fn a_cluster_that_is_not_listed_goes_when_its_time_has_come() {
+fn unlisted_cluster_is_pruned_after_the_delay() {
     let (left, all) = (listing(1..10), objects(10));
     let of = |missing: &BTreeMap<String, Mono>, prune: &Prune, now| farewell(&left, &all, missing, 0, prune, at(now));
     let first = of(&BTreeMap::new(), &PRUNE, 0);
@@ -129,7 +129,7 @@ fn a_cluster_that_is_not_listed_goes_when_its_time_has_come() {
 }
 
 #[test]
-fn one_that_is_down_is_kept_where_the_owner_wishes() {
+fn cluster_that_is_down_is_not_pruned_with_keep_when_down() {
     let (left, mut all, missing) = (listing(1..10), objects(10), since(0, &["c0"]));
     all.insert("c0".to_owned(), false);
     let removed = |prune: &Prune| farewell(&left, &all, &missing, 0, prune, at(60)).remove.len();
@@ -138,7 +138,7 @@ fn one_that_is_down_is_kept_where_the_owner_wishes() {
 
 /// A broken inventory also restarts the pruning delay.
 #[test]
-fn a_broken_inventory_removes_nobody() {
+fn broken_inventory_prunes_nothing() {
     let (all, missing) = (objects(10), since(0, &["c0", "c1", "c2"]));
     for (inventory, mistakes, why) in [
         (Inventory::default(), 0, "the inventory lists no cluster"),

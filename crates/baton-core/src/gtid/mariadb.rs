@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mariadb_binary_logs_tell_histories_apart() {
+    fn binlog_state_distinguishes_diverged_histories() {
         let state = |text: &str| GtidSet::of_binlog_state(text).unwrap();
         let alone = |own: &str, other: &str| state(own).binlog_extra(&state(other)).to_string();
         assert_eq!(alone("0-1-100", "0-1-95,0-2-120"), "0-1:96-100");
@@ -100,7 +100,7 @@ mod tests {
         /// Both servers share the first `shared` transactions of one domain, written by alternating server IDs, and
         /// then diverge.
         #[test]
-        fn what_a_binary_log_has_alone_is_found(shared in 0u64..40, servers in 1u64..4, own in 0u64..9, theirs in 1u64..9) {
+        fn binlog_extra_finds_exactly_the_errant_transactions(shared in 0u64..40, servers in 1u64..4, own in 0u64..9, theirs in 1u64..9) {
             let mut last = BTreeMap::new();
             for number in 1..=shared {
                 last.insert(number % servers, number);

@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn orchestrators_scripts_find_their_words() {
+    fn orchestrator_and_baton_variables_describe_the_failover() {
         let mut record = recovery(7, "a", &addr("p"));
         let told_before = told(&record, Event::OnFailureDetection);
         is(

@@ -83,13 +83,13 @@ mod tests {
     }
 
     #[test]
-    fn a_full_primary_lets_its_ackers_in() {
+    fn max_connections_is_raised_for_rejected_semi_sync_replicas() {
         let all = [("p", "AllowConnections"), ("r1", "RestartReceiver"), ("r2", "RestartReceiver")];
         assert_eq!(refused(|_| {}), all.map(|(name, action)| (addr(name), action)));
     }
 
     #[test]
-    fn nothing_is_done_while_commits_go_on_or_wait_for_another_reason() {
+    fn max_connections_is_raised_only_if_commits_wait_for_rejected_replicas() {
         let source = |change: fn(&mut crate::observation::SemiSyncSource)| {
             refused(|cluster| change(cluster.server("p").observation.semi_sync.source.as_mut().unwrap()))
         };

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_configured_or_stopped_stays() {
+    fn user_configured_or_stopped_channel_is_not_repointed() {
         assert_eq!(led(None, |_, _, channel| channel.source = Some(addr("name-of-p"))), None);
         assert_eq!(led(None, |_, _, channel| channel.receiver = Receiver::Stopped), None);
         assert_eq!(led(None, |_, _, channel| channel.receiver = Receiver::Running), None);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_pause_of_the_network_a_replica_tries_again_first() {
+    fn replica_may_retry_after_a_network_outage_before_it_is_repointed() {
         let (mut cluster, policy) = astray(|cluster, _, _| cluster.fail("p", FailureKind::Silent));
         for _ in 0..3 {
             cluster.look();

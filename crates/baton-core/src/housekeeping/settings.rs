@@ -55,7 +55,7 @@ mod tests {
     use crate::{election::Timing, policy::Detection, policy::Tier};
 
     #[test]
-    fn a_receiver_still_waits_for_a_source_that_hangs_when_another_leads() {
+    fn net_timeout_outlasts_a_leader_change() {
         for tier in [Tier::Fast, Tier::Standard, Tier::Relaxed] {
             let heartbeat_ms = Detection::of(tier, None, true).heartbeat_ms;
             let lost_ms = Timing::FAST.lease_ms() + Timing::FAST.retry_ms() + heartbeat_ms;

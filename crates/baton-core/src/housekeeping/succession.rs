@@ -50,7 +50,7 @@ mod tests {
     };
 
     #[test]
-    fn a_new_primary_that_is_closed_is_written_down_with_all_who_may_acknowledge() {
+    fn read_only_new_primary_gets_a_membership_with_all_possible_semi_sync_replicas() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
         cluster.server("p").observation.settings.read_only = true;

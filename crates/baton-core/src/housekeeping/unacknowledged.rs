@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn commits_that_nobody_will_acknowledge_are_helped_along() {
+    fn empty_commit_releases_commits_that_get_no_ack() {
         assert!(due(1000, |_| {}, Mode::Automatic));
         assert!(!due(300, |_| {}, Mode::Automatic), "they may just be on their way");
         assert!(!due(1000, |source| source.clients = 0, Mode::Automatic), "nobody could acknowledge it");
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_done_while_others_are_acknowledged() {
+    fn no_empty_commit_while_commits_make_progress() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
         cluster.server("p").observation.semi_sync.source.as_mut().unwrap().waiting = 3;

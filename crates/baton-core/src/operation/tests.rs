@@ -93,7 +93,7 @@ fn source_of(cluster: &Cluster, server: &str) -> Option<String> {
 }
 
 #[test]
-fn replicas_are_moved_where_they_can_go() {
+fn relocate_repoints_replicas_and_refuses_invalid_sources() {
     let mut cluster = Cluster::primary_and_replicas(3);
     assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(Some(addr("r2")))), ["Repoint r1:3306"]);
     assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(Some(addr("r2")))), [""; 0], "it is there");
@@ -115,7 +115,7 @@ fn replicas_are_moved_where_they_can_go() {
 }
 
 #[test]
-fn the_most_advanced_replica_gets_the_others_and_who_cannot_follow_is_named() {
+fn regroup_picks_the_most_advanced_replica_and_reports_those_not_moved() {
     let mut cluster = Cluster::primary_and_replicas(4);
     for (name, last) in [("r1", 90), ("r2", 95), ("r3", 80)] {
         let seen = &mut cluster.server(name).observation;
@@ -131,7 +131,7 @@ fn the_most_advanced_replica_gets_the_others_and_who_cannot_follow_is_named() {
 }
 
 #[test]
-fn nobody_is_taken_away_for_whom_commits_wait() {
+fn semi_sync_replica_that_commits_depend_on_is_not_stopped_or_moved() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(2);
     for task in [Task::StopReplica, Task::Detach, Task::Relocate(Some(addr("r2"))), Task::Acknowledge(false)] {
@@ -148,7 +148,7 @@ fn nobody_is_taken_away_for_whom_commits_wait() {
 }
 
 #[test]
-fn who_is_moved_does_not_acknowledge_where_baton_keeps_semi_sync() {
+fn relocate_disables_replica_acks_under_managed_semi_sync() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let snapshot = cluster.look();
     let kept = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy() };
@@ -158,7 +158,7 @@ fn who_is_moved_does_not_acknowledge_where_baton_keeps_semi_sync() {
 }
 
 #[test]
-fn threads_and_settings_become_as_they_are_asked_for() {
+fn thread_and_read_only_operations_reach_their_goal_or_are_refused() {
     let mut cluster = Cluster::primary_and_replicas(2);
     assert_eq!(succeeds(&mut cluster, "r1", Task::RestartReplica), ["RestartReceiver r1:3306"]);
     assert_eq!(succeeds(&mut cluster, "r1", Task::Detach), ["ForgetSource r1:3306"]);
@@ -192,7 +192,7 @@ fn judged(cluster: &mut Cluster, mut course: Course, last: &Recovery) -> String 
 }
 
 #[test]
-fn a_replica_that_has_become_the_primary_since_is_not_closed() {
+fn set_read_only_is_refused_if_the_server_was_promoted_after_the_request() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.advance(200);
     let mut asked = course("p", Task::SetReadOnly);
@@ -204,7 +204,7 @@ fn a_replica_that_has_become_the_primary_since_is_not_closed() {
 
 /// After the injection the old primary would rejoin, and its differing rows would go unnoticed.
 #[test]
-fn what_the_old_primary_has_too_is_not_made_up_for() {
+fn inject_empty_is_refused_if_the_old_primary_has_the_transactions() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let strays = transactions(99, 3);
     for name in ["r1", "r2"] {
@@ -244,7 +244,7 @@ fn only_the_primary_is_made_writable_and_not_by_an_action() {
 }
 
 #[test]
-fn who_finds_it_begun_does_not_open_a_primary_that_somebody_may_have_closed_since() {
+fn resumed_set_writable_fails_instead_of_repeating() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.server("p").observation.settings.read_only = true;
     cluster.look();
@@ -257,7 +257,7 @@ fn who_finds_it_begun_does_not_open_a_primary_that_somebody_may_have_closed_sinc
 }
 
 #[test]
-fn commits_wait_only_for_acknowledgements_that_come() {
+fn source_semi_sync_is_toggled_only_with_enough_semi_sync_replicas() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let (on, off) = (Task::AwaitAcknowledgements(true), Task::AwaitAcknowledgements(false));
     assert_eq!(refused(&mut cluster, "p", on.clone()), "it has no plugin for that");
@@ -273,7 +273,7 @@ fn commits_wait_only_for_acknowledgements_that_come() {
 }
 
 #[test]
-fn the_primary_replicates_from_a_replica_that_refuses_writes() {
+fn make_co_primary_requires_a_read_only_replica() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.server("r2").observation.settings.super_read_only = false;
     cluster.server("r2").observation.settings.read_only = false;
@@ -284,7 +284,7 @@ fn the_primary_replicates_from_a_replica_that_refuses_writes() {
 }
 
 #[test]
-fn transactions_in_the_way_are_left_out_or_taken_by_nothing() {
+fn failing_transaction_is_skipped_and_errant_ones_are_injected_empty() {
     let errant = |cluster: &mut Cluster| {
         let seen = &mut cluster.server("r1").observation;
         seen.executed = seen.executed.union(&transactions(2, 3));
@@ -312,7 +312,7 @@ fn transactions_in_the_way_are_left_out_or_taken_by_nothing() {
 }
 
 #[test]
-fn a_skip_that_somebody_else_began_is_not_done_twice() {
+fn resumed_skip_transaction_fails_instead_of_repeating() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let channel = &mut cluster.server("r1").observation.channels[0];
     channel.applier_running = false;
@@ -346,7 +346,7 @@ fn former_primary_can_be_relocated_once_it_has_rejoined_but_not_detached() {
 }
 
 #[test]
-fn binary_logs_stay_while_a_replica_that_is_away_may_need_them() {
+fn purge_is_refused_for_disconnected_replicas_and_errant_transactions() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let purge = || Task::PurgeBinaryLogs("binlog.000007".to_owned());
     assert_eq!(succeeds(&mut cluster, "p", purge()), ["PurgeBinaryLogs p:3306"]);
@@ -358,7 +358,7 @@ fn binary_logs_stay_while_a_replica_that_is_away_may_need_them() {
 }
 
 #[test]
-fn what_fails_again_and_again_is_given_up_with_the_reason() {
+fn operation_fails_with_the_last_error_after_repeated_failures() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let mut course = course("r1", Task::StopReplica);
     let snapshot = cluster.look();

@@ -54,7 +54,7 @@ fn judged(cluster: &mut Cluster, record: &Recovery) -> Vec<Quarantined> {
 }
 
 #[test]
-fn extra_transactions_of_a_fenced_primary_were_not_acknowledged() {
+fn errant_transactions_of_a_fenced_primary_were_never_confirmed() {
     let found = judged(&mut replaced(), &record(&["r1", "r2"], 1, &["r1", "r2"]));
     let [one] = found.as_slice() else { panic!("{found:?}") };
     assert_eq!((one.server.clone(), one.record.as_deref()), (addr("p"), Some("shop-7")));
@@ -64,7 +64,7 @@ fn extra_transactions_of_a_fenced_primary_were_not_acknowledged() {
 
 /// The old primary died before any probe saw its last errant transaction.
 #[test]
-fn what_it_shows_first_when_it_is_back_is_compared_before_it_is_told() {
+fn grown_errant_set_is_reported_only_after_the_next_primary_probe() {
     let mut cluster = replaced();
     let record = record(&["r1", "r2"], 1, &["r1", "r2"]);
     cluster.server("p").observation.executed = transactions(1, 102);
@@ -79,7 +79,7 @@ fn what_it_shows_first_when_it_is_back_is_compared_before_it_is_told() {
 }
 
 #[test]
-fn nobody_is_judged_before_it_was_compared() {
+fn quarantine_state_is_unknown_until_compared_with_the_primary() {
     let mut cluster = Cluster::primary_and_replicas(2);
     assert_eq!(unjudged(&cluster.snapshot).len(), 2);
     cluster.look_at("r1");
@@ -94,7 +94,7 @@ fn nobody_is_judged_before_it_was_compared() {
 type Gap = (&'static str, fn(&mut Recovery));
 
 #[test]
-fn any_gap_in_the_proof_makes_it_possible() {
+fn any_gap_in_the_proof_means_commits_may_have_been_confirmed() {
     let whole = record(&["r1", "r2"], 1, &["r1", "r2"]);
     let gaps: [Gap; 9] = [
         ("asynchronous", |record| record.wait_count = 0),
@@ -116,7 +116,7 @@ fn any_gap_in_the_proof_makes_it_possible() {
 }
 
 #[test]
-fn who_comes_back_open_may_have_acknowledged() {
+fn old_primary_that_returns_writable_may_have_confirmed_commits() {
     let record = record(&["r1", "r2"], 1, &["r1", "r2"]);
     let mut cluster = replaced();
     let settings = cluster.server("p").observation.settings.clone();
@@ -140,7 +140,7 @@ fn who_comes_back_open_may_have_acknowledged() {
 }
 
 #[test]
-fn a_replica_with_transactions_of_its_own_was_written_to() {
+fn errant_transactions_on_a_replica_count_as_possibly_confirmed() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
     let errant = transactions(2, 4);
@@ -173,7 +173,7 @@ proptest! {
     /// With N known and unknown semi-sync replicas, W required ACKs and R stopped replicas, the proof holds exactly
     /// when R >= N - W + 1.
     #[test]
-    fn the_quorum_decides(known in 1usize..6, unknown in 0u32..3, wait_count in 1u32..4, stopped in 0usize..6) {
+    fn proof_holds_exactly_when_a_quorum_of_replicas_was_stopped(known in 1usize..6, unknown in 0u32..3, wait_count in 1u32..4, stopped in 0usize..6) {
         let names: Vec<_> = (1..=known).map(|number| format!("a{number}")).collect();
         let names: Vec<_> = names.iter().map(String::as_str).collect();
         let stopped = stopped.min(known);
@@ -189,7 +189,7 @@ proptest! {
     /// The reported errant set is the old primary's set minus the new primary's. An empty difference means no
     /// quarantine.
     #[test]
-    fn the_extra_set_is_the_difference(shared in 100u64..200, own in 0u64..50) {
+    fn errant_set_is_the_difference_of_the_gtid_sets(shared in 100u64..200, own in 0u64..50) {
         let mut cluster = replaced();
         cluster.server("p").observation.executed = transactions(1, shared + own);
         cluster.server("r1").observation.executed = transactions(1, shared).union(&transactions(2, 9));

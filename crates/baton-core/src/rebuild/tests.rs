@@ -132,7 +132,7 @@ fn donor(change: impl FnOnce(&mut World)) -> (String, String) {
 }
 
 #[test]
-fn an_old_primary_is_overwritten_when_everything_holds() {
+fn old_primary_is_rebuilt_if_all_preconditions_hold() {
     let world = world();
     let plan = world.plan().unwrap();
     assert_eq!((plan.recipient, plan.uuid), (addr("x"), uuid(4)));
@@ -142,7 +142,7 @@ fn an_old_primary_is_overwritten_when_everything_holds() {
 }
 
 #[test]
-fn what_is_not_wished_for_or_not_sure_is_not_done() {
+fn rebuild_is_refused_if_disabled_or_not_provably_safe() {
     let cases: [(&str, Change); 13] = [
         ("failover.rebuild is Never", |world| world.policy.failover.rebuild = false),
         ("failover.oldPrimary is not Rejoin", |world| world.policy.failover.old_primary = OldPrimary::Fence),
@@ -180,7 +180,7 @@ fn what_is_not_wished_for_or_not_sure_is_not_done() {
 }
 
 #[test]
-fn without_a_primary_that_takes_writes_nothing_is_discarded() {
+fn rebuild_requires_a_writable_primary() {
     let cases: [(&str, Change); 9] = [
         ("no primary is known", |world| world.primary = None),
         ("it is the primary", |world| world.primary = Some(addr("x"))),
@@ -206,7 +206,7 @@ fn without_a_primary_that_takes_writes_nothing_is_discarded() {
 }
 
 #[test]
-fn a_server_that_is_not_as_it_was_judged_is_left() {
+fn rebuild_is_refused_if_the_server_changed_since_its_quarantine() {
     let cases: [(&str, Change); 14] = [
         ("x:3306 cannot be looked at: gone", |world| drop(world.looks.insert(addr("x"), Err("gone".to_owned())))),
         ("it is another version than before", |world| {
@@ -264,7 +264,7 @@ fn a_server_that_is_not_as_it_was_judged_is_left() {
 }
 
 #[test]
-fn rights_and_certificates_that_are_missing_are_told() {
+fn missing_privileges_and_certificates_are_reported() {
     let told = refusal(|world| assert!(world.seen("x").facts.rights.remove("CLONE_ADMIN")));
     assert!(told.starts_with("unfit: Baton's account lacks rights on x:3306: GRANT"), "{told}");
     assert!(told.contains("GRANT CLONE_ADMIN ON *.* TO 'baton'@'%'"), "{told}");
@@ -280,7 +280,7 @@ fn rights_and_certificates_that_are_missing_are_told() {
 }
 
 #[test]
-fn the_donor_is_a_replica_that_has_everything_and_nothing_of_its_own() {
+fn donor_is_a_current_replica_without_errant_transactions() {
     assert_eq!(donor(|_| {}), ("r1:3306".to_owned(), String::new()));
     assert_eq!(
         donor(|world| assert!(world.ackers.insert(addr("r1")))).0,
@@ -323,7 +323,7 @@ fn the_donor_is_a_replica_that_has_everything_and_nothing_of_its_own() {
 }
 
 #[test]
-fn data_is_copied_between_servers_that_are_alike() {
+fn donor_and_recipient_must_be_compatible() {
     let all = |change: fn(&mut Seen)| {
         refusal(|world| {
             for name in ["p", "r1", "r2"] {

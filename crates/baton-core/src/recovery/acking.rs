@@ -155,7 +155,7 @@ mod tests {
 
     /// `r3` is being repointed to the primary, and no probe shows it as a replica yet.
     #[test]
-    fn who_is_just_being_made_a_replica_could_acknowledge_too() {
+    fn replica_being_repointed_to_the_old_primary_counts_in_n() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
         cluster.add("r3");

@@ -135,7 +135,7 @@ mod tests {
     use crate::testing::snapshot::{Cluster, addr, uuid};
 
     #[test]
-    fn a_primary_that_was_never_seen_is_known_by_its_replicas() {
+    fn uuid_of_an_unprobed_primary_comes_from_its_replicas() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
         let of = |cluster: &Cluster| uuid_of(&cluster.snapshot, &addr("p"));

@@ -42,7 +42,7 @@ mod tests {
     };
 
     #[test]
-    fn whoever_takes_over_does_without_them_too() {
+    fn gone_servers_are_stored_in_the_record_for_the_next_executor() {
         let mut cluster = Cluster::primary_and_replicas(3);
         cluster.semi_sync(2);
         cluster.look();

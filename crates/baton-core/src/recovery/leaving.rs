@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_job_could_not_know_keeps_the_choice_with_the_leader() {
+    fn leader_keeps_the_choice_if_the_record_lacks_facts_a_job_needs() {
         assert!(tells_all(Within::Zone, |_| {}));
         assert!(!tells_all(Within::Anywhere, |cluster| {
             cluster.follow("p", "r1");

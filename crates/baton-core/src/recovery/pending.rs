@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_nothing_of_the_last_reign_stays_pending() {
+    fn replica_without_transactions_of_the_last_epoch_stays_pending() {
         for (of_p, pending) in [(0, vec![addr("late")]), (1, Vec::new())] {
             let (mut cluster, last) = stopped_below_x(of_p);
             let snapshot = cluster.look();
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_moved_though_the_former_primary_above_it_has_rejoined() {
+    fn pending_replica_is_repointed_after_its_former_primary_rejoined() {
         for (of_p, pending, moved) in [(0, true, true), (0, false, false), (1, true, false)] {
             let (mut cluster, mut last) = stopped_below_x(of_p);
             last.old_primary = addr("in-between");

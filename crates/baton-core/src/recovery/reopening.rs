@@ -284,7 +284,7 @@ mod tests {
     /// A semi-sync replica has the epoch row before the primary shows it as executed. Any other additional transaction
     /// keeps the primary read-only.
     #[test]
-    fn an_epoch_that_waits_is_no_objection() {
+    fn waiting_epoch_row_on_a_replica_does_not_keep_the_primary_read_only() {
         let mut cluster = Cluster::primary_and_replicas(2);
         let snapshot = cluster.look();
         let objects = |told: bool, number: u32, last: u64| {

@@ -44,7 +44,7 @@ mod tests {
     };
 
     #[test]
-    fn the_time_between_two_executors_counts() {
+    fn elapsed_time_includes_the_gap_between_executors() {
         let cause = Cause { analysis: String::new(), server: "db-1:3306".parse().unwrap(), reason: String::new() };
         let mut recovery = Recovery::intent(Part::Primary, Epoch(7), "a", cause);
         assert_eq!(recovery.elapsed_ms(9_000), 0);

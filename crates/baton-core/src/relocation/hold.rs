@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_server_is_not_left_twice_in_a_row() {
+    fn cooldown_blocks_a_second_relocation_from_the_same_server() {
         assert!(holds(&[earlier(1, 1000, &[])], &["r1"]));
         assert!(!holds(&[earlier(1, HOUR, &[])], &["r1"]));
         let mut acknowledged = earlier(1, 1000, &[]);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_left_behind_is_moved_after_a_pause_that_grows() {
+    fn unmoved_replicas_are_retried_with_exponential_backoff() {
         assert!(holds(&[earlier(1, 29_000, &["r1"])], &["r1"]));
         assert!(!holds(&[earlier(1, 30_000, &["r1"])], &["r1"]));
         assert!(holds(&[earlier(1, 30_000, &["r1"])], &["r1", "r2"]), "r2 was moved, and is back");
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_numbered_on() {
+    fn records_are_numbered_consecutively() {
         assert_eq!(next_number(&[]), 1);
         assert_eq!(next_number(&[earlier(9, 0, &[]), earlier(10, 0, &[])]), 11);
     }

@@ -59,7 +59,7 @@ fn a_sibling_in_the_same_zone_comes_first() {
 }
 
 #[test]
-fn without_one_the_most_advanced_goes_elsewhere_and_the_others_follow_it() {
+fn without_a_local_sibling_the_most_advanced_replica_moves_first() {
     let mut cluster = chain(&["s"]);
     let policy = zones(&[("p", "x"), ("s", "x"), ("a", "y"), ("b", "y")]);
     cluster.server("b").observation.channels[0].received = transactions(1, 101);
@@ -86,7 +86,7 @@ fn without_one_the_most_advanced_goes_elsewhere_and_the_others_follow_it() {
 }
 
 #[test]
-fn in_the_end_there_is_the_source_above() {
+fn nearest_source_above_is_the_fallback() {
     let mut cluster = chain(&[]);
     cluster.server("b").observation.settings.log_replica_updates = false;
     cluster.server("a").observation.settings.log_replica_updates = false;
@@ -117,7 +117,7 @@ fn unfit(change: impl Fn(&mut Cluster)) -> String {
 }
 
 #[test]
-fn what_cannot_be_relied_on_is_no_source() {
+fn unreliable_server_is_not_chosen_as_a_source() {
     let seen = |change: fn(&mut Observation)| unfit(move |cluster| change(&mut cluster.server("s").observation));
     assert_eq!(seen(|s| s.settings.log_replica_updates = false), "it does not log replicated transactions");
     assert_eq!(seen(|s| s.channels[0].filtered = true), "its replication is filtered");
@@ -180,14 +180,14 @@ fn two_servers_with_one_id_do_not_replicate_from_each_other() {
 }
 
 #[test]
-fn who_is_moved_does_not_acknowledge_where_baton_keeps_semi_sync() {
+fn relocation_disables_replica_acks_under_managed_semi_sync() {
     let kept = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy() };
     let plan = planned(&mut chain(&["s"]), &kept, &Tried::default());
     assert_eq!(plan.due[0].1, Action::Repoint { source: addr("s"), semi_sync: Some(false) });
 }
 
 #[test]
-fn a_sibling_that_no_longer_has_what_is_missing_is_passed_over() {
+fn sibling_that_purged_needed_binary_logs_is_skipped() {
     let fate = fate(|cluster| {
         cluster.server("s").observation.purged = transactions(1, 150);
         cluster.server("s").observation.executed = transactions(1, 200);
@@ -197,7 +197,7 @@ fn a_sibling_that_no_longer_has_what_is_missing_is_passed_over() {
 }
 
 #[test]
-fn what_was_refused_is_not_tried_again() {
+fn refused_move_is_not_retried() {
     let mut cluster = chain(&["s"]);
     let in_vain = [(addr("a"), addr("s")), (addr("b"), addr("s"))].into();
     let tried = Tried { in_vain, direct: true, ..Tried::default() };
@@ -206,7 +206,7 @@ fn what_was_refused_is_not_tried_again() {
 }
 
 #[test]
-fn who_is_away_or_under_maintenance_is_left() {
+fn replica_that_is_down_or_under_maintenance_is_not_moved() {
     let mut policy = policy();
     policy.maintenance.insert(addr("a"));
     let mut cluster = chain(&["s"]);
@@ -223,7 +223,7 @@ fn nothing_is_planned_while_the_primary_does_not_answer() {
 }
 
 #[test]
-fn what_was_received_is_applied_before_a_source_is_changed_where_that_would_discard_it() {
+fn relay_log_is_applied_first_if_repointing_would_discard_it() {
     let mut cluster = chain(&["s"]);
     let seen = &mut cluster.server("a").observation;
     seen.channels[0].received = transactions(1, 120);

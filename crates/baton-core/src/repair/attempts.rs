@@ -64,7 +64,7 @@ mod tests {
     use crate::{step::Action, testing::snapshot::addr};
 
     #[test]
-    fn attempts_are_few_and_far_between() {
+    fn attempts_are_limited_and_back_off() {
         let duty = || vec![Duty { server: addr("r1"), action: Action::StartReceiver, reason: "a test" }];
         let mut attempts = Attempts::default();
         let mut tried_at = Vec::new();

@@ -47,14 +47,14 @@ fn begin(dead: bool) -> Answer {
 }
 
 #[test]
-fn a_living_primary_is_replaced_when_a_person_says_so() {
+fn forced_failover_replaces_a_live_primary() {
     let mut cluster = Cluster::primary_and_replicas(2);
     assert_eq!(asked(&mut cluster, &request(None, None), 0), begin(false));
     assert_eq!(asked(&mut cluster, &request(Some("p"), Some("r2")), 0), begin(false));
 }
 
 #[test]
-fn what_is_not_there_or_may_not_is_refused_with_the_reason() {
+fn invalid_request_is_refused_with_the_reason() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.server("r2").observation.settings.log_bin = false;
     for (request, why) in [
@@ -81,7 +81,7 @@ fn a_switchover_from_a_primary_that_was_replaced_meanwhile_is_refused() {
 }
 
 #[test]
-fn a_switchover_waits_until_its_server_is_moved_unless_only_the_checks_are_wanted() {
+fn switchover_waits_for_its_target_to_be_repointed_except_in_a_dry_run() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.add("below");
     cluster.follow("below", "r1");
@@ -102,14 +102,14 @@ fn a_switchover_waits_until_its_server_is_moved_unless_only_the_checks_are_wante
 }
 
 #[test]
-fn before_every_server_was_looked_at_nothing_is_answered() {
+fn request_waits_until_every_server_is_probed() {
     let cluster = Cluster::primary_and_replicas(1);
     let policy = policy();
     assert_eq!(answer(&request(None, None), 60_000, &cluster.snapshot, &policy, &[]), Answer::Wait);
 }
 
 #[test]
-fn a_silent_primary_is_waited_for_and_then_refused_unless_its_ackers_can_be_stopped() {
+fn unresponsive_primary_is_replaced_only_if_its_semi_sync_replicas_can_fence_it() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
     cluster.fail("p", FailureKind::Silent);
@@ -127,7 +127,7 @@ fn a_silent_primary_is_waited_for_and_then_refused_unless_its_ackers_can_be_stop
 
 /// The hosts of the primary and of one of the two semi-sync replicas are destroyed.
 #[test]
-fn who_is_gone_for_good_is_not_waited_for_when_a_person_says_so() {
+fn servers_declared_gone_are_not_waited_for() {
     for known in [true, false] {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
@@ -152,7 +152,7 @@ fn who_is_gone_for_good_is_not_waited_for_when_a_person_says_so() {
 }
 
 #[test]
-fn a_primary_is_replaced_when_all_that_acknowledged_are_gone_with_it() {
+fn primary_is_replaced_if_declared_gone_with_all_its_semi_sync_replicas() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
     let other = &mut cluster.server("r2").observation.semi_sync;
@@ -168,7 +168,7 @@ fn a_primary_is_replaced_when_all_that_acknowledged_are_gone_with_it() {
 
 /// At first only the network between the operator and the primary is cut. Later the primary's host dies.
 #[test]
-fn a_primary_that_a_replica_still_hears_is_not_gone() {
+fn primary_that_still_sends_heartbeats_cannot_be_declared_gone() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
     cluster.fail("p", FailureKind::Silent);
@@ -182,7 +182,7 @@ fn a_primary_that_a_replica_still_hears_is_not_gone() {
 }
 
 #[test]
-fn a_primary_that_was_never_seen_is_replaced_when_a_person_names_it() {
+fn never_seen_primary_is_replaced_if_the_request_names_it() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.snapshot.primary = None;
     cluster.fail("p", FailureKind::Refused);

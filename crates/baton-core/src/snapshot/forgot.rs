@@ -162,7 +162,7 @@ mod tests {
     /// No probe saw what the replica acknowledged just before the loss, so regaining its last observed set is not
     /// enough.
     #[test]
-    fn who_lost_something_counts_once_it_has_what_its_primary_had_then() {
+    fn replica_that_lost_data_counts_again_after_catching_up_with_the_primary() {
         let mut cluster = Cluster::primary_and_replicas(2);
         for name in ["p", "r1", "r2"] {
             shows(&mut cluster, name, "1-100");
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_server_may_have_lost_what_nobody_saw_there() {
+    fn initially_empty_server_counts_as_having_lost_data() {
         let mut cluster = Cluster::primary_and_replicas(1);
         shows(&mut cluster, "r1", "");
         cluster.look();
@@ -222,7 +222,7 @@ mod tests {
 
     /// Transactions that were acknowledged after the last probe vanish with the relay log or the data directory.
     #[test]
-    fn a_loss_need_not_show_in_what_is_there() {
+    fn relay_log_recovery_or_a_new_uuid_counts_as_data_loss() {
         let away = |change: fn(&mut Observation)| {
             let mut cluster = Cluster::primary_and_replicas(1);
             cluster.look();
@@ -244,7 +244,7 @@ mod tests {
 
     /// A new leader has not seen the server that had the address before.
     #[test]
-    fn another_pod_at_the_address_of_an_acker_does_not_vouch_for_it() {
+    fn different_pod_at_a_semi_sync_replicas_address_does_not_count_for_it() {
         let vouches = |written: [(&str, u32); 2], primary_seen: bool| {
             let mut cluster = Cluster::primary_and_replicas(2);
             let uuids = written.map(|(name, number)| (addr(name), uuid(number))).into();
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_of_mariadb_that_comes_back_empty_has_lost_something() {
+    fn mariadb_server_that_returns_empty_has_lost_data() {
         let mut cluster = Cluster::primary_and_replicas(1);
         for name in ["p", "r1"] {
             cluster.server(name).observation.identity.version = Version::mariadb(10, 11, 6);
@@ -278,7 +278,7 @@ mod tests {
 
     /// After a failover that lost transactions, no server can regain them.
     #[test]
-    fn what_is_lost_for_good_is_owed_by_nobody() {
+    fn transactions_lost_in_a_failover_need_not_be_regained() {
         let mut cluster = Cluster::primary_and_replicas(2);
         shows(&mut cluster, "r1", "");
         cluster.look();

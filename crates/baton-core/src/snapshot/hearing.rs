@@ -116,7 +116,7 @@ mod tests {
     use crate::testing::snapshot::Cluster;
 
     #[test]
-    fn a_receiver_that_was_seen_stopped_while_it_was_restarted_still_begins_to_connect() {
+    fn reconnect_is_recorded_if_the_receiver_was_probed_mid_restart() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let mut channel = cluster.server("r1").observation.channels[0].clone();
         let mut known = Hearing::fold(None, &channel, Mono(0));

@@ -25,7 +25,7 @@ mod tests {
 
     /// The recreated primary has lost its semi-sync settings and some of its transactions.
     #[test]
-    fn what_it_had_and_waited_for_stays_known() {
+    fn recreated_pod_keeps_its_gtid_and_semi_sync_history() {
         let mut cluster = Cluster::primary_and_replicas(1);
         cluster.semi_sync(1);
         cluster.look();

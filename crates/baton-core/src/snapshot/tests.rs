@@ -4,7 +4,7 @@ use super::*;
 use crate::testing::snapshot::{Cluster, addr, transactions};
 
 #[test]
-fn a_look_that_was_overtaken_changes_nothing() {
+fn out_of_order_probe_result_is_ignored() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.look();
     let before = cluster.snapshot.last(&addr("r1")).cloned().unwrap();
@@ -23,7 +23,7 @@ fn a_look_that_was_overtaken_changes_nothing() {
 
 /// A transaction that was not errant relative to the old primary can be errant relative to the new one.
 #[test]
-fn what_others_have_alone_is_compared_with_the_primary_there_is() {
+fn errant_sets_are_recomputed_when_the_primary_changes() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let all = cluster.server("r1").observation.executed.clone();
     for name in ["p", "r2"] {

@@ -17,7 +17,7 @@ fn objections(cluster: &mut Cluster, wanted: Option<&str>) -> String {
 }
 
 #[test]
-fn a_healthy_primary_hands_over_to_the_one_named_or_the_best() {
+fn target_is_the_requested_server_or_the_best_candidate() {
     let mut cluster = Cluster::primary_and_replicas(2);
     for (wanted, to) in [(None, "r1"), (Some("r2"), "r2")] {
         let checked = checked(&mut cluster, wanted);
@@ -26,7 +26,7 @@ fn a_healthy_primary_hands_over_to_the_one_named_or_the_best() {
 }
 
 #[test]
-fn what_keeps_baton_from_acting_does_not_keep_a_person() {
+fn pause_and_detect_only_do_not_prevent_a_switchover() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let mut policy = policy();
     (policy.paused, policy.failover.mode) = (true, Mode::DetectOnly);
@@ -37,7 +37,7 @@ fn what_keeps_baton_from_acting_does_not_keep_a_person() {
 }
 
 #[test]
-fn each_objection_is_named() {
+fn each_failed_check_reports_its_reason() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.add("below");
     cluster.follow("below", "r1");
@@ -59,7 +59,7 @@ fn each_objection_is_named() {
 }
 
 #[test]
-fn who_follows_through_another_replica_is_checked_as_if_it_had_been_moved() {
+fn indirect_replica_is_checked_as_if_repointed_to_the_primary() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.add("below");
     cluster.follow("below", "r1");
@@ -83,7 +83,7 @@ fn who_follows_through_another_replica_is_checked_as_if_it_had_been_moved() {
 }
 
 #[test]
-fn every_check_is_listed_with_what_was_found() {
+fn every_check_is_listed_with_its_detail() {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.server("p").observation.identity.version = Version::mysql(8, 4, 6);
     let found = checked(&mut cluster, Some("r1"));
@@ -107,7 +107,7 @@ fn every_check_is_listed_with_what_was_found() {
 }
 
 #[test]
-fn an_old_primary_that_has_no_account_hands_over_and_is_named() {
+fn missing_replication_account_is_reported_but_does_not_fail_the_checks() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let unnamed = Policy { replication_account: false, ..policy() };
     let told = |cluster: &mut Cluster| {
@@ -126,7 +126,7 @@ fn an_old_primary_that_has_no_account_hands_over_and_is_named() {
 }
 
 #[test]
-fn whoever_would_hold_everybody_up_is_looked_for_first() {
+fn blocking_statement_or_table_lock_fails_the_checks() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.server("p").observation.holders = None;
     assert_eq!(check(None, &cluster.look(), &policy()), None, "nobody has asked yet");
@@ -142,7 +142,7 @@ fn whoever_would_hold_everybody_up_is_looked_for_first() {
 }
 
 #[test]
-fn whose_transaction_would_be_rolled_back_is_named_and_stops_nothing() {
+fn open_transaction_is_reported_but_does_not_fail_the_checks() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let open = |id, seconds| Holder { id, seconds, kind: HolderKind::Uncommitted };
     cluster.server("p").observation.holders = Some(vec![open(7, 3600), open(8, 12)]);
@@ -158,7 +158,7 @@ fn whose_transaction_would_be_rolled_back_is_named_and_stops_nothing() {
 }
 
 #[test]
-fn a_reason_that_has_a_check_of_its_own_is_told_once() {
+fn reason_shared_by_two_checks_is_reported_once() {
     let failed = |change: fn(&mut Cluster)| {
         let mut cluster = Cluster::primary_and_replicas(3);
         change(&mut cluster);
@@ -194,7 +194,7 @@ fn with_semi_sync() -> Cluster {
 }
 
 #[test]
-fn one_that_could_not_wait_for_acknowledgements_is_not_made_the_primary() {
+fn target_without_the_semi_sync_source_plugin_is_refused() {
     let mut cluster = with_semi_sync();
     cluster.server("r1").observation.semi_sync.source = None;
     assert_eq!(objections(&mut cluster, Some("r1")), "r1:3306 has not loaded the semi-sync source plugin");
@@ -203,7 +203,7 @@ fn one_that_could_not_wait_for_acknowledgements_is_not_made_the_primary() {
 
 /// Both replicas have the plugin, but only those that the policy selects may send ACKs.
 #[test]
-fn who_is_not_to_acknowledge_for_the_new_primary_does_not_count() {
+fn replica_excluded_from_semi_sync_does_not_count_for_the_target() {
     let mut cluster = with_semi_sync();
     let snapshot = cluster.look();
     let mut kept = policy();
@@ -215,7 +215,7 @@ fn who_is_not_to_acknowledge_for_the_new_primary_does_not_count() {
 }
 
 #[test]
-fn a_primary_without_ackers_is_not_made() {
+fn target_without_enough_semi_sync_replicas_is_refused() {
     let mut cluster = with_semi_sync();
     assert_eq!(objections(&mut cluster, None), "");
     cluster.fail("r2", FailureKind::Refused);
@@ -227,6 +227,6 @@ fn a_primary_without_ackers_is_not_made() {
 }
 
 #[test]
-fn before_every_server_was_looked_at_nothing_is_said() {
+fn checks_wait_until_every_server_is_probed() {
     assert_eq!(check(None, &Cluster::primary_and_replicas(1).snapshot, &policy()), None);
 }

@@ -11,7 +11,7 @@ use super::{
 };
 
 #[test]
-fn a_stuck_applier_is_not_chosen_when_another_has_the_same() {
+fn replica_with_an_applier_error_is_not_chosen_over_an_equal_one() {
     let mut replicas = vec![Server::replica(1, 5, 10), Server::replica(2, 4, 10)];
     replicas[0].applier = false;
     replicas[0].applier_error = true;
@@ -54,7 +54,7 @@ fn nobody_can(sound: Option<Server>) -> String {
 }
 
 #[test]
-fn what_only_servers_with_a_broken_applier_have_is_named() {
+fn refusal_names_transactions_held_only_by_broken_appliers() {
     let named = |first: u64| trx(0, 10).subtract(&trx(0, first)).to_string();
     let told = nobody_can(None);
     assert!(
@@ -85,7 +85,7 @@ fn waiting_for_ever(received: u64) -> (World, Machine) {
 }
 
 #[test]
-fn an_applier_that_runs_and_applies_nothing_gives_way_to_another_that_has_the_same_and_less_to_apply() {
+fn hung_applier_is_replaced_by_an_equal_replica_with_less_to_apply() {
     let (world, machine) = waiting_for_ever(10);
     let record = machine.record();
     assert_eq!((record.phase, &record.new_primary), (Phase::Succeeded, &Some(addr(2))), "{}", record.message);
@@ -99,7 +99,7 @@ fn an_applier_that_runs_and_applies_nothing_gives_way_to_another_that_has_the_sa
 
 /// The leader fails after it has repointed the other replicas to the stuck one.
 #[test]
-fn it_gives_way_too_when_the_leader_dies_meanwhile() {
+fn hung_applier_is_also_replaced_after_a_takeover() {
     let (start, policy) = hanging(10);
     let mut world = once(&start, &policy, |world| world.attached(1) == [2, 3]);
     let mut next = world.resume(&policy);
@@ -108,7 +108,7 @@ fn it_gives_way_too_when_the_leader_dies_meanwhile() {
 }
 
 #[test]
-fn one_that_alone_received_everything_is_waited_for_and_said_to_make_no_progress() {
+fn hung_applier_on_the_only_complete_replica_is_awaited_and_reported() {
     let (world, machine) = waiting_for_ever(9);
     let record = machine.record();
     assert_eq!((record.phase, &record.new_primary), (Phase::Promoting, &Some(addr(1))), "{}", record.message);

@@ -36,7 +36,7 @@ fn the_most_advanced_replica_wins_though_another_executed_more() {
 }
 
 #[test]
-fn rules_decide_among_equals_only() {
+fn promotion_rules_choose_among_equally_advanced_replicas() {
     let replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10), Server::replica(3, 9, 9)];
     let mut policy = policy(4);
     policy.servers.get_mut(&addr(2)).unwrap().promotion = Some(PromotionRule::Prefer);
@@ -47,7 +47,7 @@ fn rules_decide_among_equals_only() {
 
 /// Replica 2 is ahead but must not be promoted, so replica 1 catches up from it.
 #[test]
-fn who_may_become_primary_gets_what_it_lacks_from_who_may_not() {
+fn candidate_catches_up_from_a_must_not_replica() {
     for wait_count in [0, 1] {
         let mut policy = policy(4);
         policy.servers.get_mut(&addr(2)).unwrap().promotion = Some(PromotionRule::MustNot);
@@ -87,7 +87,7 @@ fn a_preferred_server_catches_up_when_that_is_quick() {
 
 /// No other replica has every transaction. Refusing the failover would start a cooldown before the next attempt.
 #[test]
-fn who_dies_while_it_is_promoted_is_promoted_when_it_is_back() {
+fn server_that_dies_during_promotion_is_promoted_when_it_returns() {
     let mut chosen = Server::replica(1, 10, 10);
     chosen.dies_after = Some(1);
     let mut world = World::new(vec![chosen, Server::replica(2, 8, 9)], 1, 10);
@@ -104,7 +104,7 @@ fn who_dies_while_it_is_promoted_is_promoted_when_it_is_back() {
 /// Only the failed catch-up source had the last transaction. `failover.dataLoss` decides whether to continue without
 /// it.
 #[test]
-fn who_dies_while_another_one_catches_up_from_it_is_not_waited_for_by_an_owner_who_accepts_loss() {
+fn dead_catch_up_source_is_skipped_only_if_loss_is_accepted() {
     for accepts in [true, false] {
         let mut policy = policy(3);
         policy.servers.get_mut(&addr(2)).unwrap().promotion = Some(PromotionRule::MustNot);
@@ -122,7 +122,7 @@ fn who_dies_while_another_one_catches_up_from_it_is_not_waited_for_by_an_owner_w
 }
 
 #[test]
-fn a_server_that_is_asked_for_and_is_behind_catches_up() {
+fn requested_server_that_is_behind_catches_up() {
     let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 1, 10);
     let policy = policy(3);
     let mut machine = world.machine(&policy);
@@ -133,7 +133,7 @@ fn a_server_that_is_asked_for_and_is_behind_catches_up() {
 }
 
 #[test]
-fn a_must_not_replica_that_alone_has_everything_is_no_reason_to_lose_data() {
+fn failover_is_refused_if_only_a_broken_must_not_replica_is_complete() {
     // Replica 2 has an applier error, so it cannot be a catch-up source.
     let mut replicas = vec![Server::replica(1, 9, 9), Server::replica(2, 9, 10)];
     (replicas[1].applier, replicas[1].applier_error) = (false, true);
@@ -152,7 +152,7 @@ fn a_must_not_replica_that_alone_has_everything_is_no_reason_to_lose_data() {
 }
 
 #[test]
-fn incomparable_sets_stop_everything() {
+fn incomparable_gtid_sets_refuse_the_failover() {
     let mut replicas = vec![Server::replica(1, 9, 9), Server::replica(2, 10, 10)];
     replicas[0].executed = "00000000-0000-0000-0000-000000000000:1-8:12".parse().unwrap();
     let record = run(&mut World::new(replicas, 0, 12), &policy(3));
@@ -190,7 +190,7 @@ fn without_the_quorum_nothing_is_promoted() {
 }
 
 #[test]
-fn a_replica_with_the_source_side_on_is_freed_before_it_is_waited_for() {
+fn source_side_is_disabled_before_waiting_for_a_replica_applier() {
     let mut replicas = vec![Server::replica(1, 5, 10), Server::replica(2, 4, 9)];
     for replica in &mut replicas {
         replica.source_side = true;
@@ -200,7 +200,7 @@ fn a_replica_with_the_source_side_on_is_freed_before_it_is_waited_for() {
 }
 
 #[test]
-fn nobody_becomes_writable_before_the_record_names_them() {
+fn no_server_becomes_writable_before_the_choice_is_persisted() {
     for fate in [Fate::NotDone, Fate::AnswerLost] {
         let replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10), Server::replica(3, 8, 8)];
         let policy = policy(4);
@@ -218,7 +218,7 @@ fn nobody_becomes_writable_before_the_record_names_them() {
 }
 
 #[test]
-fn clients_of_a_writable_replica_are_cut_off_and_told_nothing() {
+fn waiting_commits_on_a_writable_replica_are_not_confirmed() {
     // A commit on the writable replica waits for an ACK that never comes. Disabling semi-sync would confirm it to the
     // client (M2).
     let mut replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 4, 9)];
@@ -233,7 +233,7 @@ fn clients_of_a_writable_replica_are_cut_off_and_told_nothing() {
 }
 
 #[test]
-fn receivers_are_started_again_though_their_stop_was_still_under_way() {
+fn abort_restarts_receivers_whose_stop_was_in_flight() {
     let replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)];
     let mut world = World::new(replicas, 1, 10);
     let mut machine = world.machine(&policy(3));
@@ -261,7 +261,7 @@ fn receivers_are_started_again_though_their_stop_was_still_under_way() {
 /// An earlier attempt repointed replica 3, so its channel no longer names the old primary. The old primary's
 /// transactions on it are not errant, even for a leader that ignores the old primary's current state.
 #[test]
-fn a_replica_that_was_moved_already_keeps_what_was_acknowledged() {
+fn old_primary_transactions_on_a_repointed_replica_are_not_errant() {
     let mut chosen_before = Server::replica(1, 10, 10);
     chosen_before.acker = false;
     let replicas = vec![chosen_before, Server::replica(2, 5, 5), Server::replica(3, 10, 10)];
@@ -282,7 +282,7 @@ fn a_replica_that_was_moved_already_keeps_what_was_acknowledged() {
 /// The leader failed after repointing a replica to the chosen server. The old primary was alive all along, and needs
 /// that semi-sync replica back.
 #[test]
-fn a_replica_that_was_moved_is_moved_back_when_nobody_is_promoted() {
+fn abort_repoints_a_moved_replica_back_to_the_old_primary() {
     let (mut world, policy) =
         (World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 1, 10), policy(3));
     let mut record = world.machine(&policy).record().clone();
@@ -298,7 +298,7 @@ fn a_replica_that_was_moved_is_moved_back_when_nobody_is_promoted() {
 
 /// If the final write were lost, the next executor to read the record would resume the recovery.
 #[test]
-fn a_record_is_closed_though_its_last_write_is_not_answered() {
+fn final_record_write_is_retried() {
     let mut world = World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 1, 10);
     let mut machine = world.machine(&policy(3));
     let mut last = 0;
@@ -313,7 +313,7 @@ fn a_record_is_closed_though_its_last_write_is_not_answered() {
 /// The chosen server restarts during its promotion with its receiver running, and acknowledges one more commit of the
 /// old primary. It must apply that commit before it becomes writable.
 #[test]
-fn what_a_restarted_winner_received_is_applied_before_clients_come() {
+fn restarted_chosen_server_applies_its_relay_log_before_becoming_writable() {
     let mut world = World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 5, 5)], 1, 10);
     let lost = world.servers.get_mut(&addr(0)).unwrap();
     (lost.alive, lost.cut) = (true, true);
@@ -352,7 +352,7 @@ fn what_a_restarted_winner_received_is_applied_before_clients_come() {
 /// Clients wrote to the chosen server before it became unreachable, and no other server may be promoted. The replicas
 /// must still not be reconnected to the old primary.
 #[test]
-fn a_recovery_that_let_clients_in_does_not_give_up() {
+fn recovery_is_not_aborted_after_a_server_was_made_writable() {
     let replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10), Server::replica(3, 10, 10)];
     let mut policy = policy(4);
     for index in [2, 3] {

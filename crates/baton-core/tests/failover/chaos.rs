@@ -385,7 +385,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_acknowledged_is_lost_in_chaos(
+    fn no_confirmed_commit_is_lost_under_random_faults(
         shapes in shapes(),
         wait_count in 0u32..3,
         cut in any::<bool>(),

@@ -30,7 +30,7 @@ fn stops(world: &World, index: usize) -> usize {
 }
 
 #[test]
-fn who_follows_the_chosen_server_is_not_stopped_again() {
+fn replicas_of_the_chosen_server_are_not_stopped_after_a_takeover() {
     for writable in [false, true] {
         let policy = policy(5);
         let mut world = moved(&policy, writable);
@@ -46,7 +46,7 @@ fn who_follows_the_chosen_server_is_not_stopped_again() {
 
 /// The replicas of the failed server have every commit that it could have confirmed.
 #[test]
-fn who_follows_a_chosen_server_that_dies_is_stopped_before_another_is_chosen() {
+fn replicas_of_a_failed_chosen_server_are_stopped_before_a_new_choice() {
     for cut in [false, true] {
         let policy = policy(5);
         let mut world = moved(&policy, false);
@@ -64,7 +64,7 @@ fn who_follows_a_chosen_server_that_dies_is_stopped_before_another_is_chosen() {
 
 /// Replica 3 was stopped when the record was written. A user has since repointed it to the old primary.
 #[test]
-fn who_follows_somebody_else_is_stopped() {
+fn replica_repointed_to_the_old_primary_is_stopped_after_a_takeover() {
     let policy = policy(5);
     let mut world = moved(&policy, false);
     let mut next = world.resume(&policy);

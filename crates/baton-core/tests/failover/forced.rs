@@ -53,7 +53,7 @@ fn as_before(world: &World, record: &Recovery) {
 }
 
 #[test]
-fn a_living_primary_hands_over_all_it_has() {
+fn forced_failover_of_a_live_primary_loses_nothing() {
     let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
     let record = run(&mut world, &policy(3), None, false);
     assert_eq!((record.phase, &record.lost), (Phase::Succeeded, &Some(Loss::None)), "{record:?}");
@@ -64,7 +64,7 @@ fn a_living_primary_hands_over_all_it_has() {
 }
 
 #[test]
-fn a_living_semi_sync_primary_is_fenced_before_anybody_is_chosen() {
+fn live_semi_sync_primary_is_fenced_before_the_choice() {
     let mut world = living(vec![Server::replica(1, 8, 10), Server::replica(2, 9, 9)], 1);
     let record = run(&mut world, &policy(3), None, false);
     assert_eq!((record.phase, record.new_primary), (Phase::Succeeded, Some(addr(1))));
@@ -73,7 +73,7 @@ fn a_living_semi_sync_primary_is_fenced_before_anybody_is_chosen() {
 }
 
 #[test]
-fn the_server_that_was_asked_for_is_promoted_whatever_the_rules_prefer() {
+fn requested_server_is_promoted_despite_rule_preferences() {
     let mut policy = policy(3);
     policy.servers.get_mut(&addr(1)).unwrap().promotion = Some(PromotionRule::Must);
     policy.servers.get_mut(&addr(2)).unwrap().promotion = Some(PromotionRule::PreferNot);
@@ -84,7 +84,7 @@ fn the_server_that_was_asked_for_is_promoted_whatever_the_rules_prefer() {
 }
 
 #[test]
-fn one_that_is_behind_catches_up_when_the_primary_is_dead() {
+fn requested_server_catches_up_when_the_primary_is_dead() {
     let mut world = World::new(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0, 10);
     let record = run(&mut world, &policy(3), Some(2), true);
     assert_eq!((record.phase, record.new_primary), (Phase::Succeeded, Some(addr(2))));
@@ -92,7 +92,7 @@ fn one_that_is_behind_catches_up_when_the_primary_is_dead() {
 }
 
 #[test]
-fn one_that_is_behind_and_cannot_catch_up_is_refused_when_the_primary_is_dead() {
+fn failover_is_refused_if_the_requested_server_cannot_catch_up() {
     let mut ahead = Server::replica(1, 9, 10);
     (ahead.applier, ahead.applier_error) = (false, true);
     let mut world = World::new(vec![ahead, Server::replica(2, 6, 6)], 1, 10);
@@ -104,7 +104,7 @@ fn one_that_is_behind_and_cannot_catch_up_is_refused_when_the_primary_is_dead() 
 
 /// The promoted server and one of its semi-sync replicas become unreachable together, so it can still confirm commits.
 #[test]
-fn nobody_is_opened_beside_one_that_was_and_is_cut_off() {
+fn no_second_server_is_made_writable_while_the_first_is_unreachable() {
     for candidate in [None, Some(1)] {
         let mut world = living([1, 2, 3, 4].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
         world.cut_once_open = vec![1, 3];
@@ -118,7 +118,7 @@ fn nobody_is_opened_beside_one_that_was_and_is_cut_off() {
 
 /// Another server replaces the requested one only after the point of no return.
 #[test]
-fn a_server_that_was_asked_for_and_dies_is_not_waited_for() {
+fn failover_does_not_wait_for_a_requested_server_that_dies() {
     for case in 0..32 {
         let (dead, wait_count, dies_after) = (case & 1 == 0, case >> 1 & 1, case >> 2);
         let mut world = living([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), wait_count);
@@ -135,7 +135,7 @@ fn a_server_that_was_asked_for_and_dies_is_not_waited_for() {
 
 /// After a takeover, the executor must not return to the requested server.
 #[test]
-fn whoever_takes_over_keeps_to_the_one_that_was_chosen_instead() {
+fn next_executor_keeps_the_replacement_of_the_requested_server() {
     for effects in 30..60 {
         let mut world = living([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
         world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(3);
@@ -153,7 +153,7 @@ fn whoever_takes_over_keeps_to_the_one_that_was_chosen_instead() {
 /// The old primary has every transaction, but the failover cannot be aborted because the chosen server may have an
 /// epoch row.
 #[test]
-fn one_that_died_with_an_epoch_is_awaited_where_the_others_lack_something() {
+fn server_that_died_after_the_epoch_write_is_awaited_if_others_are_behind() {
     for returns in [true, false] {
         let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 6, 6)], 0);
         world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(3);
@@ -171,7 +171,7 @@ fn one_that_died_with_an_epoch_is_awaited_where_the_others_lack_something() {
 }
 
 #[test]
-fn a_primary_nobody_can_reach_is_left_alone_without_semi_sync() {
+fn unreachable_primary_is_not_replaced_without_semi_sync() {
     let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
     world.servers.get_mut(&addr(0)).unwrap().cut = true;
     let record = run(&mut world, &policy(3), None, false);
@@ -180,7 +180,7 @@ fn a_primary_nobody_can_reach_is_left_alone_without_semi_sync() {
 }
 
 #[test]
-fn a_primary_nobody_can_reach_is_fenced_by_all_its_ackers_and_not_by_some() {
+fn unreachable_primary_is_replaced_only_with_the_full_fencing_quorum() {
     let mut replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)];
     let mut world = living(replicas.clone(), 1);
     world.servers.get_mut(&addr(0)).unwrap().cut = true;
@@ -194,7 +194,7 @@ fn a_primary_nobody_can_reach_is_fenced_by_all_its_ackers_and_not_by_some() {
 }
 
 #[test]
-fn what_is_refused_after_the_fence_gives_the_old_primary_back() {
+fn refusal_after_fencing_makes_the_old_primary_writable_again() {
     for wait_count in [0, 1] {
         let mut replicas = vec![Server::replica(1, 9, 9), Server::replica(2, 9, 9)];
         replicas[0].executed = "00000000-0000-0000-0000-000000000000:1-7:11".parse().unwrap();
@@ -217,7 +217,7 @@ fn what_is_refused_after_the_fence_gives_the_old_primary_back() {
 }
 
 #[test]
-fn a_fence_is_repeated_when_the_old_primary_comes_back_open() {
+fn old_primary_is_fenced_again_when_it_returns_writable() {
     let policy = policy(3);
     let fenced_after = |effects: usize| {
         let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
@@ -240,7 +240,7 @@ fn a_fence_is_repeated_when_the_old_primary_comes_back_open() {
 }
 
 #[test]
-fn what_was_dead_is_so_to_the_job_too_until_it_answers() {
+fn job_presumes_the_old_primary_dead_until_it_responds() {
     let policy = policy(3);
     for back in [false, true] {
         let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0, 10);
@@ -259,7 +259,7 @@ fn what_was_dead_is_so_to_the_job_too_until_it_answers() {
 }
 
 #[test]
-fn who_is_cut_off_after_it_answered_is_not_dead() {
+fn response_from_the_old_primary_clears_the_presumption_of_death() {
     let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0, 10);
     let policy = policy(3);
     let mut machine = force(&world, &policy, None, true);
@@ -336,7 +336,7 @@ fn stalled(world: &mut World, policy: &Policy) -> Recovery {
 
 /// Setting `read_only` would block behind the hung commits, so the primary is fenced without that step.
 #[test]
-fn a_stalled_primary_is_fenced_first_and_asked_for_nothing() {
+fn stalled_primary_is_fenced_without_setting_read_only_first() {
     for wait_count in [0, 1] {
         let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
         world.sends = false;
@@ -362,7 +362,7 @@ fn forced_while_it_hangs(world: &mut World, hung_ms: u64, binlog_writes: Option<
 }
 
 #[test]
-fn who_reads_and_cannot_commit_is_fenced_at_once_when_a_person_says_so() {
+fn forced_failover_fences_a_primary_with_hung_commits_immediately() {
     for wait_count in [0, 1] {
         let mut world = living(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
         world.open_book = true;
@@ -376,7 +376,7 @@ fn who_reads_and_cannot_commit_is_fenced_at_once_when_a_person_says_so() {
 }
 
 #[test]
-fn commits_that_may_only_be_slow_are_waited_for() {
+fn primary_with_possibly_slow_commits_is_made_read_only_first() {
     for (hung_ms, binlog_writes) in [(Stall::TELL_MS - 1, Some(7)), (Stall::TELL_MS, None)] {
         let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
         let record = forced_while_it_hangs(&mut world, hung_ms, binlog_writes);
@@ -387,7 +387,7 @@ fn commits_that_may_only_be_slow_are_waited_for() {
 
 /// Commits from before the hang were confirmed. The replicas get the usual time limit to receive them.
 #[test]
-fn what_was_committed_before_commits_hung_is_waited_for_and_not_for_ever() {
+fn commits_from_before_a_hang_are_awaited_for_a_limited_time() {
     for sends in [true, false] {
         let mut world = living(vec![Server::replica(1, 8, 8), Server::replica(2, 9, 9)], 0);
         (world.sends, world.open_book) = (sends, true);

@@ -16,7 +16,7 @@ fn moves(effect: &Effect, index: usize) -> bool {
 }
 
 #[test]
-fn an_acker_that_was_away_for_three_attempts_is_tried_again_when_the_epoch_waits_for_it() {
+fn skipped_semi_sync_replica_is_retried_when_the_epoch_write_waits() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
     let mut machine = world.machine(&policy(3));
     let mut left = 3;
@@ -31,7 +31,7 @@ fn an_acker_that_was_away_for_three_attempts_is_tried_again_when_the_epoch_waits
 /// The leader failed while the epoch write on server 1 waited for its ACK. Server 1 does not show the row yet, but
 /// replica 2 has it.
 #[test]
-fn a_recovery_is_not_given_up_when_an_acker_has_the_epoch_that_waits() {
+fn recovery_is_not_aborted_when_a_replica_has_the_waiting_epoch_row() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
     let mut machine = world.machine(&policy(3));
     // No action reaches server 1 after its receiver is stopped.
@@ -54,7 +54,7 @@ fn a_recovery_is_not_given_up_when_an_acker_has_the_epoch_that_waits() {
 
 /// Replica 2 is repointed to server 1 as its semi-sync replica, and then restarts with its receiver stopped.
 #[test]
-fn an_acker_that_was_started_again_is_moved_again() {
+fn restarted_semi_sync_replica_is_repointed_again() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
     let mut machine = world.machine(&policy(3));
     let mut moved = false;
@@ -122,7 +122,7 @@ fn opened_after(refused_ms: u64) -> u64 {
 /// The old primary could come back and accept writes from clients still routed to it. The wait is limited, so that a
 /// missing permission to change endpoints does not leave the cluster without a primary.
 #[test]
-fn nobody_is_let_in_while_others_are_routed_to_the_old_primary_unless_that_lasts() {
+fn promotion_waits_a_limited_time_for_the_old_endpoint_to_be_removed() {
     let refused_ms = 1500;
     assert!(opened_after(0) < 500);
     let opened_ms = opened_after(refused_ms);
@@ -133,7 +133,7 @@ fn nobody_is_let_in_while_others_are_routed_to_the_old_primary_unless_that_lasts
 
 /// Routing never succeeds if the operator lacks the permission to change the Service.
 #[test]
-fn the_rest_of_a_failover_does_not_wait_for_a_route_that_is_never_made() {
+fn failover_completes_even_if_routing_never_succeeds() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 0, 5);
     let mut machine = world.machine(&policy(3));
     let refused = |effect: &Effect| matches!(effect, Effect::Route(Some(_)));
@@ -145,7 +145,7 @@ fn the_rest_of_a_failover_does_not_wait_for_a_route_that_is_never_made() {
 /// In a forced failover, the chosen server fails after the epoch write. The old primary returns after the time limit
 /// for proving its fence.
 #[test]
-fn an_old_primary_that_returns_late_is_fenced_all_the_same() {
+fn old_primary_that_returns_late_is_still_fenced() {
     let mut world = World::new(vec![Server::replica(1, 5, 5), Server::replica(2, 5, 5)], 1, 5);
     let cause = Cause { analysis: FORCED.to_owned(), server: addr(0), reason: "a drill".to_owned() };
     let mut machine = Machine::new(&world.snapshot(), &policy(3), cause, Epoch(7), "a", world.now);
@@ -164,7 +164,7 @@ fn an_old_primary_that_returns_late_is_fenced_all_the_same() {
 
 /// The next leader relies on the record's statement that the old primary is fenced.
 #[test]
-fn an_old_primary_is_opened_again_once_nobody_reads_that_it_is_closed() {
+fn old_primary_stays_read_only_while_the_record_states_it_is_fenced() {
     let mut world = World::new(vec![Server::replica(1, 8, 10), Server::replica(2, 10, 10)], 0, 10);
     world.servers.get_mut(&addr(0)).unwrap().alive = true;
     // Server 1 is chosen, and dies while applying what it received after the old primary's last probe.

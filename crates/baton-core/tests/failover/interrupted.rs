@@ -38,7 +38,7 @@ fn interrupted(start: &World, effects: usize, target: Target) -> Option<World> {
 }
 
 #[test]
-fn one_server_accepts_writes_in_the_end_and_has_everything() {
+fn interrupted_switchover_ends_with_one_complete_writable_server() {
     for wait_count in [0, 1] {
         // The target still has transactions to apply.
         let replicas = vec![Server::replica(1, 8, 10), Server::replica(2, 10, 10), Server::replica(3, 10, 10)];

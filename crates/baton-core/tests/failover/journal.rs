@@ -25,7 +25,7 @@ fn led(world: &mut World, when: When, fate: impl FnMut(&str) -> Fate) -> Machine
 }
 
 #[test]
-fn a_recovery_is_left_before_anything_is_done_to_a_server_or_when_clients_can_write() {
+fn handoff_happens_before_any_action_or_after_the_primary_is_writable() {
     for (when, phase, done) in [(When::AtOnce, Phase::Pending, false), (When::Writable, Phase::Writable, true)] {
         let mut world = world();
         let machine = led(&mut world, when, |_| Fate::Fine);
@@ -48,7 +48,7 @@ fn a_recovery_is_left_before_anything_is_done_to_a_server_or_when_clients_can_wr
 }
 
 #[test]
-fn without_a_job_the_leader_does_it_itself_and_says_why() {
+fn leader_finishes_the_recovery_and_reports_why_the_job_is_missing() {
     for when in [When::AtOnce, When::Writable] {
         let mut world = world();
         let machine = led(&mut world, when, |effect| if effect == "StartJob" { Fate::NotDone } else { Fate::Fine });
@@ -60,7 +60,7 @@ fn without_a_job_the_leader_does_it_itself_and_says_why() {
 }
 
 #[test]
-fn while_it_is_not_known_whether_the_record_is_left_nothing_is_done() {
+fn no_action_runs_while_the_handoff_outcome_is_unknown() {
     for when in [When::AtOnce, When::Writable] {
         for lost in [Fate::AnswerLost, Fate::NotDone] {
             let mut world = world();
@@ -77,7 +77,7 @@ fn while_it_is_not_known_whether_the_record_is_left_nothing_is_done() {
 }
 
 #[test]
-fn a_job_knows_what_its_leader_saw_of_the_old_primary() {
+fn job_uses_the_old_primary_set_from_the_record() {
     for (choice, phase) in [(DataLoss::Refuse, Phase::Refused), (DataLoss::Accept, Phase::Succeeded)] {
         let mut world = World::new(vec![Server::replica(1, 8, 8), Server::replica(2, 8, 8)], 0, 10);
         world.old_seen = trx(0, 10);
@@ -96,7 +96,7 @@ fn a_job_knows_what_its_leader_saw_of_the_old_primary() {
 }
 
 #[test]
-fn an_old_primary_that_returns_while_it_is_not_known_whether_the_record_is_left_is_the_jobs() {
+fn leader_does_not_fence_while_the_handoff_outcome_is_unknown() {
     let mut world = world();
     let mut machine = world.machine(&policy(4));
     machine.leave_to("shop-7-failover".to_owned(), When::Writable);
@@ -125,7 +125,7 @@ fn an_old_primary_that_returns_while_it_is_not_known_whether_the_record_is_left_
 
 /// Server 1 was chosen, wrote its epoch row and died. The other replicas have that row.
 #[test]
-fn a_job_knows_what_a_server_wrote_that_it_has_never_seen() {
+fn job_accepts_the_epoch_row_of_a_chosen_server_it_never_probed() {
     let start = World::new([1, 2, 3, 4].map(|index| Server::replica(index, 10, 10)).to_vec(), 2, 10);
     let policy = policy(5);
     let written = |effects: usize| {

@@ -52,7 +52,7 @@ impl Run {
 /// Semi-sync may have been disabled on the chosen server in between, for a catch-up. Trusting the late result would
 /// make it writable without semi-sync.
 #[test]
-fn an_epoch_that_is_answered_after_the_choice_was_made_anew_lets_nobody_in() {
+fn late_epoch_result_after_a_new_choice_does_not_skip_semi_sync() {
     let replicas = [1, 2, 3].map(|index| Server { acker: index < 3, ..Server::replica(index, 10, 10) });
     let world = World::new(replicas.to_vec(), 1, 10);
     let mut run = Run { machine: world.machine(&policy(4)), world, due: VecDeque::new() };

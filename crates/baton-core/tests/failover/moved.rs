@@ -42,7 +42,7 @@ fn without_an_acker() -> (World, Machine) {
 }
 
 #[test]
-fn an_acker_that_is_back_at_another_address_is_enough() {
+fn semi_sync_replica_at_a_new_address_completes_the_quorum() {
     let (mut world, mut machine) = without_an_acker();
     world.make_anew(2, 8);
     machine.readdress(&world.snapshot(), &without(2));
@@ -54,7 +54,7 @@ fn an_acker_that_is_back_at_another_address_is_enough() {
 
 /// The next leader has never probed the replica at its old address.
 #[test]
-fn the_next_leader_knows_an_acker_at_its_new_address() {
+fn next_leader_recognizes_a_semi_sync_replica_at_its_new_address() {
     let (mut world, _) = without_an_acker();
     world.make_anew(2, 8);
     world.servers.remove(&addr(2));
@@ -65,7 +65,7 @@ fn the_next_leader_knows_an_acker_at_its_new_address() {
 
 /// The semi-sync replica that had the address is dead, and later comes back at a third address.
 #[test]
-fn an_old_primary_at_the_address_of_a_replica_does_not_stand_in_for_it() {
+fn old_primary_at_a_replica_address_does_not_count_as_that_replica() {
     let (mut world, mut machine) = without_an_acker();
     let dead = world.servers[&addr(2)].clone();
     let old = Server { index: 2, was: Some(0), alive: true, read_only: true, ..world.servers[&addr(0)].clone() };
@@ -109,7 +109,7 @@ fn four() -> World {
 }
 
 #[test]
-fn the_old_primary_is_not_mixed_up_with_who_has_its_address() {
+fn old_primary_is_not_confused_with_the_server_at_its_former_address() {
     let mut world = four();
     let mut machine = world.machine(&policy(4));
     displaced(&mut world, &mut machine);
@@ -119,7 +119,7 @@ fn the_old_primary_is_not_mixed_up_with_who_has_its_address() {
 
 /// Without a limit on address changes, this test would not terminate.
 #[test]
-fn two_servers_that_are_written_down_at_one_address_do_not_change_places_for_ever() {
+fn two_servers_recorded_at_one_address_are_not_swapped_forever() {
     let mut world = four();
     let mut machine = world.machine(&policy(4));
     let uuids = &mut machine.record_mut().server_uuids;
@@ -133,7 +133,7 @@ fn two_servers_that_are_written_down_at_one_address_do_not_change_places_for_eve
 
 /// Otherwise the commits that only the original semi-sync replica had would be lost.
 #[test]
-fn who_has_the_address_of_an_acker_by_now_does_not_stand_in_for_it() {
+fn other_server_at_a_semi_sync_replica_address_does_not_count_as_it() {
     let mut world = World::new(vec![Server::replica(1, 9, 9), Server::replica(2, 10, 10)], 1, 10);
     world.servers.get_mut(&addr(2)).unwrap().alive = false;
     let mut machine = world.machine(&policy(3));
@@ -145,7 +145,7 @@ fn who_has_the_address_of_an_acker_by_now_does_not_stand_in_for_it() {
 }
 
 #[test]
-fn who_has_the_address_of_the_old_primary_by_now_is_left_alone() {
+fn other_server_at_the_old_primary_address_is_not_fenced() {
     let mut world = World::new(two(), 1, 10);
     let mut machine = world.machine(&policy(3));
     let stranger = Server { was: Some(9), ..Server::replica(0, 10, 10) };
@@ -159,7 +159,7 @@ fn who_has_the_address_of_the_old_primary_by_now_is_left_alone() {
 
 /// All pods were recreated and are read-only.
 #[test]
-fn replicas_find_a_primary_that_is_opened_again_at_its_new_address() {
+fn replicas_are_repointed_to_the_new_address_of_a_read_only_primary() {
     for receives in [true, false] {
         let mut world = World::new(two(), 1, 10);
         (world.tidy, world.open_book) = (false, true);
@@ -212,7 +212,7 @@ fn made_anew_meanwhile(
 
 /// The replica starts its receiver at boot, so it could send ACKs to the old primary again.
 #[test]
-fn a_replica_that_is_made_anew_after_it_was_stopped_is_stopped_again() {
+fn replica_recreated_after_being_stopped_is_stopped_again() {
     let mut world = World::new(two(), 1, 10);
     world.servers.get_mut(&addr(2)).unwrap().alive = false;
     let mut machine = world.machine(&policy(3));
@@ -222,7 +222,7 @@ fn a_replica_that_is_made_anew_after_it_was_stopped_is_stopped_again() {
 
 /// The epoch row has not been written yet.
 #[test]
-fn a_replica_that_is_made_anew_while_another_one_is_promoted_is_stopped_first() {
+fn replica_recreated_during_promotion_returns_the_recovery_to_fencing() {
     let mut world = World::new(two(), 1, 10);
     let mut machine = world.machine(&policy(3));
     let epoch = |effect: &Effect| matches!(effect, Effect::Act(_, Action::WriteEpoch { .. }, _));
@@ -235,7 +235,7 @@ fn a_replica_that_is_made_anew_while_another_one_is_promoted_is_stopped_first() 
 
 /// The old primary boots writable while no replica is available to replace it.
 #[test]
-fn an_old_primary_that_is_made_anew_after_it_was_fenced_is_fenced_again() {
+fn old_primary_recreated_after_being_fenced_is_fenced_again() {
     let mut world = World::new(two(), 0, 10);
     world.servers.values_mut().for_each(|server| server.alive = server.index == 0);
     let cause = Cause { analysis: FORCED.to_owned(), server: addr(0), reason: "a drill".to_owned() };
@@ -250,7 +250,7 @@ fn an_old_primary_that_is_made_anew_after_it_was_fenced_is_fenced_again() {
 
 /// The old primary is restored from a backup and boots writable, while a semi-sync replica is down.
 #[test]
-fn an_old_primary_that_is_back_with_less_than_it_had_is_not_the_primary_again() {
+fn old_primary_that_returns_with_missing_transactions_is_replaced() {
     let mut world = World::new(two(), 1, 10);
     world.open_book = true;
     world.servers.get_mut(&addr(2)).unwrap().alive = false;

@@ -277,7 +277,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 600, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn whoever_can_follow_follows(
+    fn every_replica_with_a_possible_source_is_repointed(
         shapes in shapes(),
         lost in any::<prop::sample::Index>(),
         deaths in prop::collection::vec(0usize..4, 0..4),

@@ -45,7 +45,7 @@ fn begin_with(snapshot: &Snapshot, policy: &Policy) -> Machine {
 }
 
 #[test]
-fn it_accepts_writes_again_in_a_new_reign_and_its_replicas_are_started() {
+fn read_only_primary_becomes_writable_in_a_new_epoch_and_replicas_start() {
     for wait_count in [0, 1] {
         let mut replicas = vec![Server::replica(1, 10, 10), Server::replica(2, 8, 9)];
         replicas[0].receiver = false;
@@ -70,7 +70,7 @@ fn it_accepts_writes_again_in_a_new_reign_and_its_replicas_are_started() {
 }
 
 #[test]
-fn one_that_dies_meanwhile_is_given_up_at_once_and_nobody_else_is_opened() {
+fn recovery_fails_promptly_if_the_read_only_primary_dies() {
     let mut world = closed(vec![Server::replica(1, 10, 10)], 0);
     let policy = policy(2);
     world.servers.get_mut(&addr(0)).unwrap().dies_after = Some(2);
@@ -83,7 +83,7 @@ fn one_that_dies_meanwhile_is_given_up_at_once_and_nobody_else_is_opened() {
 
 /// An executor that resumes the recovery must check its preconditions again.
 #[test]
-fn what_has_changed_meanwhile_ends_it_and_nothing_is_opened() {
+fn primary_stays_read_only_if_a_precondition_no_longer_holds() {
     type Change = fn(&mut World, &mut Policy);
     let changes: [(Change, &str); 4] = [
         (|world, _| world.servers.get_mut(&addr(1)).unwrap().read_only = false, "accepts writes"),
@@ -111,7 +111,7 @@ fn what_has_changed_meanwhile_ends_it_and_nothing_is_opened() {
 /// The membership is persisted for another address, which may be the primary's former one. Its commits may therefore
 /// have waited for ACKs.
 #[test]
-fn one_that_would_wait_for_nobody_is_not_opened_where_semi_sync_is_kept() {
+fn primary_is_not_made_writable_without_its_managed_semi_sync() {
     for source in [0, 5] {
         let mut world = closed(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
         let policy = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy(3) };
@@ -126,7 +126,7 @@ fn one_that_would_wait_for_nobody_is_not_opened_where_semi_sync_is_kept() {
 
 /// The replica's stopped receiver may be what keeps its source from confirming commits.
 #[test]
-fn an_acker_that_is_stopped_below_another_server_stays_so_and_does_not_count() {
+fn stopped_replica_of_another_source_stays_stopped_and_does_not_count() {
     for acks in [1, 2] {
         let mut replicas = [1, 2, 3].map(|index| Server::replica(index, 10, 10));
         (replicas[1].source, replicas[1].receiver) = (Some(3), false);
@@ -146,7 +146,7 @@ fn an_acker_that_is_stopped_below_another_server_stays_so_and_does_not_count() {
 
 /// The old primary was presumed dead and resumes after another server was chosen. The chosen server then dies.
 #[test]
-fn one_that_woke_and_was_fenced_in_vain_accepts_writes_again() {
+fn fenced_old_primary_becomes_writable_again_if_the_failover_aborts() {
     for (replicas, wait_count) in [(2, 0), (2, 1), (3, 2)] {
         let mut world =
             World::new((1..=replicas).map(|index| Server::replica(index, 10, 10)).collect(), wait_count, 10);
@@ -188,7 +188,7 @@ proptest! {
 
     /// The invariants are checked after every effect. At the end, only the primary is writable.
     #[test]
-    fn it_is_opened_whoever_dies_in_between(
+    fn primary_becomes_writable_despite_executor_crashes(
         shapes in prop::collection::vec((1u64..11, prop::bool::ANY), 1..4),
         wait_count in 0u32..2,
         crashes in prop::collection::vec(0usize..20, 0..4),

@@ -17,7 +17,7 @@ fn resting(replicas: usize) -> (Vec<Server>, Policy) {
 }
 
 #[test]
-fn it_stays_stopped_whatever_becomes_of_a_switchover() {
+fn maintenance_replica_stays_stopped_after_any_switchover_outcome() {
     for (dies_after, phase, pending) in [(None, Phase::Succeeded, vec![addr(3)]), (Some(2), Phase::Failed, vec![])] {
         let (servers, policy) = resting(3);
         let mut world = world(servers, 0);
@@ -33,7 +33,7 @@ fn it_stays_stopped_whatever_becomes_of_a_switchover() {
 }
 
 #[test]
-fn it_is_started_where_the_new_primary_could_commit_nothing_without_it() {
+fn maintenance_replica_is_started_if_the_new_primary_needs_its_acks() {
     for (replicas, started) in [(2, true), (3, false)] {
         let (servers, policy) = resting(replicas);
         let mut world = World::new(servers, 1, 10);
@@ -47,7 +47,7 @@ fn it_is_started_where_the_new_primary_could_commit_nothing_without_it() {
 
 /// The replica has no GTIDs because a user is resetting or restoring it.
 #[test]
-fn it_is_not_started_without_gtids() {
+fn maintenance_replica_without_gtids_is_not_started() {
     let (mut servers, policy) = resting(2);
     servers[1] = Server { receiver: false, ..Server::replica(2, 0, 0) };
     let mut world = world(servers, 1);
@@ -58,7 +58,7 @@ fn it_is_not_started_without_gtids() {
 
 /// The previous leader stopped all receivers, and the old primary has come back.
 #[test]
-fn whoever_takes_over_knows_whether_it_was_stopped_before() {
+fn next_executor_knows_whether_a_maintenance_replica_was_already_stopped() {
     for replicates in [true, false] {
         let (mut servers, policy) = resting(3);
         servers[2].receiver = replicates;

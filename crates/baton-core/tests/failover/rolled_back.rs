@@ -20,7 +20,7 @@ fn three(wait_count: u32) -> World {
 
 /// If all replicas disconnected, the old primary could take a second to process their ACKs after they return.
 #[test]
-fn nobody_leaves_a_primary_for_one_that_is_gone() {
+fn replicas_are_not_stopped_or_repointed_for_a_dead_target() {
     let mut world = three(1);
     world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(1);
     let record = run(&mut world);
@@ -32,7 +32,7 @@ fn nobody_leaves_a_primary_for_one_that_is_gone() {
 /// The target dies while replicas are being repointed to it. In the MariaDB case, the old primary's identity is unknown
 /// and clients have written since its last probe.
 #[test]
-fn whoever_is_on_its_way_to_the_new_primary_comes_back() {
+fn replicas_being_repointed_to_the_target_are_repointed_back() {
     for version in [Version::mysql(8, 0, 40), Version::mariadb(10, 11, 6)] {
         let mut world = three(1);
         world.servers.values_mut().for_each(|server| server.version = version);
@@ -52,7 +52,7 @@ fn whoever_is_on_its_way_to_the_new_primary_comes_back() {
 
 /// The choice cannot be persisted, so the chosen server gets semi-sync enabled but no epoch row.
 #[test]
-fn a_server_that_did_not_become_the_primary_waits_for_nobody() {
+fn rollback_disables_the_semi_sync_source_side_on_the_target() {
     let mut world = three(1);
     let mut machine = machine(&world, 1);
     world.drive(&mut machine, 400, |effect| if *effect == Effect::Save { Fate::NotDone } else { Fate::Fine });
@@ -64,7 +64,7 @@ fn a_server_that_did_not_become_the_primary_waits_for_nobody() {
 
 /// The old primary was made writable again after replica 2 had been repointed, and the abort could not be persisted.
 #[test]
-fn what_was_given_up_is_not_begun_again_by_whoever_takes_over() {
+fn next_executor_does_not_restart_an_aborted_switchover() {
     let mut world = three(1);
     let mut machine = machine(&world, 1);
     world.drive(&mut machine, 7, |_| Fate::Fine);
@@ -80,7 +80,7 @@ fn what_was_given_up_is_not_begun_again_by_whoever_takes_over() {
 
 /// Server 3 never responds, and the first attempt to route clients back fails.
 #[test]
-fn clients_are_led_back_though_a_replica_hangs() {
+fn clients_are_routed_back_even_if_a_replica_hangs() {
     let mut world = three(0);
     world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(2);
     let mut machine = machine(&world, 1);

@@ -44,7 +44,7 @@ fn back(world: &mut World, executed: u64) {
 }
 
 #[test]
-fn an_old_primary_that_is_back_with_everything_stays_the_primary() {
+fn old_primary_that_returns_with_all_transactions_stays_the_primary() {
     let (mut world, mut machine) = waiting(Mode::Automatic);
     back(&mut world, 11);
     assert!(world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
@@ -69,7 +69,7 @@ fn an_old_primary_that_is_back_at_another_address_stays_the_primary_too() {
 
 /// The hosts of the primary and of one of the two semi-sync replicas are destroyed.
 #[test]
-fn nobody_waits_for_who_is_gone_for_good_if_the_owner_accepts_what_that_costs() {
+fn gone_replica_is_not_awaited_if_data_loss_is_accepted() {
     for accepts in [true, false] {
         let mut world = World::new([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1, 10);
         world.servers.get_mut(&addr(2)).unwrap().alive = false;
@@ -90,7 +90,7 @@ fn nobody_waits_for_who_is_gone_for_good_if_the_owner_accepts_what_that_costs() 
 /// The old primary will not be made writable automatically. The failover keeps waiting, because the missing replica may
 /// return before a user acts.
 #[test]
-fn an_old_primary_that_waits_for_a_person_is_told_of() {
+fn old_primary_that_needs_manual_action_is_named_in_the_message() {
     let (mut world, mut machine) = waiting(Mode::DetectOnly);
     back(&mut world, 11);
     assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
@@ -99,7 +99,7 @@ fn an_old_primary_that_waits_for_a_person_is_told_of() {
 }
 
 #[test]
-fn an_old_primary_that_lost_something_does_not() {
+fn old_primary_that_lost_transactions_does_not_stay_the_primary() {
     let (mut world, mut machine) = waiting(Mode::Automatic);
     back(&mut world, 9);
     assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
@@ -108,7 +108,7 @@ fn an_old_primary_that_lost_something_does_not() {
 
 /// Commits need two ACKs from three replicas, and one replica is down. The choice is made when it returns.
 #[test]
-fn a_replica_that_is_back_is_enough() {
+fn returning_semi_sync_replica_unblocks_the_failover() {
     let mut world = World::new((1..=3).map(|index| Server::replica(index, 10, 10)).collect(), 2, 10);
     world.servers.get_mut(&addr(3)).unwrap().alive = false;
     let mut machine = world.machine(&policy(4));
@@ -123,7 +123,7 @@ fn a_replica_that_is_back_is_enough() {
 /// The leader promoted a server and failed. The next leader has only probes from before the takeover. It must not stop
 /// the semi-sync replicas while clients are writing.
 #[test]
-fn who_goes_on_leaves_replicas_that_follow_alone() {
+fn next_executor_does_not_stop_replicas_of_the_new_primary() {
     let start = World::new((1..=3).map(|index| Server::replica(index, 10, 10)).collect(), 1, 10);
     let policy = policy(4);
     let open = |effects: usize| {
@@ -158,7 +158,7 @@ fn who_goes_on_leaves_replicas_that_follow_alone() {
 
 /// If the only semi-sync replica were promoted, no replica would be left to send ACKs.
 #[test]
-fn the_only_acker_leaves_the_place_to_another_one() {
+fn only_semi_sync_replica_is_passed_over_for_an_equal_candidate() {
     let mut other = Server::replica(2, 10, 10);
     other.acker = false;
     let mut world = World::new(vec![Server::replica(1, 10, 10), other], 1, 10);
@@ -197,7 +197,7 @@ fn run_with_a_slow_one(world: &mut World, machine: &mut Machine, index: usize) {
 
 /// The primary responds, so it is fenced directly and the quorum does not force a wait for the slow replica.
 #[test]
-fn a_replica_that_is_slow_to_stop_is_no_shortage() {
+fn replica_that_is_slow_to_stop_does_not_cause_a_refusal() {
     let mut world = World::new([1, 2].map(|index| Server::replica(index, 10, 10)).to_vec(), 1, 10);
     world.servers.get_mut(&addr(0)).unwrap().alive = true;
     let cause = Cause { analysis: "StalledPrimary".to_owned(), server: addr(0), reason: String::new() };
@@ -210,7 +210,7 @@ fn a_replica_that_is_slow_to_stop_is_no_shortage() {
 /// The primary and its only semi-sync replica are permanently gone. Only replica 3, which is slow to stop, has all
 /// their transactions.
 #[test]
-fn where_all_that_acknowledged_are_gone_every_replica_is_waited_for() {
+fn every_replica_is_awaited_if_all_semi_sync_replicas_are_gone() {
     let replicas = [(1, 10), (2, 9), (3, 10)].map(|(index, has)| Server::replica(index, has, has));
     let mut world = World::new(replicas.to_vec(), 1, 10);
     [2, 3].into_iter().for_each(|index| world.servers.get_mut(&addr(index)).unwrap().acker = false);

@@ -72,7 +72,7 @@ pub fn as_before(world: &World, record: &Recovery) {
 }
 
 #[test]
-fn a_healthy_primary_hands_over_all_it_has_to_the_one_that_was_named() {
+fn switchover_promotes_the_requested_server_without_loss() {
     for wait_count in [0, 1] {
         let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
         let record = run(&mut world);
@@ -88,7 +88,7 @@ fn a_healthy_primary_hands_over_all_it_has_to_the_one_that_was_named() {
 }
 
 #[test]
-fn a_primary_that_says_no_is_left_as_it_is() {
+fn primary_that_cannot_block_writes_is_left_unchanged() {
     let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
     world.servers.get_mut(&addr(0)).unwrap().stuck = trx(0, 11);
     let record = run(&mut world);
@@ -101,7 +101,7 @@ fn a_primary_that_says_no_is_left_as_it_is() {
 }
 
 #[test]
-fn one_that_does_not_get_everything_in_time_gives_the_primary_back() {
+fn switchover_is_rolled_back_when_the_write_block_times_out() {
     let mut world = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
     // The transactions that the target lacks were written after the old primary's last probe.
     (world.sends, world.open_book) = (false, false);
@@ -113,7 +113,7 @@ fn one_that_does_not_get_everything_in_time_gives_the_primary_back() {
 }
 
 #[test]
-fn nobody_has_to_wait_for_one_that_is_behind() {
+fn writes_are_not_blocked_for_a_target_that_does_not_catch_up() {
     let mut world = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
     world.sends = false;
     let record = run(&mut world);
@@ -123,7 +123,7 @@ fn nobody_has_to_wait_for_one_that_is_behind() {
 }
 
 #[test]
-fn one_that_dies_before_it_has_an_epoch_gives_the_primary_back() {
+fn switchover_is_rolled_back_if_the_target_dies_before_the_epoch_write() {
     for dies_after in 0..4 {
         let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 1);
         world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(dies_after);
@@ -138,7 +138,7 @@ fn one_that_dies_before_it_has_an_epoch_gives_the_primary_back() {
 /// A switchover cannot be aborted once the target may have an epoch row. The next executor must finish it without
 /// knowing why the old primary refused to block writes, or that the target has died.
 #[test]
-fn whoever_takes_over_comes_to_an_end() {
+fn next_executor_completes_a_switchover_after_the_epoch_write() {
     for (dead, wait_count) in [(false, 1), (true, 1), (false, 0)] {
         let start = world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), wait_count);
         let begun = |effects: usize| {
@@ -165,7 +165,7 @@ fn whoever_takes_over_comes_to_an_end() {
 /// The API server becomes unreachable after writes are blocked, so leadership ends before `maxWriteBlock`. The cases
 /// are a target that is behind and one that is up to date.
 #[test]
-fn a_leader_that_cannot_renew_its_lease_gives_the_primary_back_in_time() {
+fn leader_that_cannot_renew_its_lease_rolls_back_in_time() {
     let mut behind = world(vec![Server::replica(1, 8, 8), Server::replica(2, 10, 10)], 0);
     (behind.sends, behind.open_book) = (false, false);
     gives_back(behind);
@@ -198,7 +198,7 @@ fn gives_back(mut world: World) {
 
 /// Connecting the replicas is the slowest part of the write outage.
 #[test]
-fn who_has_to_acknowledge_goes_to_the_new_primary_before_that_is_chosen() {
+fn semi_sync_replicas_are_repointed_to_the_target_before_the_choice() {
     let replicas = || [1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec();
     let mut calm = world(replicas(), 1);
     let record = run(&mut calm);
@@ -216,7 +216,7 @@ fn who_has_to_acknowledge_goes_to_the_new_primary_before_that_is_chosen() {
 
 /// Replica 2 was repointed before the choice, and the record does not show it.
 #[test]
-fn whoever_takes_over_moves_back_what_went_ahead() {
+fn next_executor_restores_replicas_repointed_before_the_choice() {
     let mut world = world([1, 2, 3].map(|index| Server::replica(index, 10, 10)).to_vec(), 1);
     let mut machine = machine(&world, 1);
     world.drive(&mut machine, 7, |_| Fate::Fine);
@@ -229,7 +229,7 @@ fn whoever_takes_over_moves_back_what_went_ahead() {
 }
 
 #[test]
-fn one_that_dies_with_an_epoch_is_left_for_another_which_may_have_that_too() {
+fn another_replica_is_promoted_if_the_target_dies_after_the_epoch_write() {
     let replicas = [1, 2, 3].map(|index| Server::replica(index, 10, 10));
     let mut world = world(replicas.into(), 1);
     world.servers.get_mut(&addr(1)).unwrap().dies_after = Some(4);
@@ -239,7 +239,7 @@ fn one_that_dies_with_an_epoch_is_left_for_another_which_may_have_that_too() {
 }
 
 #[test]
-fn a_primary_that_dies_meanwhile_is_left_to_its_failover_or_was_done_with() {
+fn switchover_of_a_dying_primary_succeeds_only_if_writes_were_blocked() {
     for dies_after in 0..3 {
         let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
         world.servers.get_mut(&addr(0)).unwrap().dies_after = Some(dies_after);
@@ -253,7 +253,7 @@ fn a_primary_that_dies_meanwhile_is_left_to_its_failover_or_was_done_with() {
 
 /// Before the choice, the record does not show that writes on the old primary are blocked.
 #[test]
-fn whoever_takes_over_opens_a_primary_that_was_asked_to_refuse_writes() {
+fn next_executor_undoes_an_unrecorded_write_block() {
     let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
     let mut machine = machine(&world, 1);
     let mut blocked = false;
@@ -293,7 +293,7 @@ fn given_back() -> World {
 }
 
 #[test]
-fn whoever_cannot_reach_a_primary_that_was_given_back_replaces_it_by_nobody() {
+fn next_executor_does_not_replace_an_unreachable_rolled_back_primary() {
     let mut world = given_back();
     world.servers.get_mut(&addr(0)).unwrap().cut = true;
     let mut next = world.resume(&policy(3));
@@ -303,7 +303,7 @@ fn whoever_cannot_reach_a_primary_that_was_given_back_replaces_it_by_nobody() {
 
 /// Clients have written to the old primary since the rollback, so the pre-checks may no longer hold.
 #[test]
-fn a_primary_that_was_given_back_is_asked_for_nothing_by_whoever_takes_over() {
+fn next_executor_does_not_block_writes_on_a_rolled_back_primary() {
     let mut world = given_back();
     world.servers.get_mut(&addr(0)).unwrap().executed = trx(0, 20);
     world.sends = false;
@@ -317,7 +317,7 @@ proptest! {
     /// Whichever effects and responses are lost, the switchover finishes. At most one server is then writable, and it
     /// has every confirmed commit.
     #[test]
-    fn nothing_is_lost_whatever_goes_wrong(
+    fn lost_effects_and_responses_lose_no_confirmed_commit(
         fates in prop::collection::vec(0..12u8, 60), wait_count in 0..2u32, target in 1..3usize, last in 2..4usize,
     ) {
         let mut world = world((1..=last).map(|index| Server::replica(index, 10, 10)).collect(), wait_count);

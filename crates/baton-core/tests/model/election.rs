@@ -154,7 +154,7 @@ fn clocks_may_differ_by_less_than_lease_over_deadline() {
 
 /// During a rollout of new settings, processes with the old and the new timing compete.
 #[test]
-fn contenders_of_different_timing_understand_each_other() {
+fn contenders_with_different_timings_never_lead_together() {
     let short = Timing::new(2_000, 1_500, 1_000).unwrap();
     let contenders = vec![(1_000, short), (1_000, timing())];
     holds("two, timings, losses", Setup { contenders, losses: true, ..pauses(2) });
@@ -168,26 +168,26 @@ fn prompt_contenders_replace_a_leader_in_time() {
 }
 
 #[test]
-fn counting_validity_from_the_end_of_a_renewal_is_found() {
+fn counting_validity_from_the_response_allows_two_leaders() {
     two_leaders("counting from the end", Setup { mutation: Mutation::CountFromEnd, ..pauses(2) });
 }
 
 #[test]
-fn writing_without_a_version_is_found() {
+fn writing_without_a_resource_version_allows_two_leaders() {
     two_leaders("no version", Setup { mutation: Mutation::NoVersion, ..pauses(2) });
 }
 
 #[test]
-fn writing_without_the_uid_is_found() {
+fn writing_without_the_uid_allows_two_leaders() {
     two_leaders("no uid", Setup { deletions: true, mutation: Mutation::NoUid, ..pauses(2) });
 }
 
 #[test]
-fn trusting_a_write_without_an_answer_is_found() {
+fn trusting_an_unanswered_write_allows_two_leaders() {
     two_leaders("trusting", Setup { losses: true, mutation: Mutation::TrustLostWrites, ..pauses(2) });
 }
 
 #[test]
-fn sharing_an_identity_is_found() {
+fn sharing_an_identity_allows_two_leaders() {
     two_leaders("same identity", Setup { mutation: Mutation::SameIdentity, ..pauses(2) });
 }

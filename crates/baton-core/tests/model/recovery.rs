@@ -138,7 +138,7 @@ fn an_executor_that_freezes_and_wakes_late() {
 
 #[test]
 #[ignore = "minutes when optimised: dev/README.md"]
-fn two_misfortunes_at_once() {
+fn two_faults_at_once() {
     holds("dead, a crash, a death", dead(Limits { crashes: 1, deaths: 1, ..NOTHING }));
     holds("dead, a crash, a return, a write", dead(Limits { crashes: 1, returns: 1, writes: 1, ..NOTHING }));
     holds("dead, a freeze, a loss", dead(Limits { freezes: 1, losses: 1, ..NOTHING }));
@@ -157,7 +157,7 @@ fn executors_that_die_one_after_the_other() {
 /// predecessor's statements may also arrive late.
 #[test]
 #[ignore = "seconds when optimised: dev/README.md"]
-fn claims_that_overlap() {
+fn promotion_locks_that_overlap_after_a_graceful_shutdown() {
     holds("dead, a stop", dead(Limits { stops: 1, ..NOTHING }));
     ends("dead, a stop", &dead(Limits { stops: 1, ..NOTHING }));
 }

@@ -186,7 +186,7 @@ async fn did(fed: &mut Fed, leader: &Leader, what: &str, for_ms: u64) -> Option<
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_is_left_when_nothing_that_was_begun_before_is_under_way_on_a_server() {
+async fn handover_to_a_job_waits_for_running_housekeeping_actions() {
     let mut policy = policy();
     (policy.failover.by_job, policy.detection.enforce) = (true, true);
     let (mut fed, leader) = leader(policy, History::default()).await;
@@ -201,7 +201,7 @@ async fn a_record_is_left_when_nothing_that_was_begun_before_is_under_way_on_a_s
 
 /// The primary may recover while the pre-failover hooks are running.
 #[tokio::test(start_paused = true)]
-async fn what_is_over_when_hooks_have_answered_is_left_alone() {
+async fn failover_is_canceled_if_the_primary_recovers_while_hooks_run() {
     for back in [true, false] {
         let mut policy = policy();
         let on = vec![hook::Event::PreFailover];
@@ -264,7 +264,7 @@ async fn after_its_record_is_gone(then: impl FnOnce(&mut Fed) -> History) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_whose_record_is_gone_may_act_for_a_while() {
+async fn next_failover_waits_for_a_job_whose_record_was_deleted() {
     after_its_record_is_gone(|fed| {
         lose_primary(fed);
         History::default()
@@ -279,7 +279,7 @@ fn lose_primary(fed: &mut Fed) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_recovery_that_no_watch_shows_any_more_is_carried_on_and_none_is_begun_beside_it() {
+async fn recovery_missing_from_the_watch_is_resumed_and_no_second_one_starts() {
     for hold in [None, held().hold] {
         let mut unseen = baton_core::testing::record::recovery(2, "other", &addr("p"));
         unseen.phase = baton_core::recovery::Phase::Fencing;
@@ -297,14 +297,14 @@ async fn a_recovery_that_no_watch_shows_any_more_is_carried_on_and_none_is_begun
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_recovery_whose_record_is_gone_holds_the_next_one_back_no_more() {
+async fn deleted_record_does_not_block_the_next_recovery() {
     let (mut fed, leader) = leader(policy(), History { hold: None, ..held() }).await;
     lose_primary(&mut fed);
     did(&mut fed, &leader, "begin", 3000).await.expect("another one begins");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_asked_for_while_a_job_has_a_record_is_refused() {
+async fn request_is_refused_while_a_job_executes_a_recovery() {
     let history = History { requests: vec![request()], ..held() };
     let (mut fed, leader) = leader(policy(), history).await;
     let refused = "refuse drill: another recovery is under way: shop-2";
@@ -313,7 +313,7 @@ async fn what_is_asked_for_while_a_job_has_a_record_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_switchover_that_is_refused_tells_which_check_it_fails() {
+async fn refused_switchover_reports_the_failed_check() {
     let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
     let late = Request { problem: Some(("InTime", "late".to_owned())), switchover: Some(wish), ..request() };
     let busy = "drill fails NothingElseUnderWay: another recovery is under way: shop-2";
@@ -324,7 +324,7 @@ async fn a_switchover_that_is_refused_tells_which_check_it_fails() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_may_not_be_written_down_is_refused_and_a_failover_is_tried_now_and_then() {
+async fn forbidden_record_refuses_a_switchover_and_retries_a_failover() {
     let (mut fed, leader) = leader(policy(), History::default()).await;
     leader.barred.store(true, Ordering::Relaxed);
     let begun = || leader.done.lock().unwrap().iter().filter(|(_, done)| done == "begin").count();
@@ -343,7 +343,7 @@ async fn what_may_not_be_written_down_is_refused_and_a_failover_is_tried_now_and
 /// The watches missed the record of the previous failover, and in one case also its epoch. The leader finds the record
 /// through a conflict or by reading all records. It then observes the cooldown as usual.
 #[tokio::test(start_paused = true)]
-async fn a_failover_that_no_watch_shows_holds_the_next_one_back() {
+async fn failover_missed_by_the_watch_still_imposes_the_cooldown() {
     after_unseen(Epoch(0), 1).await;
     after_unseen(Epoch(1), 0).await;
 }
@@ -359,7 +359,7 @@ async fn after_unlisted(reads_last: bool) -> (Fed, Arc<Leader>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failover_that_no_list_shows_is_carried_on_and_none_is_begun_anew() {
+async fn failover_missing_from_a_stale_list_is_resumed_and_not_restarted() {
     let (mut fed, leader) = after_unlisted(false).await;
     did(&mut fed, &leader, "claim", 1000).await.expect("it is asked for by its name");
     did(&mut fed, &leader, "", 5000).await;
@@ -368,14 +368,14 @@ async fn a_failover_that_no_list_shows_is_carried_on_and_none_is_begun_anew() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_leads_no_more_once_the_records_are_read_takes_none() {
+async fn no_record_is_taken_over_if_leadership_ends_during_the_read() {
     let (mut fed, leader) = after_unlisted(true).await;
     assert_eq!(did(&mut fed, &leader, "claim", 3000).await, None);
 }
 
 /// The previous leader may have died while it waited for hooks that can veto the relocation.
 #[tokio::test(start_paused = true)]
-async fn the_recovery_of_an_intermediate_primary_is_begun_again_by_who_takes_it_over() {
+async fn new_leader_begins_a_pending_relocation_again() {
     let mut unseen = baton_core::testing::record::recovery(1, "other", &addr("r2"));
     unseen.record = "shop-relocation-1".to_owned();
     unseen.part = baton_core::recovery::Part::IntermediatePrimary;

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failover_takes_clients_away_when_it_touches_something_and_gives_them_back_with_the_first_write() {
+    fn failover_routes_writes_nowhere_from_fencing_until_the_new_primary_is_writable() {
         let (mut cluster, none) = (Cluster::primary_and_replicas(2), History::default());
         let mut record = recovery(7, "a", &addr("p"));
         record.phase = Phase::Pending;
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_does_not_carry_it_out_knows_it_by_the_records() {
+    fn routing_follows_the_record_of_another_executor() {
         let mut cluster = Cluster::primary_and_replicas(2);
         let record = Recovery { new_primary: Some(addr("r1")), ..recovery(7, "a", &addr("p")) };
         let history = |phase| {

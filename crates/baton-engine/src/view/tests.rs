@@ -27,7 +27,7 @@ fn shown(snapshot: &Snapshot, policy: &Policy) -> ClusterView {
 }
 
 #[test]
-fn nothing_shown_ticks() {
+fn status_does_not_change_with_time_or_transactions() {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.server("r1").observation.settings.net_timeout_s = 3600;
     cluster.server("r2").observation.channels[0].applier_running = false;
@@ -53,7 +53,7 @@ fn nothing_shown_ticks() {
 }
 
 #[test]
-fn a_primary_that_does_not_let_baton_in_says_why() {
+fn status_reports_why_the_primary_rejects_batons_connection() {
     let view = |kind| {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.look();
@@ -66,7 +66,7 @@ fn a_primary_that_does_not_let_baton_in_says_why() {
 }
 
 #[test]
-fn the_primary_names_its_cluster_if_the_name_is_one() {
+fn cluster_name_and_domain_from_the_primary_are_shown_only_if_valid() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let facts = &mut cluster.server("p").observation.facts;
     (facts.cluster_name, facts.domain) = (Some("shop".to_owned()), Some("shop.example".to_owned()));
@@ -81,7 +81,7 @@ fn the_primary_names_its_cluster_if_the_name_is_one() {
 }
 
 #[test]
-fn a_recovery_that_nobody_has_finished_is_under_way() {
+fn unfinished_record_is_reported_as_a_running_recovery() {
     let (snapshot, policy) = (Cluster::primary_and_replicas(1).look(), policy());
     let desired = Desired::new(policy.clone(), None, Epoch(7));
     let history = History { unfinished: Some("shop-7".to_owned()), ..History::default() };
@@ -101,7 +101,7 @@ fn a_recovery_that_nobody_has_finished_is_under_way() {
 }
 
 #[test]
-fn clients_cannot_write_while_nobody_is_promoted_though_the_old_primary_lives() {
+fn writable_is_false_until_promotion_even_if_the_old_primary_is_alive() {
     let (snapshot, policy) = (Cluster::primary_and_replicas(1).look(), policy());
     let desired = Desired::new(policy.clone(), None, Epoch(7));
     let mut record = baton_core::testing::record::recovery(7, "baton-0", &addr("p"));
@@ -140,7 +140,7 @@ fn maintenance_is_a_condition() {
 }
 
 #[test]
-fn a_pause_of_all_clusters_is_not_taken_for_one_of_its_own() {
+fn global_pause_is_reported_separately_from_spec_paused() {
     let mut policy = policy();
     let mut paused = |all: Option<&str>| {
         (policy.paused, policy.all_paused) = (true, all.map(str::to_owned));

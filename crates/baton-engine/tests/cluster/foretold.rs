@@ -51,7 +51,7 @@ fn after(made: &str) -> History {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_primary_is_replaced_if_that_was_foretold() {
+async fn failover_starts_exactly_when_predicted() {
     let nobody = |policy: &mut Policy| {
         policy.servers.values_mut().for_each(|facts| facts.promotion = Some(PromotionRule::MustNot));
     };
@@ -73,7 +73,7 @@ async fn a_primary_is_replaced_if_that_was_foretold() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replicas_of_an_intermediate_primary_are_moved_if_that_was_foretold() {
+async fn relocation_starts_exactly_when_predicted() {
     let cases: [(Wish, bool); 3] = [
         (|_| {}, true),
         (|policy| policy.failover.intermediate = Mode::DetectOnly, false),

@@ -62,7 +62,7 @@ async fn deleted(left: History) -> Task {
 }
 
 #[tokio::test(start_paused = true)]
-async fn receivers_that_a_deleted_recovery_left_stopped_are_started_so_that_it_begins_anew() {
+async fn receivers_are_restarted_and_failover_is_retried_after_its_record_is_deleted() {
     let mut task = deleted(History::default()).await;
     assert_eq!(started(&task), REPLICAS.map(addr), "{:?}", task.acts());
     REPLICAS.into_iter().for_each(|name| task.servers.lose_source(name));
@@ -72,7 +72,7 @@ async fn receivers_that_a_deleted_recovery_left_stopped_are_started_so_that_it_b
 
 /// Restarted receivers would send semi-sync ACKs to a primary that was replaced.
 #[tokio::test(start_paused = true)]
-async fn they_stay_stopped_when_another_recovery_was_begun_since() {
+async fn receivers_stay_stopped_if_another_recovery_has_started_since() {
     let mut other = recovery(9, "other", &addr("p"));
     (other.phase, other.new_primary) = (Phase::Succeeded, Some(addr("r1")));
     let task = deleted(History { last: Some(other), ..History::default() }).await;
@@ -81,7 +81,7 @@ async fn they_stay_stopped_when_another_recovery_was_begun_since() {
 
 /// A previous leader had chosen `r1`, which may already be the primary. Nothing else in this test calls for a failover.
 #[tokio::test(start_paused = true)]
-async fn a_deleted_record_is_written_again_where_another_server_may_be_the_primary() {
+async fn deleted_record_is_recreated_if_a_server_may_have_been_promoted() {
     for (phase, again) in [(Phase::Fencing, false), (Phase::Promoting, true)] {
         let mut record = recovery(8, "other", &addr("p"));
         (record.phase, record.new_primary) = (phase, again.then(|| addr("r1")));
@@ -96,7 +96,7 @@ async fn a_deleted_record_is_written_again_where_another_server_may_be_the_prima
 /// If the recovery were forgotten, the old primary would be treated as the primary again, and writes to the new primary
 /// would be lost.
 #[tokio::test(start_paused = true)]
-async fn it_is_written_again_also_after_a_late_renewal_of_the_lease_or_while_a_watch_shows_it_with_a_job() {
+async fn deleted_record_is_recreated_despite_a_late_lease_renewal_or_a_stale_watch() {
     for (late_ms, held) in [(SURE_MS / 2, false), (0, true)] {
         let mut record = recovery(8, "other", &addr("p"));
         (record.phase, record.new_primary) = (Phase::Promoting, Some(addr("r1")));
@@ -122,7 +122,7 @@ async fn it_is_written_again_also_after_a_late_renewal_of_the_lease_or_while_a_w
 
 /// A user or another tool may have stopped the receivers to fence the primary.
 #[tokio::test(start_paused = true)]
-async fn receivers_that_somebody_else_stopped_during_an_outage_stay_stopped() {
+async fn receivers_stopped_by_a_user_during_an_outage_stay_stopped() {
     let mut task = hung().await;
     stop_receivers(&mut task);
     task.look(130).await;
@@ -131,7 +131,7 @@ async fn receivers_that_somebody_else_stopped_during_an_outage_stay_stopped() {
 
 /// `p` replaced `old` as the primary, and restarted read-only before `a1` was pointed to it.
 #[tokio::test(start_paused = true)]
-async fn a_new_primary_that_closed_before_anybody_followed_it_is_followed_and_then_opened() {
+async fn read_only_new_primary_gets_its_replicas_and_is_then_made_writable() {
     for (number, phase) in [(1, Phase::Succeeded), (9, Phase::Succeeded), (1, Phase::Completing)] {
         let mut servers = Cluster::default();
         ["p", "a1", "old"].into_iter().for_each(|name| {

@@ -50,7 +50,7 @@ fn after_failover() -> (snapshot::Cluster, History) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_is_believed_before_a_status_that_names_who_was_replaced() {
+async fn record_overrides_a_status_that_names_the_replaced_primary() {
     let (servers, history) = after_failover();
     let mut task = Task::start(servers, "p", history);
     task.look(3).await;
@@ -60,7 +60,7 @@ async fn a_record_is_believed_before_a_status_that_names_who_was_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_standby_learns_from_the_record_who_was_promoted() {
+async fn standby_learns_the_new_primary_from_the_record() {
     let (servers, history) = after_failover();
     let mut task = Task::start(servers, "p", History::default());
     task.look(3).await;
@@ -109,7 +109,7 @@ async fn dead_primary() -> Task {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_asked_of_a_server_for_longer_than_leadership_is_sure() {
+async fn action_timeouts_do_not_outlast_guaranteed_leadership() {
     let task = dead_primary().await;
     let acts = task.acts();
     assert!(acts.iter().any(|(_, action, _)| *action == Action::StopReceiver), "{acts:?}");
@@ -117,7 +117,7 @@ async fn nothing_is_asked_of_a_server_for_longer_than_leadership_is_sure() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_recovery_whose_record_somebody_else_carries_out_is_left() {
+async fn recovery_stops_when_another_executor_has_its_record() {
     let mut task = dead_primary().await;
     let saved = || task.world.saved.load(Ordering::Relaxed);
     // The state machine tries to persist that it is blocked, and learns that this process is no longer the executor.
@@ -138,7 +138,7 @@ async fn a_recovery_whose_record_somebody_else_carries_out_is_left() {
 /// Other clusters hold all recovery permits. This cluster gets the first one that is released, and releases it soon
 /// because no server responds to its actions.
 #[tokio::test(start_paused = true)]
-async fn a_recovery_begins_when_it_is_its_clusters_turn_and_makes_room_when_it_waits_for_servers() {
+async fn recovery_waits_for_a_permit_and_releases_it_while_blocked_on_servers() {
     let key = |number: usize| ClusterKey { namespace: "default".to_owned(), name: format!("other-{number}") };
     let mut task = Task::start(snapshot::Cluster::primary_and_replicas(2), "p", History::default());
     task.world.saves.store(true, Ordering::Relaxed);
@@ -196,7 +196,7 @@ async fn replicas_of_a_dead_intermediate_primary_are_moved_once_its_record_is_wr
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_is_moved_while_the_primary_does_not_answer_or_the_owner_does_not_want_it() {
+async fn no_relocation_while_the_primary_is_unreachable_or_in_detect_only_mode() {
     let mut task = dead_intermediate().await;
     task.servers.fail("p", FailureKind::Silent);
     task.look(10).await;
@@ -211,7 +211,7 @@ async fn nobody_is_moved_while_the_primary_does_not_answer_or_the_owner_does_not
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_primary_allows_a_few_connections_more() {
+async fn max_connections_is_raised_by_a_bounded_amount_for_rejected_receivers() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.semi_sync(1);
     let refuse = |servers: &mut snapshot::Cluster, refused: bool| {
@@ -277,7 +277,7 @@ async fn moved_for_a_switchover() -> Task {
 
 /// The three attempts to move the server take more than four seconds.
 #[tokio::test(start_paused = true)]
-async fn a_switchover_waits_for_an_operation_that_is_half_done_as_long_as_it_may() {
+async fn switchover_waits_for_a_partly_done_operation_until_its_deadline() {
     for (patience_ms, begins) in [(1000, false), (20_000, true)] {
         let wanted = Ok((addr("below"), operation::Task::Relocate(None)));
         let asked =
@@ -332,7 +332,7 @@ async fn forced_after(hung: Duration) -> Vec<Action> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_person_replaces_a_primary_whose_commits_hang_without_waiting_for_them() {
+async fn forced_failover_fences_a_stalled_primary_without_waiting_for_commits() {
     let slow = forced_after(Duration::from_millis(500)).await;
     assert_eq!(slow.first(), Some(&Action::SetReadOnly), "{slow:?}");
     let hangs = forced_after(Duration::from_secs(4)).await;
@@ -363,7 +363,7 @@ async fn begun_for_a_stall_after(analysis: &str) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_primary_whose_commits_hang_is_replaced_unless_that_was_why_it_is_the_primary() {
+async fn stalled_new_primary_is_replaced_unless_the_last_failover_was_for_a_stall() {
     assert!(begun_for_a_stall_after("DeadPrimary").await);
     assert!(!begun_for_a_stall_after("StalledPrimary").await);
 }
@@ -383,7 +383,7 @@ async fn looked_at(follow: bool) -> Vec<ServerAddr> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn servers_that_were_found_before_are_looked_at_from_the_beginning() {
+async fn previously_discovered_servers_are_probed_from_startup() {
     assert_eq!(looked_at(true).await, ["p", "r1", "r2"].map(addr));
     assert_eq!(looked_at(false).await, [addr("p")], "the owner alone says who belongs to it");
 }

@@ -64,7 +64,7 @@ async fn a_failover_that_waits_ends_when_the_primary_is_back_at_another_address(
 
 /// The deleted pod is a persisted semi-sync replica that the new leader has never probed.
 #[tokio::test(start_paused = true)]
-async fn an_acker_whose_pod_is_gone_counts_until_the_primary_can_tell() {
+async fn deleted_semi_sync_pod_is_probed_until_the_primary_responds() {
     let gone = addr("10.0.0.9");
     let mut task = Task::start_with(snapshot::Cluster::primary_and_replicas(2), "p", History::default(), |desired| {
         let ackers = [addr("r1"), gone.clone()].into();
@@ -99,7 +99,7 @@ async fn a_pod_that_died_with_the_primary_counts_for_a_new_leader() {
 
 /// The semi-sync replica fails together with the primary, and returns at a new address before a failover can start.
 #[tokio::test(start_paused = true)]
-async fn an_acker_that_is_made_anew_counts_once() {
+async fn recreated_semi_sync_replica_is_counted_once() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.semi_sync(1);
     let mut task = Task::start_with(servers, "p", History::default(), |desired| {
@@ -118,7 +118,7 @@ async fn an_acker_that_is_made_anew_counts_once() {
 
 /// All pods were recreated, including the operator's. The servers are read-only, and semi-sync is off.
 #[tokio::test(start_paused = true)]
-async fn a_primary_that_is_made_anew_is_opened_once_its_new_address_is_written_down() {
+async fn recreated_primary_is_made_writable_after_its_new_address_is_persisted() {
     let wish = |desired: &mut Desired| {
         desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
         desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
@@ -160,7 +160,7 @@ fn take_place(task: &mut Task, was: &str, other: &str) {
 
 /// The dead primary never returns.
 #[tokio::test(start_paused = true)]
-async fn a_dead_primary_is_replaced_also_when_an_acker_has_its_address() {
+async fn dead_primary_is_replaced_even_if_a_semi_sync_replica_took_its_address() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.semi_sync(1);
     let mut task = start(servers, |_| {});
@@ -178,7 +178,7 @@ async fn a_dead_primary_is_replaced_also_when_an_acker_has_its_address() {
 
 /// The replicas swap addresses while the primary is down, so their GTID sets cannot be compared with the primary's.
 #[tokio::test(start_paused = true)]
-async fn ackers_that_have_each_others_address_by_now_have_lost_nothing() {
+async fn semi_sync_replicas_that_swap_addresses_do_not_count_as_having_lost_data() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.semi_sync(1);
     let mut task = start(servers, |desired| desired.policy.failover.mode = Mode::DetectOnly);
@@ -196,7 +196,7 @@ async fn ackers_that_have_each_others_address_by_now_have_lost_nothing() {
 /// The missing replica may be the only one with transactions for which it sent ACKs. `seen` is whether this process has
 /// probed it.
 #[tokio::test(start_paused = true)]
-async fn an_acker_stays_written_down_when_another_one_has_its_address() {
+async fn semi_sync_replica_stays_persisted_when_another_takes_its_address() {
     for seen in [true, false] {
         let mut servers = snapshot::Cluster::primary_and_replicas(2);
         servers.semi_sync(1);
@@ -215,7 +215,7 @@ async fn an_acker_stays_written_down_when_another_one_has_its_address() {
 
 /// All pods were recreated, including the operator's, and the servers are read-only.
 #[tokio::test(start_paused = true)]
-async fn a_primary_is_opened_where_it_is_when_an_acker_has_its_address() {
+async fn primary_is_made_writable_at_its_new_address_when_a_replica_took_the_old_one() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.server("p").observation.settings.read_only = true;
     // The primary takes longer to start than the replicas.
@@ -253,7 +253,7 @@ async fn a_primary_that_was_replaced_is_not_followed_to_its_new_address() {
 /// The pods of the new primary and of the operator were recreated. This process never probed the primary at the address
 /// in the status and the record.
 #[tokio::test(start_paused = true)]
-async fn a_primary_that_was_made_anew_before_anybody_looked_is_known_by_its_uuid() {
+async fn primary_recreated_before_the_first_probe_is_identified_by_its_uuid() {
     let gone = addr("10.0.0.9");
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.server("p").observation.settings.read_only = true;
@@ -273,7 +273,7 @@ async fn a_primary_that_was_made_anew_before_anybody_looked_is_known_by_its_uuid
 /// The new primary has no replicas yet, and its pod was recreated. In the second case it has the former address of
 /// another server.
 #[tokio::test(start_paused = true)]
-async fn replicas_are_led_to_a_new_primary_at_its_new_address() {
+async fn replicas_are_repointed_to_the_new_address_of_a_recreated_primary() {
     let gone = addr("10.0.0.9");
     for before in [None, Some((addr("p"), uuid(3)))] {
         let mut servers = snapshot::Cluster::primary_and_replicas(2);

@@ -41,7 +41,7 @@ fn started(task: &Task) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repair_that_hangs_delays_no_failover_and_what_that_stops_is_not_repaired() {
+async fn repair_neither_delays_a_failover_nor_restarts_the_receivers_it_stopped() {
     let (_, usual) = failing_over(false).await;
     let (mut task, rounds) = failing_over(true).await;
     assert_eq!(rounds, usual);

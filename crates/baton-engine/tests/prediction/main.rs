@@ -90,7 +90,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn whom_it_promises_is_promoted(shapes in shapes(), wait_count in 0u32..3) {
+    fn predicted_server_is_promoted(shapes in shapes(), wait_count in 0u32..3) {
         let (mut world, before, policy) = world(&shapes, wait_count);
         let (foretold, ready) = foretold(before, &policy);
         if !matches!(foretold.reason.as_str(), "Ready" | "Waits") {

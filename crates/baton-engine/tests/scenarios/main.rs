@@ -29,7 +29,7 @@ fn scenarios() -> Vec<Scenario> {
 }
 
 #[test]
-fn every_scenario_is_judged_as_told() {
+fn every_scenario_gives_its_expected_analyses() {
     let wrong: Vec<String> = scenarios().iter().filter_map(|scenario| expect::check(scenario).err()).collect();
     assert!(wrong.is_empty(), "{} scenarios differ\n\n{}", wrong.len(), wrong.join("\n\n"));
 }

@@ -142,7 +142,7 @@ proptest! {
     }
 
     #[test]
-    fn a_replica_that_hears_prevents_a_failover(story in prop_oneof![any_story(), any_death()], who in 1..NAMES.len()) {
+    fn replica_that_receives_heartbeats_prevents_a_failover(story in prop_oneof![any_story(), any_death()], who in 1..NAMES.len()) {
         let mut cluster = play(&story);
         // Probe the replica twice. The second probe shows one more heartbeat.
         let server = cluster.server(NAMES[who]);
@@ -156,7 +156,7 @@ proptest! {
     }
 
     #[test]
-    fn receivers_stopped_by_people_prove_nothing(ms in 600_u64..60_000) {
+    fn manually_stopped_receivers_are_no_evidence_of_a_dead_primary(ms in 600_u64..60_000) {
         let mut cluster = Cluster::primary_and_replicas(3);
         cluster.look();
         for name in &NAMES[1..] {
@@ -171,7 +171,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_done_is_never_more_than_the_table_allows(story in prop_oneof![any_story(), any_death()]) {
+    fn analysis_never_requests_a_stronger_action_than_its_code_allows(story in prop_oneof![any_story(), any_death()]) {
         for analysis in analyse(&play(&story).snapshot, &policy()) {
             let most = analysis.code.row().act;
             let lesser = most == Act::Failover && analysis.act == Act::Repair;
@@ -183,7 +183,7 @@ proptest! {
 
 /// An analysis that never calls for a failover would satisfy the properties above. This test rules that out.
 #[test]
-fn plain_death_is_a_failover() {
+fn dead_primary_triggers_a_failover() {
     let mut cluster = Cluster::primary_and_replicas(3);
     cluster.look();
     cluster.fail("p", FailureKind::Refused);

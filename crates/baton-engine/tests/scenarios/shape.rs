@@ -45,7 +45,7 @@ fn a_tree_has_depths() {
 }
 
 #[test]
-fn nobody_is_chosen_before_everybody_was_looked_at() {
+fn no_primary_is_determined_until_all_servers_were_probed() {
     let mut pair = cluster(&["a", "b"], &[("b", "a")]);
     pair.server("b").looked_at = false;
     assert_eq!(primary(&mut pair), None);
@@ -54,7 +54,7 @@ fn nobody_is_chosen_before_everybody_was_looked_at() {
 }
 
 #[test]
-fn a_primary_that_never_answered_is_known_by_its_replicas_once_it_proved_to_live() {
+fn never_probed_primary_is_identified_by_its_replicas_once_proven_alive() {
     let mut cluster = cluster(&["a", "b", "c"], &[("b", "a"), ("c", "a")]);
     cluster.fail("a", FailureKind::Refused);
     assert_eq!(primary(&mut cluster), None, "it may still be starting");
@@ -63,7 +63,7 @@ fn a_primary_that_never_answered_is_known_by_its_replicas_once_it_proved_to_live
 }
 
 #[test]
-fn servers_are_known_by_uuid_then_address_then_report() {
+fn sources_are_matched_by_uuid_then_address_then_reported_address() {
     let mut named = cluster(&["a", "b", "c"], &[("b", "a"), ("c", "a")]);
     named.server("b").observation.channels[0].source = Some(addr("other-name"));
     named.server("a").observation.identity.reported = Some(addr("reported"));
@@ -78,7 +78,7 @@ fn servers_are_known_by_uuid_then_address_then_report() {
 }
 
 #[test]
-fn rings_end_and_are_found() {
+fn replication_rings_are_detected_without_looping() {
     let mut ring = cluster(&["a", "b", "c", "d"], &[("b", "a"), ("c", "b"), ("a", "c"), ("d", "c")]);
     let topology = Topology::of(&ring.look());
     assert_eq!(topology.rings, [vec![addr("a"), addr("b"), addr("c")]]);
@@ -100,7 +100,7 @@ fn a_pair_has_the_writable_one_as_primary() {
 }
 
 #[test]
-fn two_writable_roots_are_a_question_for_people() {
+fn two_writable_roots_are_reported_as_rival_primaries() {
     let mut split = cluster(&["a", "b", "c", "d"], &[("c", "a"), ("d", "b")]);
     assert_eq!(primary(&mut split), None);
     assert_eq!(Topology::of(&split.look()).rivals, [addr("a"), addr("b")]);
@@ -122,7 +122,7 @@ fn the_recorded_primary_stays_while_an_old_one_returns_writable() {
 }
 
 #[test]
-fn a_hand_over_by_others_is_followed_when_complete() {
+fn external_switchover_is_adopted_once_complete() {
     let mut moved = cluster(&["old", "new", "r"], &[("old", "new"), ("r", "new")]);
     moved.snapshot.primary = Some(addr("old"));
     assert_eq!(primary(&mut moved), Some("new".to_owned()));
@@ -138,7 +138,7 @@ fn a_hand_over_by_others_is_followed_when_complete() {
 }
 
 #[test]
-fn two_servers_with_one_uuid_change_nothing_from_run_to_run() {
+fn topology_is_deterministic_with_duplicate_uuids() {
     let mut twins = cluster(&["a", "b", "c"], &[("b", "a"), ("c", "a")]);
     let uuid = twins.server("a").observation.identity.uuid.clone();
     twins.server("b").observation.identity.uuid = uuid;

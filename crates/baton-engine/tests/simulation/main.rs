@@ -118,7 +118,7 @@ fn with_an_unanswered_write() -> State {
 /// The checker must detect both violations of I2: a write that is present and later missing, and one that is missing
 /// and later present.
 #[test]
-fn a_write_that_turns_out_both_ways_is_noticed() {
+fn checker_detects_a_write_whose_outcome_changes() {
     for found_first in [true, false] {
         let mut state = with_an_unanswered_write();
         let (with, without) = (state.fleet.servers[0].executed.clone(), GtidSet::default());
@@ -137,7 +137,7 @@ fn a_write_that_turns_out_both_ways_is_noticed() {
 /// binary log does not advance, and fencing still takes effect. When the disk recovers, the transaction commits without
 /// being confirmed to the client.
 #[test]
-fn a_commit_that_waits_for_the_disk_is_shown_and_fenced() {
+fn commit_on_a_stalled_disk_is_reported_and_fenced() {
     let mut state = Scenario::draw(3, false).state;
     let fleet = &mut state.fleet;
     fleet.stall_disk(0);
@@ -183,7 +183,7 @@ fn promoting_a_replica_that_has_gtids_without_rows_is_detected() {
 }
 
 #[test]
-fn a_seed_is_a_run() {
+fn same_seed_gives_the_same_run() {
     let (first, second) = (run(3, true), run(3, true));
     assert!(first.log.len() > 100, "{}", first.log.len());
     assert_eq!(first.log, second.log);

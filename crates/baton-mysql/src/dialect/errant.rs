@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_transaction_is_taken_by_name() {
+    fn empty_transaction_is_injected_for_each_gtid() {
         let set: GtidSet = "3e11fa47-71ca-11e1-9e33-c80aa9429562:5-6".parse().unwrap();
         let name = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
         assert_eq!(
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn binary_logs_are_counted_by_their_numbers() {
+    fn binary_log_distance_uses_the_numeric_suffix() {
         assert_eq!(ahead("db.1.000009", "db.1.000012"), Some(3));
         assert_eq!(ahead("binlog.999999", "binlog.1000000"), Some(1));
         assert_eq!(ahead("binlog.000009", "binlog.000009"), Some(0));

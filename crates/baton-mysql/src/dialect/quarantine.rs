@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_set_is_not_repeated() {
+    fn long_gtid_set_is_omitted_from_commands() {
         let runs: String = (1..500).map(|number| format!(":{}", number * 2)).collect();
         let set: GtidSet = format!("3e11fa47-71ca-11e1-9e33-c80aa9429562{runs}").parse().unwrap();
         assert!(told("9.7.4", &set, None).len() < 4000);

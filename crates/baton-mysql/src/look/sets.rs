@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_is_bounded_and_right() {
+    fn gtid_set_cache_is_correct_and_bounded() {
         let uuid = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
         let mut sets = Sets::default();
         for last in 1..100 {

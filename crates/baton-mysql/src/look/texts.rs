@@ -39,7 +39,7 @@ mod tests {
     use baton_core::version::Version;
 
     #[test]
-    fn every_kind_has_its_text() {
+    fn probe_sql_cache_is_correct_and_bounded() {
         let mut texts = Texts::default();
         let version = Version::mysql(9, 7, 4);
         let ask = Ask {

@@ -60,7 +60,7 @@ fn endpoints(server: &ApiServer) -> usize {
 }
 
 #[test]
-fn a_recovery_is_not_told_as_more_that_is_wrong() {
+fn analyses_are_frozen_during_a_recovery() {
     let wrong = |code: &str, recovering| {
         let server = "db-1:3306".parse().unwrap();
         let analyses = vec![AnalysisView { code: code.to_owned(), server, message: String::new() }];
@@ -73,7 +73,7 @@ fn a_recovery_is_not_told_as_more_that_is_wrong() {
 }
 
 #[tokio::test]
-async fn what_a_job_routed_is_read_when_its_failover_is_over() {
+async fn endpoints_changed_by_a_job_are_reread_after_its_failover() {
     let server = ApiServer::new();
     let (mut report, ours, job) = (report(&server), routing(&server), routing(&server));
     let primary: ServerAddr = "10.0.0.1:3306".parse().unwrap();

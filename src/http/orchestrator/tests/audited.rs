@@ -44,7 +44,7 @@ async fn audit(known: &Arc<Known>, path: &str) -> Vec<Value> {
 
 /// Iterates over the route table, so that calls added later are covered too.
 #[tokio::test]
-async fn no_call_changes_anything_without_an_entry() {
+async fn every_change_has_an_audit_entry() {
     let before = audit(&registered(), "audit").await.len();
     // Skip requests that create a resource, whose audit entries other tests cover, and leadership changes, which the
     // Lease records.
@@ -66,7 +66,7 @@ async fn no_call_changes_anything_without_an_entry() {
 }
 
 #[tokio::test]
-async fn changes_have_the_names_that_orchestrator_has_for_them() {
+async fn audit_entries_use_orchestrators_type_names() {
     let known = Known::shop();
     let changes = [
         ("begin-downtime/r1/3306/ada/new%20disk/2h", "r1 owner: ada, reason: new disk, until 2026-01-02T05:04:05Z; "),
@@ -112,7 +112,7 @@ async fn changes_have_the_names_that_orchestrator_has_for_them() {
 }
 
 #[tokio::test]
-async fn a_refused_switchover_is_told_with_who_wanted_it_and_why_not() {
+async fn refused_switchover_is_audited_with_requester_and_reason() {
     let known = Known::shop();
     assert_eq!(ask_at(&known, "/api/graceful-master-takeover/shop/r3/3306").await.0, 500);
     let told = audit(&known, "audit/instance/p/3306").await;
@@ -121,7 +121,7 @@ async fn a_refused_switchover_is_told_with_who_wanted_it_and_why_not() {
 }
 
 #[tokio::test]
-async fn a_switchover_is_told_once_with_who_asked_for_it() {
+async fn switchover_is_audited_once_with_its_requester() {
     // The requester is in the failover record, or only in the switchover if an earlier Baton version wrote the record.
     for (of_record, of_switchover) in [(Some(ANN), None), (None, Some(ANN))] {
         let mut shop = shop();

@@ -26,7 +26,7 @@ async fn told(known: &Arc<Known>, path: &str) -> Value {
 }
 
 #[tokio::test]
-async fn calls_that_read_find_a_server_by_any_name_that_leads_to_it() {
+async fn read_calls_find_a_server_by_dns_alias() {
     let known = Known::shop();
     for (host, server) in [("writer.example", "p"), ("192.0.2.3", "r1"), ("2001:db8::4", "r2")] {
         for (path, key) in [("instance", "/Key/Hostname"), ("resolve", "/Details/Hostname")] {
@@ -50,7 +50,7 @@ async fn calls_that_read_find_a_server_by_any_name_that_leads_to_it() {
 }
 
 #[tokio::test]
-async fn a_name_that_leads_to_several_clusters_means_none_of_them() {
+async fn dns_name_of_several_clusters_is_ambiguous() {
     let mut other = snapshot::Cluster::default();
     other.add("c1");
     let known = Known::new(vec![shop(), cluster("crm", &mut other)]);
@@ -64,7 +64,7 @@ async fn a_name_that_leads_to_several_clusters_means_none_of_them() {
 
 /// A DNS name could resolve to a different server a moment later.
 #[tokio::test]
-async fn a_call_that_changes_a_server_takes_no_other_name_for_it() {
+async fn write_calls_reject_dns_aliases() {
     let known = Known::shop();
     for call in ["stop-replica/readers.example/3306", "set-read-only/writer.example/3306", "tag/192.0.2.3/3306?tag=a"] {
         let told = told(&known, call).await;
@@ -74,7 +74,7 @@ async fn a_call_that_changes_a_server_takes_no_other_name_for_it() {
 }
 
 #[tokio::test]
-async fn a_name_resolves_to_a_server_at_whose_port_something_answers() {
+async fn resolve_succeeds_only_if_the_servers_port_responds() {
     let mut seen = snapshot::Cluster::primary_and_replicas(3);
     seen.look();
     seen.fail("r1", FailureKind::Refused);
@@ -94,14 +94,14 @@ async fn a_name_resolves_to_a_server_at_whose_port_something_answers() {
 }
 
 #[tokio::test]
-async fn names_are_looked_up_as_this_machine_does_it() {
+async fn lookup_uses_the_system_resolver() {
     assert!(lookup("localhost").await.unwrap().iter().any(IpAddr::is_loopback));
     assert_eq!(lookup("no\0name").await, Ok(Vec::new()));
 }
 
 /// DNS results are cached because one call may need the addresses of thousands of servers.
 #[tokio::test]
-async fn a_name_is_not_looked_up_again_at_once() {
+async fn dns_results_are_cached_for_ten_seconds() {
     let (now, ips) = (Instant::now(), addresses("far.example").unwrap());
     remember("made-up.example".to_owned(), ips.clone(), now);
     assert_eq!(lookup("made-up.example").await, Ok(ips));

@@ -85,7 +85,7 @@ fn printed(told: &Value, place: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_client_prints_what_it_printed() {
+async fn responses_have_the_fields_that_orchestrator_client_prints() {
     let known = Known::shop();
     for line in COMMANDS.lines().skip(1) {
         let parts: Vec<_> = line.split('|').map(str::trim).collect();

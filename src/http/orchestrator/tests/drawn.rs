@@ -35,7 +35,7 @@ fn semi_sync(seen: &mut snapshot::Cluster, active: bool) {
 }
 
 #[test]
-fn every_word_about_a_server_is_orchestrators() {
+fn topology_line_uses_orchestrators_tokens() {
     type Change = fn(&mut snapshot::Cluster);
     let cases: &[(Change, &str)] = &[
         (|_| {}, "+ r1:3306 [0s,ok,9.7.4,ro,ROW,>>,GTID]"),

@@ -73,7 +73,7 @@ async fn every_path_of_orchestrator_is_answered() {
 
 /// `curl -I` must be safe to use for checking that a path exists.
 #[tokio::test]
-async fn who_asks_for_the_head_alone_changes_nothing() {
+async fn head_requests_change_nothing() {
     let known = Known::shop();
     for (call, path) in Known::paths() {
         let request = Request::head(&path).body(Body::empty()).unwrap();
@@ -85,7 +85,7 @@ async fn who_asks_for_the_head_alone_changes_nothing() {
 }
 
 #[tokio::test]
-async fn another_replica_of_the_operator_leads_when_that_is_asked_for() {
+async fn election_calls_request_a_leader_change() {
     let known = Known::shop();
     for (path, wish) in [
         ("reelect", " leads"),
@@ -99,7 +99,7 @@ async fn another_replica_of_the_operator_leads_when_that_is_asked_for() {
 }
 
 #[tokio::test]
-async fn binary_logs_and_delays_are_wanted_as_they_are_asked_for() {
+async fn binary_log_and_delay_parameters_reach_the_operation() {
     let known = Known::shop();
     for (path, wanted) in [
         ("purge-binary-logs/r1/3306/b.000007", "PurgeBinaryLogs, binary_log: Some(\"b.000007\")"),
@@ -116,7 +116,7 @@ async fn binary_logs_and_delays_are_wanted_as_they_are_asked_for() {
 
 /// These calls need a precondition that does not hold here, such as a failure, an existing ID, or being the leader.
 #[tokio::test]
-async fn what_cannot_be_done_now_says_why() {
+async fn calls_with_unmet_preconditions_return_the_reason() {
     for (path, status, why) in [
         ("recover/p/3306", 500, "has no failure that a recovery would fix"),
         ("recover-lite/r1/3306/r2/3306", 500, "has no failure that a recovery would fix"),
@@ -137,7 +137,7 @@ async fn what_cannot_be_done_now_says_why() {
 }
 
 #[tokio::test]
-async fn a_dead_master_is_replaced_on_demand_also_without_hooks() {
+async fn recover_fails_over_a_dead_primary_and_can_skip_hooks() {
     for (path, lite) in
         [("recover/p/3306", false), ("recover/p/3306?skipProcesses=true", true), ("recover-lite/p/3306/r1/3306", true)]
     {
@@ -174,7 +174,7 @@ async fn load_balancers_find_the_leader() {
 }
 
 #[tokio::test]
-async fn binary_logs_are_read_where_there_are_errant_transactions() {
+async fn locate_gtid_errant_reads_binary_logs_only_for_errant_transactions() {
     let (mut shop, path, errant) = (shop(), "/api/locate-gtid-errant/r1/3306", snapshot::transactions(2, 3));
     assert_eq!(ask_of(shop.clone(), path).await.1["Message"], "locate-errant-gtid: no errant-gtid on r1:3306");
     let snapshot = &mut Arc::make_mut(&mut shop.picture).snapshot;
@@ -183,7 +183,7 @@ async fn binary_logs_are_read_where_there_are_errant_transactions() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_told_of_one_server_alone() {
+async fn replication_analysis_can_be_filtered_by_server() {
     let mut seen = snapshot::Cluster::primary_and_replicas(2);
     for server in ["p", "r1"] {
         seen.server(server).observation.full = true;
@@ -198,7 +198,7 @@ async fn what_is_wrong_is_told_of_one_server_alone() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_left_alone_is_no_problem() {
+async fn downtimed_server_is_not_listed_in_problems() {
     let known = Known::shop();
     assert_eq!(keys(&ask_at(&known, "/api/problems").await.1), ["r3:3306"]);
     ask_at(&known, "/api/begin-downtime/r3/3306/ada/disk").await;
@@ -208,7 +208,7 @@ async fn a_server_that_is_left_alone_is_no_problem() {
 }
 
 #[tokio::test]
-async fn servers_are_searched_by_all_that_tells_them_apart() {
+async fn search_matches_address_cluster_name_and_server_id() {
     let mut shop = shop();
     let server = Arc::make_mut(&mut shop.picture).snapshot.servers.get_mut(&snapshot::addr("r2")).unwrap();
     server.last.as_mut().unwrap().identity.server_id = 7707;
@@ -223,7 +223,7 @@ async fn servers_are_searched_by_all_that_tells_them_apart() {
 }
 
 #[tokio::test]
-async fn the_keys_of_a_primary_are_told_as_they_are_written() {
+async fn submit_masters_returns_the_primarys_consul_keys() {
     let pairs = async |cluster: Cluster| {
         let (_, told) = ask_of(cluster, "/api/submit-masters-to-kv-stores/shop").await;
         let pair = |pair: &Value| format!("{}={}", pair["Key"].as_str().unwrap(), pair["Value"].as_str().unwrap());

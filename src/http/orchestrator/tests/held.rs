@@ -49,7 +49,7 @@ fn dead(server: &str, made: Option<&str>) -> Cluster {
 }
 
 #[tokio::test]
-async fn a_failure_is_blocked_by_the_recovery_for_which_the_engine_waits() {
+async fn blocked_failover_names_the_recovery_in_cooldown() {
     let all = ask("/api/audit-recovery/uid/shop-7").await.1;
     // The process of `p` is gone. If the last failover promoted `p`, Baton replaces it despite the cooldown.
     for (made, blocks) in [(None, false), (Some("r1"), true), (Some("p"), false)] {
@@ -67,7 +67,7 @@ async fn a_failure_is_blocked_by_the_recovery_for_which_the_engine_waits() {
 }
 
 #[tokio::test]
-async fn a_lost_intermediate_primary_keeps_its_replicas_because_of_the_recovery_before() {
+async fn blocked_relocation_names_the_recovery_in_cooldown() {
     let known = Known::new(vec![dead("m", None)]);
     let told = ask_at(&known, "/api/blocked-recoveries/cluster/shop").await.1;
     let before = ask_at(&known, "/api/audit-recovery/uid/shop-relocation-1").await.1;

@@ -12,7 +12,7 @@ fn wanted(known: &Known) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn only_those_replicas_are_moved_in_whose_name_the_pattern_is_found() {
+async fn only_replicas_that_match_the_pattern_are_moved() {
     let known = Known::shop();
     // The fake backend never changes a source, so no response may list a replica as moved to a new one.
     for (path, moved, wishes) in [
@@ -37,7 +37,7 @@ async fn only_those_replicas_are_moved_in_whose_name_the_pattern_is_found() {
 }
 
 #[tokio::test]
-async fn what_is_no_pattern_moves_nobody() {
+async fn invalid_pattern_moves_no_replica() {
     let known = Known::shop();
     for call in ["relocate-replicas/p/3306/r1/3306", "move-up-replicas/r1/3306", "repoint-replicas/p/3306"] {
         let (status, told) = ask_at(&known, &format!("/api/{call}?pattern=%28r")).await;

@@ -26,7 +26,7 @@ async fn told(known: &Arc<Known>, path: &str) -> Value {
 }
 
 #[tokio::test]
-async fn clusters_are_told_by_the_names_of_their_masters() {
+async fn clusters_are_sorted_by_primary_address() {
     let known = garden_and_shop();
     assert_eq!(told(&known, "clusters").await, json!(["a-db-10:3306", "z-db-1:3306"]));
     assert_eq!(told(&known, "clusters-info").await[0]["ClusterAlias"], "shop");
@@ -40,7 +40,7 @@ async fn clusters_are_told_by_the_names_of_their_masters() {
 }
 
 #[tokio::test]
-async fn a_part_of_one_servers_name_is_enough_to_read_and_a_whole_one_comes_first() {
+async fn read_calls_accept_a_unique_substring_but_prefer_a_full_name() {
     let known = garden_and_shop();
     known.0.lock().unwrap().push(chain("crm", &["10.0.0.15"]));
     for (hint, cluster) in [
@@ -70,7 +70,7 @@ const CHANGES: [&str; 6] = [
 ];
 
 #[tokio::test]
-async fn no_cluster_is_changed_in_place_of_one_that_does_not_answer() {
+async fn name_of_unresponsive_cluster_never_selects_another_cluster() {
     let known = Known::new(vec![
         chain("shop-eu", &["shop-eu-1", "web-db-2"]),
         cluster("shop", &mut snapshot::Cluster::default()),
@@ -84,7 +84,7 @@ async fn no_cluster_is_changed_in_place_of_one_that_does_not_answer() {
 }
 
 #[tokio::test]
-async fn a_cluster_is_changed_by_whole_names_alone() {
+async fn write_calls_require_a_full_cluster_name() {
     let known = Known::new(vec![chain("shop-eu", &["web-db-1", "web-db-2", "10.0.0.15"])]);
     for call in CHANGES {
         for hint in ["shop", "db-1:3306", "web-db", "10.0.0.1", "web-db-1:33"] {
@@ -126,7 +126,7 @@ async fn name_of_clusters_in_two_namespaces_is_refused_with_the_choices() {
 }
 
 #[tokio::test]
-async fn alias_displaces_no_name_of_another_cluster() {
+async fn alias_does_not_shadow_another_clusters_name() {
     for (alias, host) in
         [("shop", "b-db"), ("b-db:3306", "b-db"), ("b-db", "b-db"), ("b:shop", "b-db"), ("web", "a-db")]
     {
@@ -138,7 +138,7 @@ async fn alias_displaces_no_name_of_another_cluster() {
 }
 
 #[tokio::test]
-async fn address_means_the_cluster_that_can_log_in_there() {
+async fn shared_address_selects_the_cluster_that_probed_it_successfully() {
     let mut other = in_namespace("a", chain("crm", &["b-db"]));
     Arc::make_mut(&mut other.picture).snapshot.servers.values_mut().for_each(|state| state.last = None);
     let known = Known::new(vec![other, in_namespace("b", chain("shop", &["b-db"]))]);
@@ -148,7 +148,7 @@ async fn address_means_the_cluster_that_can_log_in_there() {
 
 /// orchestrator assumes port 3306, and its client adds no port to a cluster name.
 #[tokio::test]
-async fn a_host_alone_means_its_server_with_the_usual_port() {
+async fn host_without_port_prefers_port_3306() {
     let at = |name: &str, host: &str, port: u16| {
         let mut cluster = chain(name, &[host]);
         let snapshot = &mut Arc::make_mut(&mut cluster.picture).snapshot;
@@ -170,7 +170,7 @@ async fn a_host_alone_means_its_server_with_the_usual_port() {
 }
 
 #[tokio::test]
-async fn a_server_is_read_by_the_beginning_of_its_name_and_changed_by_all_of_it() {
+async fn short_host_name_works_for_reads_but_not_for_writes() {
     let garden = chain("garden", &["db-1.example", "db-2.east.example", "10.0.0.1"]);
     let known = Known::new(vec![garden, chain("shop", &["db-2.west.example", "db-3.example", "db-3"])]);
     for (host, server) in [
@@ -193,7 +193,7 @@ async fn a_server_is_read_by_the_beginning_of_its_name_and_changed_by_all_of_it(
 }
 
 #[tokio::test]
-async fn recoveries_are_told_newest_first_by_twenties() {
+async fn recoveries_are_listed_newest_first_in_pages_of_20() {
     let known = garden_and_shop();
     for (number, cluster) in known.0.lock().unwrap().iter_mut().enumerate() {
         let one = cluster.records[0].clone();
@@ -221,7 +221,7 @@ async fn recoveries_are_told_newest_first_by_twenties() {
 }
 
 #[tokio::test]
-async fn recoveries_are_told_from_the_records() {
+async fn recoveries_are_derived_from_failover_records() {
     let (_, all) = ask("/api/audit-recovery").await;
     let one = &all[0];
     assert_eq!((&one["UID"], &one["IsSuccessful"]), (&json!("shop-7"), &json!(true)));
@@ -248,7 +248,7 @@ async fn recoveries_are_told_from_the_records() {
 
 /// IDs must increase, because scripts remember the last ID that they have seen.
 #[tokio::test]
-async fn numbers_of_recoveries_grow_with_time() {
+async fn recovery_ids_increase_with_time() {
     let mut shop = shop();
     let one = shop.records[0].clone();
     let record = |(uid, second): &(&str, u32)| {
@@ -273,7 +273,7 @@ async fn numbers_of_recoveries_grow_with_time() {
 
 /// A script that configures a proxy from an incomplete list would remove the missing cluster from the proxy.
 #[tokio::test]
-async fn there_is_no_list_of_all_while_a_cluster_does_not_answer() {
+async fn list_calls_fail_while_a_cluster_is_unresponsive() {
     let known = garden_and_shop();
     known.0.lock().unwrap().push(cluster("busy", &mut snapshot::Cluster::default()));
     for path in [
@@ -325,7 +325,7 @@ async fn there_is_no_list_of_all_while_a_cluster_does_not_answer() {
 }
 
 #[tokio::test]
-async fn everything_that_was_done_is_told_with_who_wanted_it() {
+async fn audit_lists_operations_and_recoveries_with_their_requester() {
     let known = Known::shop();
     let all = told(&known, "audit").await;
     let moved = json!({

@@ -19,7 +19,7 @@ fn key(host: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_server_is_left_alone_until_its_time_is_over() {
+async fn downtime_can_be_begun_replaced_and_ended() {
     let known = Known::new(vec![shop()]);
     assert_eq!(details(&known, "begin-downtime/r1/3306/ada/new%20disk/2h").await, key("r1"));
     assert_eq!(keys(&details(&known, "downtimed/shop").await), ["r1:3306"]);
@@ -44,7 +44,7 @@ async fn a_server_is_left_alone_until_its_time_is_over() {
 }
 
 #[tokio::test]
-async fn who_leaves_a_server_alone_is_told_wherever_that_is_written() {
+async fn downtime_owner_comes_from_registration_or_spec_maintenance() {
     let mut shop = shop();
     let rest = |until: &str, owner: &str| json!({ "until": until, "reason": "new disk", "owner": owner });
     let mut registered = rest("2026-01-02T04:00:00Z", "ann");
@@ -67,7 +67,7 @@ async fn who_leaves_a_server_alone_is_told_wherever_that_is_written() {
 }
 
 #[tokio::test]
-async fn only_one_works_on_a_server() {
+async fn maintenance_has_one_owner_at_a_time() {
     let known = Known::new(vec![shop()]);
     assert_eq!(details(&known, "begin-maintenance/r1/3306/ada/upgrade").await, key("r1"));
     let refused = details(&known, "begin-maintenance/r1/3306/bob/upgrade").await;
@@ -81,7 +81,7 @@ async fn only_one_works_on_a_server() {
 }
 
 #[tokio::test]
-async fn a_line_feed_after_an_owner_makes_no_other_owner() {
+async fn trailing_newline_is_trimmed_from_owner_and_reason() {
     let known = Known::new(vec![shop()]);
     assert_eq!(details(&known, "begin-maintenance/r1/3306/ada%0A/new%20disk%0A").await, key("r1"));
     let all = details(&known, "maintenance").await;
@@ -110,7 +110,7 @@ async fn a_candidate_is_registered_for_an_hour() {
 }
 
 #[tokio::test]
-async fn tags_are_found_by_name_value_and_what_is_not() {
+async fn tags_are_matched_by_name_value_and_negation() {
     let known = Known::new(vec![shop()]);
     for path in ["tag/r1/3306?tag=role%3Dbackup", "tag/r2/3306/role/reports", "tag/r2/3306?tag=old"] {
         details(&known, path).await;
@@ -154,7 +154,7 @@ async fn a_pool_is_replaced_as_a_whole() {
 }
 
 #[tokio::test]
-async fn a_cluster_answers_to_its_other_name() {
+async fn cluster_is_found_by_its_alias() {
     let known = Known::new(vec![shop(), cluster("garden", &mut snapshot::Cluster::primary_and_replicas(0))]);
     details(&known, "set-cluster-alias/shop?alias=web").await;
     assert_eq!(details(&known, "cluster-info/web").await["ClusterAlias"], "web");
@@ -191,7 +191,7 @@ async fn recoveries_are_acknowledged_with_a_comment() {
 }
 
 #[tokio::test]
-async fn one_switch_is_for_all_clusters() {
+async fn global_recoveries_can_be_disabled_and_enabled() {
     let known = Known::new(vec![shop()]);
     assert_eq!(details(&known, "check-global-recoveries").await, "enabled");
     assert_eq!(details(&known, "disable-global-recoveries").await, "disabled");

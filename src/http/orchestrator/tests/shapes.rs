@@ -47,7 +47,7 @@ const NODE: &str = "Hostname Token AppVersion FirstSeenActive LastSeenActive Ext
     LastReported";
 
 #[tokio::test]
-async fn every_field_has_the_name_that_programs_look_for() {
+async fn responses_have_exactly_orchestrators_field_names() {
     for (path, place, names) in [
         ("clusters-info", "/0", CLUSTER),
         ("instance/r1/3306", "", INSTANCE),
@@ -74,7 +74,7 @@ async fn every_field_has_the_name_that_programs_look_for() {
 }
 
 #[tokio::test]
-async fn a_past_failure_is_told_as_far_as_it_is_written_down() {
+async fn past_recovery_reports_the_details_in_its_record() {
     let mut shop = shop();
     let successor = Arc::make_mut(&mut shop.picture).snapshot.servers.get_mut(&snapshot::addr("p")).unwrap();
     successor.last.as_mut().unwrap().facts.server_alias = Some("reports".to_owned());

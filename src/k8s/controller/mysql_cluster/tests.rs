@@ -96,7 +96,7 @@ fn addresses(desired: &Desired) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn an_object_is_told_once_changed_and_gone() {
+async fn cluster_creation_update_and_deletion_are_each_reported_once() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));
@@ -116,7 +116,7 @@ async fn an_object_is_told_once_changed_and_gone() {
 }
 
 #[tokio::test]
-async fn a_missing_secret_is_told_with_a_hint_and_taken_when_it_comes() {
+async fn missing_secret_is_reported_with_a_hint_and_used_once_created() {
     let server = ApiServer::new();
     put_cluster(&server, "shop", 1, &servers("db-1"));
     let mut fixture = Fixture::start(&server);
@@ -131,7 +131,7 @@ async fn a_missing_secret_is_told_with_a_hint_and_taken_when_it_comes() {
 }
 
 #[tokio::test]
-async fn a_changed_secret_is_used_with_the_old_account_in_reserve() {
+async fn changed_secret_keeps_the_previous_account_as_a_fallback() {
     use secrecy::ExposeSecret;
     let server = ApiServer::new();
     put_secret(&server, "b2xk");
@@ -155,7 +155,7 @@ async fn a_changed_secret_is_used_with_the_old_account_in_reserve() {
 }
 
 #[tokio::test]
-async fn who_acknowledges_is_told_when_nothing_else_changes() {
+async fn change_of_semi_sync_status_alone_is_sent_to_the_engine() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));
@@ -169,7 +169,7 @@ async fn who_acknowledges_is_told_when_nothing_else_changes() {
 
 /// Deleting a namespace also deletes the operator's RoleBinding in it, so requests there fail with 403.
 #[tokio::test]
-async fn a_namespace_that_is_gone_keeps_nobody_from_serving_the_others() {
+async fn deleted_namespace_does_not_block_the_other_namespaces() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));
@@ -191,7 +191,7 @@ async fn a_namespace_that_is_gone_keeps_nobody_from_serving_the_others() {
 }
 
 #[tokio::test]
-async fn of_two_that_claim_one_server_the_older_is_served() {
+async fn older_cluster_owns_a_server_that_two_clusters_list() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "old", 1, &servers("db-1"));
@@ -243,7 +243,7 @@ async fn served_cluster_keeps_its_name_when_an_older_object_is_renamed() {
 }
 
 #[tokio::test]
-async fn an_object_that_cannot_be_read_disturbs_no_other() {
+async fn unparsable_cluster_does_not_affect_other_clusters() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "bad", 1, &json!({ "servers": "none" }));
@@ -256,7 +256,7 @@ async fn an_object_that_cannot_be_read_disturbs_no_other() {
 }
 
 #[tokio::test]
-async fn nothing_is_told_while_the_api_server_is_gone_and_it_goes_on_by_itself() {
+async fn api_server_outage_sends_no_changes_and_watches_resume_afterwards() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));
@@ -273,7 +273,7 @@ async fn nothing_is_told_while_the_api_server_is_gone_and_it_goes_on_by_itself()
 }
 
 #[tokio::test]
-async fn records_are_told_by_cluster() {
+async fn records_are_reported_grouped_by_cluster() {
     let server = ApiServer::new();
     let record = |name: &str, cluster: &str| {
         json!({
@@ -301,7 +301,7 @@ async fn records_are_told_by_cluster() {
 }
 
 #[tokio::test]
-async fn nothing_is_listed_that_need_not_be() {
+async fn secrets_and_pods_are_not_listed_for_a_cluster_without_a_selector() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));
@@ -314,7 +314,7 @@ async fn nothing_is_listed_that_need_not_be() {
 }
 
 #[tokio::test]
-async fn nodes_are_asked_for_only_where_they_may_be_read() {
+async fn nodes_are_watched_only_if_enabled() {
     for nodes in [true, false] {
         let server = ApiServer::new();
         put_secret(&server, "YQ==");
@@ -340,7 +340,7 @@ fn put_registration(server: &ApiServer, name: &str, spec: &Value) {
 }
 
 #[tokio::test]
-async fn what_is_registered_counts_from_the_first_word_on() {
+async fn registration_applies_from_the_first_desired_state() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     let rest = |server: &str, until: &str| json!({ "server": server, "since": "2026-01-01T00:00:00Z", "until": until, "owner": "ada", "reason": "disk" });
@@ -370,7 +370,7 @@ async fn what_is_registered_counts_from_the_first_word_on() {
 }
 
 #[tokio::test]
-async fn what_was_changed_of_a_cluster_is_told_although_that_is_invalid() {
+async fn rejected_cluster_still_reports_its_audit_entries() {
     let server = ApiServer::new();
     let pause = json!({ "at": "2026-01-01T00:00:00Z", "what": "pause", "by": "ann" });
     put_registration(&server, "shop", &json!({ "changes": [pause] }));
@@ -380,7 +380,7 @@ async fn what_was_changed_of_a_cluster_is_told_although_that_is_invalid() {
 }
 
 #[tokio::test]
-async fn one_switch_pauses_every_cluster() {
+async fn global_recovery_switch_pauses_every_cluster() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn doubt_outlives_whoever_saw_the_reason() {
+    fn acknowledged_possible_never_reverts_to_impossible() {
         const SET: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562:101-103";
         let shown = |acknowledged, previous: &[QuarantineStatus]| {
             render(&everything(), &with(vec![one(acknowledged, SET)]), previous).remove(0)
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_saved_is_shown_with_its_place() {
+    fn export_state_and_failure_message_are_rendered() {
         let mut shown = everything();
         let exported = |progress| Exported { job: "j".to_owned(), place: "claim/f.binlog".to_owned(), progress };
         let mut state = |progress| {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_yet_stays_as_it_was() {
+    fn entry_of_a_server_that_is_not_evaluated_yet_is_kept() {
         let one = one(Acknowledged::Possible, "3e11fa47-71ca-11e1-9e33-c80aa9429562:1");
         let addr = one.server.clone();
         let before = render(&everything(), &with(vec![one]), &[]);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_about_rebuilding_stays_and_until_it_ended_its_entry_too() {
+    fn rebuild_state_is_preserved_and_a_started_rebuild_keeps_its_entry() {
         use crate::api::mysql_cluster::{RebuildState, RebuildStatus};
         let found = || with(vec![one(Acknowledged::Impossible, "3e11fa47-71ca-11e1-9e33-c80aa9429562:1")]);
         let began = |state, began| {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_is_bounded() {
+    fn entry_count_and_gtid_set_size_are_limited() {
         let runs: String = (1..9000).map(|number| format!(":{}", number * 2)).collect();
         let long = one(Acknowledged::Possible, &format!("3e11fa47-71ca-11e1-9e33-c80aa9429562{runs}"));
         let shown = render(&everything(), &with(vec![long; 100]), &[]);

@@ -96,12 +96,12 @@ fn condition<'a>(status: &'a MysqlClusterStatus, type_: &str) -> (&'a str, &'a s
 }
 
 #[test]
-fn everything_known_is_shown() {
+fn rendered_status_matches_the_snapshot() {
     insta::assert_yaml_snapshot!(render(&shown(), &MysqlClusterStatus::default(), at(0)));
 }
 
 #[test]
-fn names_told_by_the_primary_are_shown_unless_the_owner_gives_them() {
+fn queried_name_and_domain_are_rendered_and_the_spec_domain_takes_precedence() {
     let told = ClusterView { name: Some("told".to_owned()), domain: Some("told.example".to_owned()), ..view() };
     let told = Shown { view: Some(told), ..shown() };
     let status = render(&told, &MysqlClusterStatus::default(), at(0));
@@ -123,21 +123,21 @@ fn server_that_is_down_after_a_restart_keeps_its_version() {
 }
 
 #[test]
-fn nothing_changes_while_nothing_changes() {
+fn unchanged_state_renders_an_equal_status() {
     let first = render(&shown(), &MysqlClusterStatus::default(), at(1));
     let later = render(&shown(), &first, at(1000));
     assert_eq!(first, later);
 }
 
 #[test]
-fn the_epoch_never_falls() {
+fn epoch_never_decreases() {
     let mut previous = render(&shown(), &MysqlClusterStatus::default(), at(1));
     previous.epoch = Some(9);
     assert_eq!(render(&shown(), &previous, at(2)).epoch, Some(9));
 }
 
 #[test]
-fn an_analysis_keeps_its_beginning_while_it_lasts() {
+fn analysis_keeps_its_start_time_while_it_lasts() {
     let first = render(&shown(), &MysqlClusterStatus::default(), at(1));
     let mut reworded = shown();
     reworded.view.as_mut().unwrap().analyses[0].message = "it lags more".to_owned();
@@ -150,7 +150,7 @@ fn an_analysis_keeps_its_beginning_while_it_lasts() {
 }
 
 #[test]
-fn a_problem_stalls_and_keeps_what_is_known() {
+fn spec_problem_sets_stalled_and_keeps_the_observed_conditions() {
     let first = render(&shown(), &MysqlClusterStatus::default(), at(1));
     let problem = Problem { category: "SecretMissing".to_owned(), message: "secret s is missing".to_owned() };
     let stalled = render(&Shown { problem: Some(problem.clone()), ..shown() }, &first, at(2));
@@ -176,7 +176,7 @@ fn a_warning_is_a_condition_until_its_cause_is_gone() {
 }
 
 #[test]
-fn a_recovery_is_reconciling() {
+fn running_recovery_sets_the_reconciling_condition() {
     let mut shown = shown();
     shown.view.as_mut().unwrap().recovering = Some(Epoch(4));
     let status = render(&shown, &MysqlClusterStatus::default(), at(1));
@@ -184,7 +184,7 @@ fn a_recovery_is_reconciling() {
 }
 
 #[test]
-fn a_record_that_the_reader_does_not_know_yet_is_kept() {
+fn stale_summary_does_not_replace_a_newer_last_failover() {
     let summary = |record: &str, second| FailoverSummary {
         record: record.to_owned(),
         time: Time(at(second)),

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_was_found_and_left_the_cluster_is_known_while_it_has_something_to_save() {
+    fn detached_server_stays_known_if_quarantined_or_replaced_by_the_last_failover() {
         let server = |host: &str, role: &str, discovered: bool| {
             json!({ "address": format!("{host}:3306"), "role": role, "discovered": discovered, "state": "Answering",
                 "writable": false })

@@ -96,7 +96,7 @@ async fn a_host_pattern_matches_every_name_of_a_server() {
 }
 
 #[tokio::test]
-async fn every_wish_reaches_the_policy() {
+async fn every_spec_field_reaches_the_policy() {
     let desired = desired(json!({
         "clusterName": "Shop", "port": 3307, "paused": true, "domain": "shop.example",
         "servers": [{ "host": "10.0.0.7", "zone": "z", "region": "r", "labels": { "rack": "1" }, "promotion": "Prefer" }],
@@ -157,7 +157,7 @@ async fn every_wish_reaches_the_policy() {
 }
 
 #[tokio::test]
-async fn what_is_given_is_not_asked_for() {
+async fn explicit_name_and_domain_disable_their_queries() {
     let queries = json!({ "clusterName": "SELECT 'x'", "domain": "SELECT 'd'", "zone": "SELECT 'z'" });
     let mut spec = json!({ "servers": [{ "host": "a" }], "queries": queries });
     let asked = desired(spec.clone()).await.unwrap().connect.queries;
@@ -175,7 +175,7 @@ async fn what_is_given_is_not_asked_for() {
 }
 
 #[tokio::test]
-async fn what_one_object_cannot_tell_is_refused_here() {
+async fn spec_errors_that_the_crd_cannot_detect_are_rejected() {
     for (spec, category, words) in [
         (json!({ "servers": [{ "host": "db-1" }, { "host": "DB-1" }] }), "InvalidSpec", "there twice"),
         (json!({ "servers": [{ "host": "a'b" }] }), "InvalidSpec", "servers: host is not"),
@@ -205,7 +205,7 @@ async fn what_one_object_cannot_tell_is_refused_here() {
 }
 
 #[tokio::test]
-async fn maintenance_ends_by_itself_and_a_host_means_all_its_servers() {
+async fn maintenance_expires_and_a_bare_host_matches_all_its_servers() {
     let entry = |servers: Value, until: &str| json!({ "servers": servers, "until": until, "reason": "r" });
     let spec = json!({
         "servers": [{ "host": "db-1" }, { "host": "db-1", "port": 3307 }, { "host": "2001:db8::1" }],
@@ -223,7 +223,7 @@ async fn maintenance_ends_by_itself_and_a_host_means_all_its_servers() {
 }
 
 #[tokio::test]
-async fn secrets_have_to_be_complete() {
+async fn secret_with_a_missing_key_is_rejected() {
     let cluster = cluster(&json!({ "servers": [{ "host": "db-1" }] }));
     let check = |secrets: Secrets| validate(&cluster, &secrets, &BTreeMap::new(), now());
     let without = Secrets { credentials: secret(&json!({ "username": "baton" })).await, ..secrets().await };
@@ -237,7 +237,7 @@ async fn secrets_have_to_be_complete() {
 }
 
 #[tokio::test]
-async fn pods_are_servers_with_their_names() {
+async fn pod_zone_tls_name_and_deletion_reach_the_desired_state() {
     let pod = PodServer {
         facts: ServerFacts { zone: Some("z".to_owned()), ..ServerFacts::default() },
         tls_name: Some("shop-0.shop.default.svc".to_owned()),

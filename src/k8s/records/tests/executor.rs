@@ -34,7 +34,7 @@ fn kept<T>(result: Result<T, JournalError>) -> bool {
 
 /// An executor that takes over continues to count the timings from `status.startedAt`.
 #[tokio::test]
-async fn a_record_starts_before_the_calls_that_make_it() {
+async fn start_time_precedes_the_first_api_call() {
     let (server, (called, calls)) = (server(), std::sync::mpsc::channel());
     server.set_faults(move |_| called.send(Timestamp::now()).ok().map(|()| Fault::Delay(2)));
     records(&server).begin(&recovery(7, "a")).await.unwrap();
@@ -42,7 +42,7 @@ async fn a_record_starts_before_the_calls_that_make_it() {
 }
 
 #[tokio::test]
-async fn a_job_has_only_what_is_left_to_it_and_then_nobody_else_has() {
+async fn job_acquires_only_a_record_handed_to_it_and_then_holds_it_exclusively() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
@@ -67,7 +67,7 @@ async fn a_job_has_only_what_is_left_to_it_and_then_nobody_else_has() {
 }
 
 #[tokio::test]
-async fn a_renewed_claim_is_not_taken_over_and_a_dead_one_is_once() {
+async fn leader_takes_over_an_expired_executor_lease_but_not_a_renewed_one() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
@@ -91,7 +91,7 @@ async fn a_renewed_claim_is_not_taken_over_and_a_dead_one_is_once() {
 }
 
 #[tokio::test]
-async fn a_claim_that_is_renewed_after_it_was_read_is_not_taken_over() {
+async fn executor_lease_renewed_after_the_read_is_not_taken_over() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
@@ -113,7 +113,7 @@ async fn a_claim_that_is_renewed_after_it_was_read_is_not_taken_over() {
 }
 
 #[tokio::test]
-async fn that_it_is_left_already_is_as_good() {
+async fn handing_a_record_to_its_job_is_idempotent() {
     let server = server();
     let leader = records(&server);
     leader.begin(&with_job()).await.unwrap();
@@ -128,7 +128,7 @@ async fn that_it_is_left_already_is_as_good() {
 }
 
 #[tokio::test]
-async fn what_is_only_to_be_completed_is_waited_for_less() {
+async fn leader_waits_less_for_the_job_once_the_new_primary_is_writable() {
     let server = server();
     let leader = records(&server);
     leader.begin(&with_job()).await.unwrap();
@@ -138,7 +138,7 @@ async fn what_is_only_to_be_completed_is_waited_for_less() {
 }
 
 #[tokio::test]
-async fn a_record_that_is_gone_is_nobodys() {
+async fn executor_loses_a_deleted_record() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
@@ -155,7 +155,7 @@ async fn a_record_that_is_gone_is_nobodys() {
 }
 
 #[tokio::test]
-async fn a_claim_that_a_job_does_not_know_that_it_has_is_claimed_again() {
+async fn job_reacquires_its_executor_lease_after_an_ambiguous_failure() {
     let server = server();
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
@@ -176,7 +176,7 @@ async fn a_claim_that_a_job_does_not_know_that_it_has_is_claimed_again() {
 
 /// A record's name consists of the cluster's name and a number, so names from different clusters can collide.
 #[tokio::test]
-async fn the_record_of_another_cluster_is_not_claimed() {
+async fn record_of_another_cluster_is_not_taken_over() {
     let server = server();
     records(&server).begin(&recovery(7, "a")).await.unwrap();
     let key = ClusterKey { namespace: "default".to_owned(), name: "other".to_owned() };

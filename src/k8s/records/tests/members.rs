@@ -33,7 +33,7 @@ fn written(server: &ApiServer) -> serde_json::Value {
 }
 
 #[tokio::test]
-async fn ackers_are_written_once_and_by_who_knows_what_is_there() {
+async fn semi_sync_replicas_are_persisted_by_idempotent_compare_and_swap() {
     let server = server_with_cluster();
     let records = Records::new(&server.client(), key());
     let (first, second) = (members(&["db-2:3306"]), members(&["db-2:3306", "db-3:3306"]));
@@ -54,7 +54,7 @@ async fn ackers_are_written_once_and_by_who_knows_what_is_there() {
 }
 
 #[tokio::test]
-async fn a_write_that_was_done_though_it_was_answered_with_an_error_counts() {
+async fn write_that_took_effect_despite_an_error_succeeds() {
     let server = server_with_cluster();
     let records = Records::new(&server.client(), key());
     server.set_faults(|call| (call.verb == Verb::Replace).then_some(Fault::DoneBut(504)));

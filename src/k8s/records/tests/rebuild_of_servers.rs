@@ -62,7 +62,7 @@ async fn begin(server: &ApiServer) -> Result<(), JournalError> {
 }
 
 #[tokio::test]
-async fn it_begins_once_and_ends_by_who_knows_what_is_there() {
+async fn rebuild_starts_once_and_ends_by_compare_and_swap() {
     let server = server_with_cluster(|_| {});
     begin(&server).await.unwrap();
     assert_eq!(written(&server)["state"], "Running");
@@ -81,7 +81,7 @@ async fn it_begins_once_and_ends_by_who_knows_what_is_there() {
 }
 
 #[tokio::test]
-async fn it_is_done_once_for_each_failover() {
+async fn at_most_one_rebuild_runs_per_failover() {
     let server = server_with_cluster(|_| {});
     let records = Records::new(&server.client(), key());
     let early = records.rebuilt(&addr("db-1:3306"), "shop-4", &running()).await;
@@ -96,7 +96,7 @@ async fn it_is_done_once_for_each_failover() {
 }
 
 #[tokio::test]
-async fn doubt_is_written_down_about_the_same_failover() {
+async fn possible_confirmed_commits_are_persisted_only_for_the_matching_failover() {
     let server = server_with_cluster(|_| {});
     let records = Records::new(&server.client(), key());
     records.doubt(&addr("db-1:3306"), "shop-3", "why").await.unwrap();
@@ -108,7 +108,7 @@ async fn doubt_is_written_down_about_the_same_failover() {
 }
 
 #[tokio::test]
-async fn a_write_that_was_done_though_it_was_answered_with_an_error_counts() {
+async fn write_that_took_effect_despite_an_error_succeeds() {
     let server = server_with_cluster(|_| {});
     server.set_faults(|call| (call.verb == Verb::Replace).then_some(Fault::DoneBut(504)));
     begin(&server).await.unwrap();
@@ -116,7 +116,7 @@ async fn a_write_that_was_done_though_it_was_answered_with_an_error_counts() {
 }
 
 #[tokio::test]
-async fn nothing_begins_on_what_is_not_so_any_more() {
+async fn rebuild_does_not_start_if_a_precondition_no_longer_holds() {
     let cases: [(&str, Change); 16] = [
         ("the MysqlCluster has changed", |object| object["metadata"]["generation"] = json!(4)),
         ("it is not wished for", |object| object["spec"]["failover"]["rebuild"] = json!("Never")),
@@ -160,7 +160,7 @@ async fn nothing_begins_on_what_is_not_so_any_more() {
 }
 
 #[test]
-fn the_primary_is_never_left_alone_because_of_what_a_status_says() {
+fn rebuild_status_never_marks_the_primary_as_unusable() {
     let entry = json!({
         "address": "db-1:3306", "acknowledged": "Impossible", "reason": "", "rebuild": { "state": "Running" },
     });

@@ -12,7 +12,7 @@ fn relocation(number: u64, lost: &str) -> Recovery {
 }
 
 #[tokio::test]
-async fn a_relocation_raises_no_epoch_and_holds_back_nothing() {
+async fn relocation_raises_no_epoch_and_starts_no_failover_cooldown() {
     let server = server();
     let mut failover = recovery(7, "a");
     failover.phase = Phase::Succeeded;
@@ -55,7 +55,7 @@ async fn a_relocation_raises_no_epoch_and_holds_back_nothing() {
 }
 
 #[tokio::test]
-async fn in_another_reign_nothing_is_relocated() {
+async fn relocation_from_an_older_epoch_is_rejected() {
     let server = server();
     records(&server).begin(&recovery(8, "a")).await.unwrap();
     let late = records(&server).begin(&relocation(1, "db-3:3306")).await;
@@ -64,7 +64,7 @@ async fn in_another_reign_nothing_is_relocated() {
 }
 
 #[tokio::test]
-async fn a_name_is_for_one_lost_server() {
+async fn relocation_record_is_not_reused_for_another_server() {
     let server = server();
     records(&server).begin(&recovery(7, "a")).await.unwrap();
     let journal = records(&server);

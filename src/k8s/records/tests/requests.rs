@@ -24,7 +24,7 @@ fn forced(name: &str, executor: &str) -> Recovery {
 }
 
 #[tokio::test]
-async fn a_persons_object_becomes_the_record_whatever_its_name() {
+async fn user_created_failover_becomes_the_record_under_any_name() {
     let server = server();
     ask(&server, "drill");
     records(&server).begin(&forced("drill", "a")).await.unwrap();
@@ -37,7 +37,7 @@ async fn a_persons_object_becomes_the_record_whatever_its_name() {
 }
 
 #[tokio::test]
-async fn a_request_that_loses_the_epoch_is_refused_and_holds_nothing_up() {
+async fn request_that_loses_the_epoch_is_refused_and_blocks_no_recovery() {
     let server = server();
     ask(&server, "drill");
     // The request's status is written, but raising the epoch fails. Another recovery then takes that epoch.
@@ -56,7 +56,7 @@ async fn a_request_that_loses_the_epoch_is_refused_and_holds_nothing_up() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_written_once_and_never_over_a_recovery() {
+async fn refusal_is_written_once_and_never_overwrites_a_started_recovery() {
     let server = server();
     ask(&server, "drill");
     for _ in 0..2 {
@@ -77,7 +77,7 @@ async fn a_refusal_is_written_once_and_never_over_a_recovery() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_asked_for_is_told() {
+async fn invalid_failover_requests_report_their_problem() {
     let server = server();
     for (name, cause, candidate) in [
         ("one", json!({ "analysis": "Forced", "reason": "r", "server": "db-1:99999" }), "db-2:3306"),
@@ -99,7 +99,7 @@ async fn what_cannot_be_asked_for_is_told() {
 }
 
 #[tokio::test]
-async fn who_is_gone_for_good_is_told_by_the_person_who_forces_it() {
+async fn gone_servers_of_a_forced_failover_are_parsed_and_validated() {
     for (gone, read, problem) in [("db-3:3306", vec![addr("db-3:3306")], ""), ("db-3", vec![], "goneServers: port")] {
         let server = server();
         ask(&server, "drill");

@@ -13,7 +13,7 @@ use crate::{
 };
 
 #[test]
-fn a_primary_of_an_earlier_reign_is_fenced_and_rejoins_and_a_stranger_is_left_alone() {
+fn primary_of_an_earlier_epoch_is_fenced_and_rejoins_but_unrelated_server_is_not() {
     // The primaries were `x`, then `p`, then `r1`. `s` is an unrelated server.
     let mut cluster = Cluster::default();
     ["x", "p", "r1", "r2", "s"].into_iter().for_each(|name| {
@@ -50,7 +50,7 @@ fn a_primary_of_an_earlier_reign_is_fenced_and_rejoins_and_a_stranger_is_left_al
 /// Otherwise two servers could accept writes. The writable old primary would also be mistaken for a successor, which
 /// blocks the failover of the new primary.
 #[test]
-fn an_old_primary_that_is_back_is_fenced_though_the_new_one_is_away_or_closed() {
+fn old_primary_is_fenced_even_if_the_new_one_is_down_or_read_only() {
     let mut cluster = Cluster::default();
     ["p", "r1"].into_iter().for_each(|name| {
         cluster.add(name);
@@ -88,7 +88,7 @@ fn an_old_primary_that_is_back_is_fenced_though_the_new_one_is_away_or_closed() 
 }
 
 #[test]
-fn an_old_primary_that_lost_its_data_or_is_being_rebuilt_is_fenced_and_nothing_more() {
+fn empty_or_rebuilding_old_primary_is_fenced_but_not_rejoined() {
     let mut cluster = Cluster::default();
     ["p", "r1", "r2"].into_iter().for_each(|name| {
         cluster.add(name);
@@ -121,7 +121,7 @@ fn an_old_primary_that_lost_its_data_or_is_being_rebuilt_is_fenced_and_nothing_m
 }
 
 #[test]
-fn an_old_primary_whose_fence_was_broken_off_is_fenced_before_it_rejoins() {
+fn interrupted_fence_is_repeated_before_the_old_primary_rejoins() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.semi_sync(1);
     let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
@@ -146,7 +146,7 @@ fn an_old_primary_whose_fence_was_broken_off_is_fenced_before_it_rejoins() {
 
 /// The primaries were `x`, then `p`, then `r1`. `r2` was down and still replicates from `x`.
 #[test]
-fn a_replica_below_a_primary_of_an_earlier_reign_is_moved_unless_that_one_replicates() {
+fn replica_of_a_former_primary_is_repointed_unless_that_server_has_rejoined() {
     let mut cluster = Cluster::default();
     ["x", "p", "r1", "r2"].into_iter().for_each(|name| {
         cluster.add(name);
@@ -180,7 +180,7 @@ fn a_replica_below_a_primary_of_an_earlier_reign_is_moved_unless_that_one_replic
 
 /// Probes are periodic, so the primary's probe may always begin just before the old primary's probe ends.
 #[test]
-fn an_old_primary_rejoins_whichever_look_came_first() {
+fn old_primary_rejoins_regardless_of_probe_order() {
     let rejoins = |own: u64| {
         let mut cluster = Cluster::default();
         ["p", "r1"].into_iter().for_each(|name| {
@@ -210,7 +210,7 @@ fn an_old_primary_rejoins_whichever_look_came_first() {
 }
 
 #[test]
-fn a_new_primary_that_died_before_it_forgot_its_source_forgets_it_once() {
+fn leftover_channel_of_a_crashed_new_primary_is_removed_once() {
     let mut cluster = Cluster::default();
     ["p", "r1", "r2"].into_iter().for_each(|name| {
         cluster.add(name);
@@ -291,7 +291,7 @@ fn an_old_primary_without_any_transactions_rejoins_only_if_it_had_none_before() 
 
 /// `p` failed. The recovery chose `r1`, repointed `r3` to it, and then abandoned `r1` for `r2`.
 #[test]
-fn a_replica_below_a_server_that_was_left_for_another_is_moved_if_it_is_pending() {
+fn pending_replica_of_an_abandoned_candidate_is_repointed() {
     let mut cluster = Cluster::default();
     ["p", "r1", "r2", "r3"].into_iter().for_each(|name| {
         cluster.add(name);
@@ -324,7 +324,7 @@ fn a_replica_below_a_server_that_was_left_for_another_is_moved_if_it_is_pending(
 
 /// `r2` was down when `r1` replaced `p`, and still points to `p`.
 #[test]
-fn a_replica_that_cannot_follow_is_detached_when_it_is_back_and_one_below_a_replica_is_let_be() {
+fn replica_that_cannot_follow_is_detached_unless_its_source_has_rejoined() {
     let mut cluster = Cluster::default();
     ["p", "r1", "r2"].into_iter().for_each(|name| {
         cluster.add(name);
@@ -362,7 +362,7 @@ fn a_replica_that_cannot_follow_is_detached_when_it_is_back_and_one_below_a_repl
 
 /// `r2` was chosen and its channel was removed. It died before any client wrote to it, and `r1` was promoted instead.
 #[test]
-fn who_was_chosen_and_left_out_follows_when_it_has_nothing_of_its_own() {
+fn abandoned_candidate_rejoins_if_it_has_no_errant_transactions() {
     let mut cluster = Cluster::default();
     ["p", "r1", "r2"].into_iter().for_each(|name| {
         cluster.add(name);

@@ -7,7 +7,7 @@ fn delay(seconds: u32) -> Task {
 }
 
 #[test]
-fn a_replica_that_runs_lags_behind_on_purpose() {
+fn delay_is_set_only_on_a_running_asynchronous_replica() {
     let mut cluster = Cluster::primary_and_replicas(2);
     assert_eq!(succeeds(&mut cluster, "r1", delay(60)), ["DelayReplication r1:3306"]);
     assert_eq!(succeeds(&mut cluster, "r1", delay(60)), [""; 0], "it does");
@@ -23,7 +23,7 @@ fn a_replica_that_runs_lags_behind_on_purpose() {
 
 /// An applier in a long transaction stops only after the action has timed out.
 #[test]
-fn an_applier_that_stops_in_vain_is_started_again() {
+fn replication_is_restarted_after_a_failed_delay_change() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let mut course = course("r1", delay(60));
     course.record();
@@ -44,7 +44,7 @@ fn an_applier_that_stops_in_vain_is_started_again() {
 }
 
 #[test]
-fn a_server_with_binary_logs_goes_on_in_a_new_one() {
+fn flush_binary_logs_requires_log_bin() {
     let mut cluster = Cluster::primary_and_replicas(1);
     for (server, to) in [("p", None), ("r1", Some("binlog.000009".to_owned()))] {
         let steps = succeeds(&mut cluster, server, Task::FlushBinaryLogs(to));

@@ -47,7 +47,7 @@ fn told(cluster: &mut Cluster, policy: &Policy, mut course: Course) -> (Vec<Stri
 }
 
 #[test]
-fn what_it_keeps_is_written_down_after_it_stopped_and_before_it_forgets() {
+fn kept_gtids_are_persisted_after_the_stop_and_before_the_reset() {
     let (mut cluster, policy, kept) = strayed();
     let (told, end) = told(&mut cluster, &policy, course("r1", Task::ResetErrant));
     let first = ["0 steps written, GTIDs: false", "StopReplication", "1 steps written, GTIDs: true"];
@@ -58,7 +58,7 @@ fn what_it_keeps_is_written_down_after_it_stopped_and_before_it_forgets() {
 }
 
 #[test]
-fn a_replica_that_was_left_without_gtids_is_never_started_so() {
+fn replica_is_never_started_without_gtids_after_an_interrupted_reset() {
     let written = "0 steps written, GTIDs: true";
     for (has, read, runs, wanted, end) in [
         (0, true, false, vec![written, "ResetGtids", "StartReplication"], ""),
@@ -89,7 +89,7 @@ fn meanwhile(change: impl FnOnce(&mut Cluster, &Kept)) -> (Vec<String>, Report) 
 }
 
 #[test]
-fn an_empty_server_at_its_address_is_given_nothing() {
+fn kept_gtids_are_not_restored_on_a_different_server() {
     let (told, end) = meanwhile(|cluster, _| {
         let seen = &mut cluster.server("r1").observation;
         (seen.identity.uuid, seen.executed) = (uuid(9), GtidSet::default());
@@ -98,7 +98,7 @@ fn an_empty_server_at_its_address_is_given_nothing() {
 }
 
 #[test]
-fn what_was_written_down_is_not_replaced() {
+fn persisted_kept_gtids_are_never_replaced() {
     let (told, end) = meanwhile(|cluster, _| {
         let executed = &mut cluster.server("r1").observation.executed;
         *executed = executed.union(&transactions(1, 5000));
@@ -108,7 +108,7 @@ fn what_was_written_down_is_not_replaced() {
 
 /// The replica would otherwise send ACKs to the old primary while the new one is writable.
 #[test]
-fn it_is_not_started_towards_a_primary_that_was_replaced() {
+fn replica_of_a_replaced_primary_stays_stopped_after_the_reset() {
     let (told, end) = meanwhile(|cluster, kept| {
         cluster.server("r1").observation.executed = kept.gtids.clone();
         let seen = &mut cluster.server("r2").observation;
@@ -120,7 +120,7 @@ fn it_is_not_started_towards_a_primary_that_was_replaced() {
 }
 
 #[test]
-fn nothing_is_forgotten_that_somebody_may_need() {
+fn reset_is_refused_if_a_precondition_fails() {
     type Change = fn(&mut Cluster, &mut Policy, &mut Option<Recovery>);
     fn failover(old: &str, number: u32) -> Option<Recovery> {
         Some(Recovery { old_primary_uuid: Some(uuid(number)), ..super::failover(old, "p", 1) })

@@ -5,7 +5,7 @@ use crate::testing::snapshot::uuid;
 
 /// An applier that cannot make progress stops shortly after it was started.
 #[test]
-fn an_applier_is_judged_a_second_after_it_was_started() {
+fn applier_is_checked_one_second_after_it_was_started() {
     for task in [Task::StartReplica, Task::SkipTransaction] {
         let mut cluster = Cluster::primary_and_replicas(1);
         let mut course = course("r1", task);
@@ -31,7 +31,7 @@ fn an_applier_is_judged_a_second_after_it_was_started() {
 /// The old primary may come back with more transactions than any probe showed, and would then rejoin with rows that the
 /// primary lacks.
 #[test]
-fn what_a_lost_old_primary_wrote_is_not_made_up_for() {
+fn inject_empty_is_refused_for_writes_of_an_unresponsive_old_primary() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
     let executed = &mut cluster.server("r1").observation.executed;

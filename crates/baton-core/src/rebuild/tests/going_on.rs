@@ -18,7 +18,7 @@ fn copied(world: &mut World) {
 }
 
 #[test]
-fn how_it_goes_is_found_out_from_the_server() {
+fn progress_is_derived_from_the_server_state() {
     assert_eq!(course_of("In Progress", Some(7), |_| {}), Course::Copying(7));
     for state in ["In Progress", "Failed"] {
         assert_eq!(course_of(state, None, |_| {}), Course::Broken("error 1".to_owned()));
@@ -58,7 +58,7 @@ fn how_it_goes_is_found_out_from_the_server() {
 }
 
 #[test]
-fn what_needs_a_person_is_told_from_what_passes() {
+fn only_a_rebuild_that_failed_after_it_began_is_stuck() {
     let waits = Rebuild::refused(&Refusal::Waits("not yet".to_owned()));
     assert_eq!((waits.state, waits.stuck()), (State::Waiting, false));
     let unfit = Rebuild::refused(&Refusal::Unfit("no right".to_owned()));

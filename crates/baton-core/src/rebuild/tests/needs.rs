@@ -4,7 +4,7 @@ use super::*;
 
 /// Baton makes neither the recipient nor the donor writable to install the plugin.
 #[test]
-fn the_plugin_must_be_there() {
+fn clone_plugin_must_be_loaded() {
     let told = refusal(|world| world.seen("x").facts.plugin = false);
     assert!(told.starts_with("unfit: x:3306 has not loaded the plugin clone: set plugin-load-add"), "{told}");
     assert_eq!(donor(|world| world.seen("r1").facts.plugin = false).0, "r2:3306");
@@ -20,7 +20,7 @@ fn the_plugin_must_be_there() {
 /// The server may have accepted writes after it was replaced and become read-only again, which leaves no other
 /// evidence.
 #[test]
-fn a_server_that_was_not_closed_from_its_start_on_is_in_doubt() {
+fn server_that_may_have_confirmed_commits_is_not_rebuilt() {
     let told = refusal(|world| world.seen("x").facts.closed_since_start = false);
     assert!(told.starts_with("doubt: its own configuration does not prove that it refused writes"), "{told}");
     // The server has replicated from the new primary since the failover.
@@ -31,7 +31,7 @@ fn a_server_that_was_not_closed_from_its_start_on_is_in_doubt() {
 }
 
 #[test]
-fn a_copy_of_the_primary_needs_an_account_to_replicate_with() {
+fn cloning_the_primary_requires_a_replication_account() {
     let alone = |world: &mut World| world.looks.retain(|one, _| *one == addr("p") || *one == addr("x"));
     assert_eq!(donor(alone).0, "p:3306");
     let told = refusal(|world| {

@@ -52,7 +52,7 @@ fn covered(ackers: &[usize], wish: SemiSync) -> bool {
 /// Covers all layouts of up to five replicas in four zones. Every selection meets the zone requirement, and the spec is
 /// reported as unmet only if no valid selection exists.
 #[test]
-fn any_ackers_that_a_commit_waits_for_are_in_enough_zones() {
+fn any_quorum_of_selected_replicas_spans_enough_zones() {
     let mut seen = 0_u32;
     for count in 0..=5_u32 {
         for layout in 0..4_usize.pow(count) {
@@ -81,7 +81,7 @@ fn any_ackers_that_a_commit_waits_for_are_in_enough_zones() {
 const ONE: SemiSync = SemiSync { acks: 1, zones: 1 };
 
 #[test]
-fn one_more_than_needed_acknowledges_and_whoever_does_stays() {
+fn one_spare_replica_is_selected_and_current_ones_are_kept() {
     assert_eq!(names(&choose_in(&[0, 0, 0, 0], &[], ONE, &mut policy())), ["r1", "r2"]);
     assert_eq!(names(&choose_in(&[0, 0, 0, 0], &["r3", "r4"], ONE, &mut policy())), ["r3", "r4"]);
     let two = SemiSync { acks: 2, ..ONE };
@@ -91,7 +91,7 @@ fn one_more_than_needed_acknowledges_and_whoever_does_stays() {
 }
 
 #[test]
-fn what_could_not_be_promoted_or_found_again_does_not_acknowledge() {
+fn replica_that_cannot_be_promoted_or_may_lose_data_is_excluded() {
     let changes: [fn(&mut Observation); 7] = [
         |seen| seen.facts.promotion_rule = Some("must_not".to_owned()),
         |seen| seen.facts.semi_sync_priority = Some(0),
@@ -111,7 +111,7 @@ fn what_could_not_be_promoted_or_found_again_does_not_acknowledge() {
 }
 
 #[test]
-fn priority_goes_before_the_promotion_rule_and_that_before_who_does_already() {
+fn selection_ranks_by_priority_then_promotion_rule_then_membership() {
     let mut cluster = Cluster::primary_and_replicas(4);
     cluster.server("r4").observation.facts.semi_sync_priority = Some(7);
     cluster.server("r3").observation.facts.promotion_rule = Some("prefer".to_owned());
@@ -124,7 +124,7 @@ fn priority_goes_before_the_promotion_rule_and_that_before_who_does_already() {
 }
 
 #[test]
-fn what_cannot_be_is_said() {
+fn unmet_spec_is_reported_with_a_reason() {
     let mut old = policy();
     let unmet = |choice: Choice| choice.unmet.map(|unmet| unmet.reason());
     assert_eq!(unmet(choose_in(&[0], &[], SemiSync { acks: 2, zones: 1 }, &mut old)), Some("TooFewAckers"));

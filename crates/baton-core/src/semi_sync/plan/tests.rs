@@ -149,7 +149,7 @@ impl World {
 const KEPT: (Option<bool>, &str) = (Some(true), "SemiSync");
 
 #[test]
-fn ackers_are_written_down_then_switched_on_and_the_source_last() {
+fn membership_is_persisted_before_replicas_and_source_are_enabled() {
     let mut world = World::new(2, 1);
     assert_eq!(world.durable(), (Some(false), "TooFewAckers"));
     let done = world.settle();
@@ -160,7 +160,7 @@ fn ackers_are_written_down_then_switched_on_and_the_source_last() {
 }
 
 #[test]
-fn a_primary_is_not_locked_for_want_of_ackers() {
+fn semi_sync_is_not_enabled_with_too_few_replicas() {
     let mut world = World::new(1, 2);
     let done = world.settle();
     assert!(!done.contains(&"lossless 2 true".to_owned()), "{done:?}");
@@ -174,7 +174,7 @@ fn a_primary_is_not_locked_for_want_of_ackers() {
 }
 
 #[test]
-fn what_somebody_changes_is_said_and_mended() {
+fn changed_settings_are_reported_and_restored() {
     type Change = fn(&mut SemiSyncSource);
     let changes: [(&str, Change); 5] = [
         ("Timeout", |source| source.timeout_ms = 1000),
@@ -195,7 +195,7 @@ fn what_somebody_changes_is_said_and_mended() {
 }
 
 #[test]
-fn a_fallback_is_ruled_out_though_ackers_are_missing() {
+fn timeout_is_restored_even_with_too_few_replicas() {
     let mut world = World::new(2, 2);
     world.settle();
     world.cluster.fail("r1", FailureKind::Refused);
@@ -208,7 +208,7 @@ fn a_fallback_is_ruled_out_though_ackers_are_missing() {
 }
 
 #[test]
-fn more_are_written_down_after_and_fewer_before_the_primary_waits_for_them() {
+fn wait_count_is_persisted_after_an_increase_and_before_a_decrease() {
     let mut world = World::new(3, 2);
     world.settle();
     world.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
@@ -222,7 +222,7 @@ fn more_are_written_down_after_and_fewer_before_the_primary_waits_for_them() {
 }
 
 #[test]
-fn a_stray_that_is_known_is_switched_off_and_one_that_is_not_is_reported() {
+fn known_extra_semi_sync_replica_is_disabled_and_an_unknown_one_reported() {
     let mut world = World::new(3, 1);
     world.settle();
     let stray = &mut world.seen("r3").semi_sync;
@@ -240,7 +240,7 @@ fn a_stray_that_is_known_is_switched_off_and_one_that_is_not_is_reported() {
 }
 
 #[test]
-fn an_acker_is_left_alone_until_it_is_missed() {
+fn stopped_semi_sync_replica_is_not_started_until_needed() {
     let mut world = World::new(2, 1);
     world.settle();
     world.seen("r1").channels[0].receiver = Receiver::Stopped;
@@ -258,7 +258,7 @@ fn an_acker_is_left_alone_until_it_is_missed() {
 }
 
 #[test]
-fn another_replica_takes_the_place_of_an_acker_that_is_missed() {
+fn failed_semi_sync_replica_is_replaced_when_commits_would_block() {
     let mut world = World::new(3, 1);
     world.settle();
     world.cluster.fail("r1", FailureKind::Refused);
@@ -274,7 +274,7 @@ fn another_replica_takes_the_place_of_an_acker_that_is_missed() {
 /// A quarantined replica cannot be promoted, so its ACKs are worthless. It stays a semi-sync replica only if commits
 /// would otherwise block.
 #[test]
-fn a_replica_with_transactions_of_its_own_makes_room_for_another() {
+fn semi_sync_replica_with_errant_transactions_is_replaced() {
     let mut world = World::new(3, 1);
     world.settle();
     let before = world.attached();
@@ -297,7 +297,7 @@ fn a_replica_with_transactions_of_its_own_makes_room_for_another() {
 }
 
 #[test]
-fn a_spare_comes_when_an_acker_stays_away() {
+fn semi_sync_replica_is_replaced_after_a_long_outage() {
     let mut world = World::new(3, 1);
     world.settle();
     world.cluster.fail("r1", FailureKind::Refused);
@@ -307,7 +307,7 @@ fn a_spare_comes_when_an_acker_stays_away() {
 }
 
 #[test]
-fn zones_decide_who_acknowledges() {
+fn zones_determine_the_semi_sync_replicas() {
     let mut world = World::new(3, 1);
     world.policy.semi_sync = Some(SemiSync { acks: 1, zones: 2 });
     let zone = |name: &str| ServerFacts { zone: Some(name.to_owned()), ..ServerFacts::default() };
@@ -339,7 +339,7 @@ fn plugins_are_loaded_wherever_they_may_be_needed() {
 }
 
 #[test]
-fn who_leads_next_is_not_sure_and_asks_before_anybody_acknowledges() {
+fn new_leader_confirms_the_membership_before_enabling_a_replica() {
     let mut world = World::new(2, 1);
     world.settle();
     let written = world.cluster.snapshot.ledger.written.take();
@@ -350,7 +350,7 @@ fn who_leads_next_is_not_sure_and_asks_before_anybody_acknowledges() {
 }
 
 #[test]
-fn a_replica_does_not_wait_and_nobody_is_touched_under_maintenance() {
+fn source_side_is_disabled_on_replicas_and_maintenance_is_respected() {
     let mut world = World::new(2, 1);
     world.seen("r1").semi_sync.source.as_mut().unwrap().enabled = true;
     assert!(world.settle().contains(&"source off r1".to_owned()));
@@ -362,7 +362,7 @@ fn a_replica_does_not_wait_and_nobody_is_touched_under_maintenance() {
 
 /// Between the start of the action and the next probe, the replica still appears in its previous state.
 #[test]
-fn who_is_being_made_to_acknowledge_stays_written_down() {
+fn replica_stays_a_member_while_semi_sync_is_being_enabled() {
     let mut world = World::new(3, 1);
     world.settle();
     let written = world.cluster.snapshot.ledger.newest().cloned().unwrap();

@@ -21,7 +21,7 @@ fn world(rule: Rule) -> Setup {
 }
 
 #[test]
-fn a_rule_that_is_off_is_missed() {
+fn disabling_a_rule_produces_a_counterexample() {
     let _turn = TURN.lock();
     let mut unnoticed = Vec::new();
     for (rule, broken) in MISSED {

@@ -16,7 +16,7 @@ fn put_pod(server: &ApiServer, name: &str, app: &str, ip: &str) {
 }
 
 #[tokio::test]
-async fn pods_come_and_go_with_the_place_of_their_node() {
+async fn selected_pods_are_tracked_with_the_zone_of_their_node() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     server.put(
@@ -41,7 +41,7 @@ async fn pods_come_and_go_with_the_place_of_their_node() {
 }
 
 #[tokio::test]
-async fn without_the_permission_for_nodes_pods_have_no_place() {
+async fn pods_have_no_zone_without_permission_to_list_nodes() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_pod(&server, "a", "shop", "10.0.0.1");
@@ -52,7 +52,7 @@ async fn without_the_permission_for_nodes_pods_have_no_place() {
 }
 
 #[tokio::test]
-async fn pods_that_may_not_be_listed_are_told_of_until_they_may() {
+async fn cluster_is_rejected_until_its_pods_can_be_listed() {
     for code in [400, 403] {
         let server = ApiServer::new();
         put_secret(&server, "YQ==");

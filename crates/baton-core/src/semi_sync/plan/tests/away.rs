@@ -4,7 +4,7 @@ use super::*;
 
 /// Otherwise the next leader would not consult this replica, which may be the only one with the last confirmed commits.
 #[test]
-fn who_acknowledged_and_is_away_before_anything_was_written_down_is_written_down() {
+fn unreachable_semi_sync_replica_is_included_in_the_first_membership() {
     for (away_ms, done) in [(0, &["record 1 of r1,r2"][..]), (60_000, &["record 1 of r1,r2,r3", "on r3"])] {
         let mut world = World::new(3, 1);
         world.settle();
@@ -18,7 +18,7 @@ fn who_acknowledged_and_is_away_before_anything_was_written_down_is_written_down
 
 /// The primary may have restarted without transactions that the unreachable replicas have.
 #[test]
-fn a_closed_primary_gets_no_others_for_ackers_that_do_not_answer() {
+fn read_only_primary_gets_no_substitutes_for_unreachable_members() {
     let mut world = World::new(3, 1);
     world.policy.failover.read_only = Mode::Automatic;
     world.settle();
@@ -28,7 +28,7 @@ fn a_closed_primary_gets_no_others_for_ackers_that_do_not_answer() {
 }
 
 #[test]
-fn a_closed_primary_whose_ackers_are_all_elsewhere_gets_others_and_keeps_those() {
+fn read_only_primary_gets_substitutes_for_repointed_members_and_keeps_them() {
     for (mode, moved, done) in [
         (Mode::Automatic, &["r1", "r2"][..], &["record 1 of r1,r2,r3"][..]),
         (Mode::Automatic, &["r1"], &[]),
@@ -48,7 +48,7 @@ fn a_closed_primary_whose_ackers_are_all_elsewhere_gets_others_and_keeps_those()
 
 /// `r1` replicates from another replica or has no source, and still has semi-sync enabled.
 #[test]
-fn who_was_moved_away_is_written_down_until_others_have_what_it_acknowledged() {
+fn repointed_replica_stays_a_member_until_others_have_its_transactions() {
     for source in [Some("r3"), None] {
         let mut world = World::new(3, 1);
         world.settle();

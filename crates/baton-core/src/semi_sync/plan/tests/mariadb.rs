@@ -6,7 +6,7 @@ use crate::version::Version;
 
 /// Otherwise a failover without this replica would not detect the data loss.
 #[test]
-fn who_does_not_acknowledge_any_more_is_written_down_until_others_have_what_it_did() {
+fn disabled_replica_stays_a_member_until_others_have_its_transactions() {
     let mut world = World::new(3, 1);
     for name in ["p", "r1", "r2", "r3"] {
         world.seen(name).identity.version = Version::mariadb(10, 11, 6);

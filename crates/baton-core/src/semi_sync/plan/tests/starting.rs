@@ -4,7 +4,7 @@ use super::*;
 use crate::snapshot::ServerState;
 
 #[test]
-fn nobody_is_chosen_to_acknowledge_before_all_were_looked_at_unless_that_takes_long() {
+fn selection_waits_a_limited_time_for_the_first_probes() {
     let mut world = World::new(3, 1);
     let snapshot = &mut world.cluster.snapshot;
     snapshot.servers.insert(addr("r1"), ServerState::default());
