@@ -39,8 +39,9 @@ pub enum Action {
         /// Maximum wait in milliseconds.
         wait_ms: u64,
     },
-    /// Prevent the server from confirming any write. The only safe order is: enable `offline_mode`, disable source-side
-    /// semi-sync, enable `super_read_only`, kill the remaining client sessions (safety.md, "Failing over", 6).
+    /// Prevent the server from confirming any write. The only safe order is: enable `offline_mode`, kill the client
+    /// sessions that it spares, disable source-side semi-sync, enable `super_read_only`, and kill the sessions that
+    /// have reconnected (safety.md, "Failing over", 6).
     Fence,
     /// Enable `read_only`, and `super_read_only` where it exists. Then disable `offline_mode`.
     SetReadOnly,
@@ -81,8 +82,8 @@ pub enum Action {
         /// Whether to enable it.
         on: bool,
     },
-    /// Begin the promotion of this server: take its promotion lock, kill sessions of lower epochs, and read its clock
-    /// for the deadline (safety.md, "Failing over", 7). Fails if the server has seen a higher epoch.
+    /// Begin the promotion of this server: take its promotion lock, kill sessions of the same or a lower epoch, and read
+    /// its clock for the deadline (safety.md, "Failing over", 7). Fails if the server has seen a higher epoch.
     Claim {
         /// The epoch of the promotion.
         epoch: Epoch,

@@ -194,7 +194,7 @@ pub struct Failover {
     pub export: Option<Export>,
 
     /// Handling of an old primary with errant transactions. Never (default): you rebuild it. Clone: Baton overwrites
-    /// its data with CLONE INSTANCE (MySQL 8.0.17 or newer) and makes it a replica, but only after the transactions are
+    /// its data with CLONE INSTANCE (MySQL 8.0.27 or newer) and makes it a replica, but only after the transactions are
     /// exported and proven never to have been confirmed to a client. Clone requires export, and oldPrimary Rejoin.
     #[serde(default)]
     pub rebuild: Rebuild,
