@@ -54,10 +54,31 @@ async fn ends_with(
                     return Ok(true);
                 }
             }
-            // The server returns an error if no event starts at this position.
-            Err(error) if error.code.is_some() => {}
+            Err(error) if is_bad_position(&error) => {}
             Err(error) => return Err(error),
         }
     }
     Ok(false)
+}
+
+/// Checks for `ER_ERROR_WHEN_EXECUTING_COMMAND`, which `SHOW BINLOG EVENTS` returns if no event starts at the position.
+/// Any other error says nothing about the file, and must not make a clean shutdown look like a crash.
+fn is_bad_position(error: &SessionError) -> bool {
+    error.code == Some(1220)
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_core::observation::FailureKind;
+
+    use super::*;
+
+    #[test]
+    fn an_interrupted_query_is_not_evidence_of_a_crash() {
+        let error = |code| SessionError { code, ..SessionError::new(FailureKind::Silent, "") };
+        assert!(is_bad_position(&error(Some(1220))));
+        for code in [Some(1053), Some(1227), Some(1317), None] {
+            assert!(!is_bad_position(&error(code)), "{code:?}");
+        }
+    }
 }
