@@ -144,8 +144,8 @@ async fn delayed_replica_keeps_its_relay_logs_when_repointed() {
     received("it has what the new source wrote", &*acts.act(&addrs[1], Action::Look).await).await;
 
     delay(0).await;
-    let rows = async || Ok(delayed.value("SELECT GROUP_CONCAT(id ORDER BY id) FROM app.t").await? == "1,7");
-    eventually("nothing is lost", Duration::from_secs(10), rows).await.unwrap();
+    topology.caught_up(delayed, sibling).await.unwrap();
+    assert_eq!(delayed.value("SELECT GROUP_CONCAT(id ORDER BY id) FROM app.t").await.unwrap(), "1,7");
 }
 
 /// Receivers can be stopped, started and restarted, and can be stopped while they are connecting. The actions also
