@@ -27,19 +27,19 @@ test-all: ## Run the gate, the version matrix, GitOps tools, installs, the upgra
 simulate: ## Simulate SEEDS failovers, 1000 by default, each with its own faults (minutes)
 	dev/simulate.sh $(or $(SEEDS),1000) $(FIRST)
 
-model: ## Search all orders of events in the large worlds of the model (minutes)
+model: ## Check every order of events in the large models (minutes)
 	dev/model.sh
 
-mutations: ## Switch each safety rule off and see what notices; writes docs/safety-rules.md (minutes)
+mutations: ## Disable each safety rule and check that a test fails; writes docs/safety-rules.md (minutes)
 	dev/mutations.sh
 
 fuzz: ## Fuzz each of Baton's own parsers for FUZZ_SECONDS, 600 by default
 	dev/fuzz.sh $(or $(FUZZ_SECONDS),600)
 
-test-faults: ## Play real faults on real servers, all or FAULTS=F01,F05, each TIMES=1 (an hour; root)
+test-faults: ## Inject faults into real servers, all or FAULTS=F01,F05, each TIMES=1 (an hour; root)
 	BATON_TIMES=$(or $(TIMES),1) dev/faults.sh $(FAULTS)
 
-soak: ## Make noise without cause for a failover for HOURS, 1 by default (root)
+soak: ## Check that harmless disturbances cause no failover, for HOURS, 1 by default (root)
 	dev/soak.sh $(or $(HOURS),1)
 
 lint: ## Check formatting, lints, API documentation, dependencies and scripts
@@ -62,7 +62,7 @@ bench-switchover: ## Measure switchovers and their rollback as writers see them,
 	dev/bench-failover.sh --case switchover,rollback --server 5.6 --tier standard $(runs) $(routed)
 	dev/bench-failover.sh --case switchover,rollback --server 9.7 --semi-sync --tier standard $(runs) $(routed)
 
-bench-http: ## Measure how long the API and the web page let people wait (a minute)
+bench-http: ## Measure the response times of the API and the web UI (a minute)
 	cargo bench --features testing --bench http
 
 clean-cluster: ## Remove this checkout's local Kubernetes

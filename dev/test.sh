@@ -12,7 +12,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=dev/test/stages.sh
 . dev/test/stages.sh
 
-gate=(build sources offline oldest servers e2e)
+gate=(build sources oldest offline servers e2e)
 all=("${gate[@]}" matrix newest packages release install upgrade)
 
 case "$*" in
@@ -31,8 +31,16 @@ export PROPTEST_RNG_SEED=1
 
 BATON_TEST_RUN="$(mktemp -d)"
 export BATON_TEST_RUN
-results=() failed=0 background=
-trap '[ -z "$background" ] || kill -- "-$background"; rm -r "$BATON_TEST_RUN"' EXIT
+results=() failed=0
+declare -A background=()
+
+clean_up() {
+  local pid
+  for pid in "${background[@]}"; do kill -- "-$pid" || true; done
+  wait
+  rm -r "$BATON_TEST_RUN"
+}
+trap clean_up EXIT
 
 # record STAGE STATUS SECONDS [REMARK]
 record() {
@@ -52,33 +60,36 @@ run_stage() {
   record "$1" "$status" $((SECONDS - start))
 }
 
-# The stage sources only computes, so it runs while the other stages wait for their servers.
-start_sources() {
-  say "== sources starts in the background; its output follows the last stage"
-  setsid dev/test/idle.sh sources "$BATON_TEST_RUN/seconds" >"$BATON_TEST_RUN/sources.log" 2>&1 &
-  background=$!
+start_in_background() {
+  say "== $1 starts in the background; its output follows the last stage of the gate"
+  setsid dev/test/background.sh "$1" "$BATON_TEST_RUN/$1.seconds" >"$BATON_TEST_RUN/$1.log" 2>&1 &
+  background[$1]=$!
 }
 
-finish_sources() {
-  local status=0
-  say "== sources"
-  tail --lines=+1 --follow --pid="$background" "$BATON_TEST_RUN/sources.log" >&2
-  wait "$background" || status=$?
-  background=
-  record sources "$status" "$(cat "$BATON_TEST_RUN/seconds")" "beside the other stages"
+finish_background() {
+  local stage status
+  for stage in "${!background[@]}"; do
+    say "== $stage"
+    tail --lines=+1 --follow --pid="${background[$stage]}" "$BATON_TEST_RUN/$stage.log" >&2
+    status=0
+    wait "${background[$stage]}" || status=$?
+    unset "background[$stage]"
+    record "$stage" "$status" "$(cat "$BATON_TEST_RUN/$stage.seconds")" "in the background"
+  done
 }
 
 for stage in "${stages[@]}"; do
-  if [ "$stage" = sources ] && [ "${stages[0]}" = build ]; then
-    start_sources
+  # The stage sources only computes, and oldest mostly waits.
+  if [ "${stages[0]}" = build ] && [[ $stage == sources || $stage == oldest ]]; then
+    start_in_background "$stage"
     continue
   fi
-  # The stages after the gate build with Cargo too.
-  [ -z "$background" ] || [[ " ${gate[*]} " == *" $stage "* ]] || finish_sources
+  # The stages after the gate need Cargo, which the linters keep locked.
+  [[ " ${gate[*]} " == *" $stage "* ]] || finish_background
   run_stage "$stage"
   [ "$stage $failed" != 'build 1' ] || break
 done
-[ -z "$background" ] || finish_sources
+finish_background
 
 say "== summary"
 printf '%s\n' "${results[@]}" >&2

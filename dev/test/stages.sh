@@ -5,8 +5,11 @@
 servers='package(=baton) & (binary(=mysql) | binary(=operator) | binary(=ui) | binary(=faults))'
 # The tests of the pure crates use virtual time, so a busy machine cannot affect them.
 pure='package(=baton-core) | package(=baton-engine)'
-# Tests that only make test-all runs: the same test on further MySQL series, Argo CD and krew.
-matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^contract::.*_of_mysql_(56|57|80)_/) | binary(=operator) & test(/^krew::|argo_cd/)'
+# This test freezes its API server for more than a minute, so it uses that of the stage oldest.
+frozen='binary(=operator) & test(without_the_api_server)'
+# Tests that only make test-all runs: the same test on further MySQL series, the tests of the fixtures and of the simulation's
+# fidelity, Argo CD and krew.
+matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures)::/) | binary(=operator) & test(/^krew::|argo_cd/)'
 
 # nextest FILTER [ARGUMENT...]: runs the matching tests, inside the stage's Kubernetes if it has one.
 nextest() {
@@ -46,7 +49,7 @@ compile() {
 use_memory() {
   local free_gib
   free_gib="$(df --output=avail --block-size=1G /dev/shm 2>/dev/null | tail -n 1)" || return 0
-  [ "$free_gib" -lt 4 ] || findmnt --noheadings --options noexec /dev/shm >/dev/null || export TMPDIR=/dev/shm
+  [ "$free_gib" -lt 4 ] || [[ $(findmnt --output OPTIONS /dev/shm) == *noexec* ]] || export TMPDIR=/dev/shm
 }
 
 fetch_programs() {
@@ -88,14 +91,15 @@ stage_offline() {
 stage_oldest() {
   kubernetes oldest 1.30 --control-plane
   dev/kubernetes/enter.sh dev/kubernetes/check-manifests.sh
-  nextest 'binary(=operator) & test(/^api::cel::/)'
+  use_memory
+  nextest "binary(=operator) & test(/^api::cel::/) | $frozen"
 }
 
 stage_servers() {
   kubernetes servers 1.34 --control-plane
   dev/kubernetes/enter.sh dev/lifecycle.sh
   use_memory
-  nextest "$servers & not ($matrix)"
+  nextest "$servers & not ($matrix | $frozen)"
 }
 
 stage_e2e() {

@@ -36,7 +36,7 @@ const GIVEN_UP: &str = "given up";
 
 /// Timeout and polling interval when waiting for Jobs.
 const DEADLINE: Duration = Duration::from_secs(5);
-const EVERY: Duration = Duration::from_millis(20);
+const EVERY: Duration = Duration::from_millis(100);
 
 /// Time at which each Job was first seen, by record name and hook name.
 type Seen = BTreeMap<(String, String), Timestamp>;

@@ -16,7 +16,7 @@ use super::{
 };
 
 /// Polling interval for new Jobs.
-const EVERY: Duration = Duration::from_millis(50);
+const EVERY: Duration = Duration::from_millis(100);
 
 /// Starts one process for each Job and never restarts it.
 pub struct JobRunner {

@@ -244,7 +244,8 @@ impl Kubernetes {
                 let what = format!("{kind} {name}: not {what}");
                 return Err(KubernetesError::Late { what, seconds: bound.as_secs(), status });
             }
-            sleep(Duration::from_millis(50)).await;
+            // Each poll costs the API server CPU time, so a long wait polls less often.
+            sleep((started.elapsed() / 4).clamp(Duration::from_millis(50), Duration::from_millis(200))).await;
         }
     }
 

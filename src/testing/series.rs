@@ -175,11 +175,13 @@ impl Series {
                 "--performance-schema-hosts-size=0",
                 "--performance-schema-users-size=0",
                 "--performance-schema-digests-size=0",
+                "--performance-schema-max-memory-classes=0",
                 "--performance-schema-events-stages-history-long-size=0",
                 "--performance-schema-events-transactions-history-long-size=0",
                 "--performance-schema-events-waits-history-long-size=0",
                 // Same size as in the template data directory, so that the redo log is not resized at each start.
                 "--innodb-redo-log-capacity=16M",
+                "--innodb-doublewrite=OFF",
                 "--innodb-read-io-threads=1",
                 "--innodb-write-io-threads=1",
                 "--innodb-purge-threads=1",
