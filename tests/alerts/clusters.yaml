@@ -30,8 +30,8 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: prod/shop, code: DeadPrimary, severity: critical }
             exp_annotations:
-              summary: 'prod/shop: The primary is dead and no replica hears it.'
-              description: Nothing while a failover runs; if none does, the condition FailoverReady says why.
+              summary: 'prod/shop: The primary is down, and no replica receives events or heartbeats from it.'
+              description: Wait for the failover to finish. If none is running, the FailoverReady condition gives the reason.
               runbook_url: docs/analyses.md#deadprimary
     promql_expr_test:
       - expr: count by (cluster, alertname) (ALERTS{alertstate="firing"} unless ALERTS{alertname="BatonAbsent"})

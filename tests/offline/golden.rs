@@ -74,9 +74,9 @@ fn entry(code: Code) -> String {
     let row = code.row();
     let act = match row.act {
         Act::Failover => "Baton fails over",
-        Act::RestartReceivers => "Baton makes its replicas connect anew",
-        Act::Repair => "Baton repairs it where it may",
-        Act::Nothing => "shown",
+        Act::RestartReceivers => "Baton restarts the replicas' receiver threads",
+        Act::Repair => "Baton repairs it if allowed",
+        Act::Nothing => "reported",
     };
     let theirs = row.orchestrator.map_or("none".to_owned(), |name| format!("`{name}`"));
     format!("## {}\n\n{}\n\n*{:?}; {act}; orchestrator: {theirs}.*\n\n", row.name, row.about, row.severity)

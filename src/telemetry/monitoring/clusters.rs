@@ -9,8 +9,8 @@ fn wrong(of: &str) -> Panel {
     let copied = |series: &str, into| format!(r#"label_replace({series}, "{into}", "$1", "code", "(.*)")"#);
     let named = copied(&copied(&now, "meaning"), "advice");
     Panel {
-        title: "What is wrong",
-        about: "Every analysis as it is now, and what to do about it.",
+        title: "Problems",
+        about: "Current analyses, with their meaning and the recommended action.",
         kind: Kind::Analyses,
         size: (24, 8),
         queries: vec![(named, "")],
@@ -26,15 +26,15 @@ fn durations() -> [Panel; 2] {
     };
     [
         Panel {
-            title: "Phases of recoveries",
-            about: "Time spent in each phase; 95 of 100 took no longer.",
+            title: "Recovery phase duration",
+            about: "95th percentile of the time spent in each recovery phase.",
             kind: Kind::Seconds,
             size: (12, 8),
             queries: vec![(of("phase"), "{{phase}}")],
         },
         Panel {
-            title: "Steps of recoveries",
-            about: "Time that each step on a server took; 95 of 100 took no longer.",
+            title: "Recovery step duration",
+            about: "95th percentile of the duration of each recovery step on a server.",
             kind: Kind::Seconds,
             size: (12, 8),
             queries: vec![(of("step"), "{{step}}")],
@@ -53,13 +53,13 @@ fn outcomes(of: &str) -> [Panel; 3] {
     [
         ended(
             "Recoveries",
-            "Failovers, switchovers and other recoveries that ended.",
+            "Finished failovers, switchovers and other recoveries, by outcome.",
             "baton_recoveries_total",
             of,
             by,
         ),
-        ended("Hooks", "Runs of hooks that ended.", "baton_hooks_total", of, by),
-        ended("Routes", "Names in DNS, proxies and replica Services led elsewhere.", "baton_routes_total", of, by),
+        ended("Hooks", "Finished hook runs, by outcome.", "baton_hooks_total", of, by),
+        ended("Routes", "DNS, proxy and replica Service updates, by outcome.", "baton_routes_total", of, by),
     ]
 }
 
@@ -76,39 +76,39 @@ pub(super) fn all() -> Vec<Panel> {
     let mut panels = vec![
         count(
             "Clusters",
-            "Clusters that are served.",
+            "Number of clusters that Baton manages.",
             Kind::Number,
             "count(max by (cluster) (baton_cluster_servers))".to_owned(),
         ),
         count(
             "Servers",
-            "Servers of all clusters.",
+            "Number of MySQL servers in all clusters.",
             Kind::Number,
             "sum(max by (cluster) (baton_cluster_servers))".to_owned(),
         ),
-        count("Not ready", "Clusters to whose primary clients cannot write.", Kind::Trouble, without("Ready")),
+        count("Not ready", "Clusters whose Ready condition is not True.", Kind::Trouble, without("Ready")),
         count(
-            "Not ready for a failover",
-            "Clusters whose primary would not be replaced if it died now.",
+            "Not ready for failover",
+            "Clusters that could not fail over if the primary failed now.",
             Kind::Trouble,
             without("FailoverReady"),
         ),
         count(
-            "Not served",
-            "MysqlClusters that cannot be served as they are written.",
+            "Stalled",
+            "MysqlClusters that Baton cannot apply as configured.",
             Kind::Trouble,
             format!("count({} > 0) or vector(0)", condition("Stalled")),
         ),
         count(
-            "Left to people",
-            "Clusters in which Baton is to do nothing by itself.",
+            "Automation off",
+            "Clusters in which automatic failover is disabled or paused.",
             Kind::Number,
             without("Automatic"),
         ),
         wrong(""),
         Panel {
             title: "Clusters",
-            about: "How each cluster is.",
+            about: "Conditions, server count and epoch of each cluster.",
             kind: Kind::Clusters,
             size: (24, 10),
             queries: vec![
@@ -148,11 +148,11 @@ pub(super) fn one() -> Vec<Panel> {
     };
     let mut panels = vec![
         answer("Ready", "Clients can write to the primary.", "Ready"),
-        answer("Ready for a failover", "The primary would be replaced if it died now.", "FailoverReady"),
-        answer("Durable", "What is acknowledged survives the primary.", "Durable"),
-        answer("Automatic", "Baton may act by itself.", "Automatic"),
-        number("Servers", "Servers of the cluster.", "baton_cluster_servers"),
-        number("Epoch", "Number of the reign: grows with each primary.", "baton_cluster_epoch"),
+        answer("Ready for failover", "Baton could fail over if the primary failed now.", "FailoverReady"),
+        answer("Durable", "Confirmed commits survive the loss of the primary.", "Durable"),
+        answer("Automatic", "Automatic failover is enabled.", "Automatic"),
+        number("Servers", "Number of MySQL servers in the cluster.", "baton_cluster_servers"),
+        number("Epoch", "Counter that increases with each change of primary.", "baton_cluster_epoch"),
         wrong(of),
         Panel {
             title: "Conditions",
@@ -163,28 +163,28 @@ pub(super) fn one() -> Vec<Panel> {
         },
         lines(
             "Analyses",
-            "Servers with each analysis.",
+            "Number of affected servers, by analysis code.",
             "short",
             format!("max by (code) (baton_analysis{of}) > 0"),
             "{{code}}",
         ),
         lines(
-            "Looks that failed",
-            "By their reason, for each second.",
+            "Failed probes",
+            "Failed probes per second, by kind of failure.",
             "ops",
             format!("sum by (kind) (rate(baton_probe_failures_total{of}[$__rate_interval]))"),
             "{{kind}}",
         ),
         lines(
-            "Time until a server answers",
-            "99 of 100 looks took no longer.",
+            "Probe latency",
+            "99th percentile of the probe duration.",
             "s",
             quantile(0.99, "le", &format!("rate(baton_probe_duration_seconds_bucket{of}[$__rate_interval])")),
             "99 %",
         ),
         lines(
             "Replication lag",
-            "Of the replica that is furthest behind. Those that are delayed on purpose or under maintenance do not count.",
+            "Highest replica lag, excluding replicas that are intentionally delayed or under maintenance.",
             "s",
             format!("max(baton_cluster_replica_lag_seconds{of})"),
             "lag",

@@ -14,41 +14,41 @@ pub(super) fn panels() -> Vec<Panel> {
     let lines = |title, about, unit, query: &str, by| panel(title, about, Kind::Lines(unit), (12, 8), query, by);
     let renewed = "baton_lease_renewed_timestamp_seconds";
     let mut panels = vec![
-        panel("Replicas", "Replicas of the operator that run.", Kind::Number, (6, 4), "count(baton_build_info)", ""),
-        panel("Leaders", "One, or nobody acts.", Kind::Number, (6, 4), "sum(baton_leader)", ""),
+        panel("Replicas", "Running operator replicas.", Kind::Number, (6, 4), "count(baton_build_info)", ""),
+        panel("Leaders", "Should be 1. Failover needs a leader.", Kind::Number, (6, 4), "sum(baton_leader)", ""),
         panel(
             "Versions",
-            "Replicas of each version.",
+            "Operator replicas by version.",
             Kind::Number,
             (12, 4),
             "count by (version) (baton_build_info)",
             "{{version}}",
         ),
-        panel("Who leads", "The replica that may act.", Kind::Answers, (24, 5), "baton_leader", "{{instance}}"),
+        panel("Leader", "Replica that holds the Lease.", Kind::Answers, (24, 5), "baton_leader", "{{instance}}"),
         lines(
-            "Leadership gained and lost",
-            "Should stand still.",
+            "Leadership changes",
+            "Times that each replica gained or lost leadership. Should stay constant.",
             "short",
             "sum by (instance, to) (baton_leader_transitions_total)",
             "{{instance}}: {{to}}",
         ),
         lines(
-            "Age of the Lease's last renewal",
-            "Of the leader, at the moment of the scrape; clocks that differ show too.",
+            "Time since the last Lease renewal",
+            "Measured on the leader at scrape time. Includes clock skew between the operator and Prometheus.",
             "s",
             &format!("timestamp({renewed}) - {renewed} and baton_leader == 1"),
             "{{instance}}",
         ),
         lines(
-            "Time that a renewal takes",
-            "99 of 100 took no longer.",
+            "Lease renewal latency",
+            "99th percentile of the Lease renewal duration, by outcome.",
             "s",
             &quantile(0.99, "le, outcome", "rate(baton_lease_renewal_seconds_bucket[$__rate_interval])"),
             "{{outcome}}",
         ),
         lines(
             "Writes to the API server",
-            "For each second, without the Lease; none while all is idle.",
+            "Writes per second, excluding Lease renewals. Should be zero when idle.",
             "ops",
             "sum by (kind, outcome) (rate(baton_api_write_seconds_count[$__rate_interval]))",
             "{{kind}}: {{outcome}}",
@@ -61,17 +61,17 @@ pub(super) fn panels() -> Vec<Panel> {
                 (own("process_resident_memory_bytes"), "{{instance}}"),
                 ("baton_memory_limit_bytes > 0".to_owned(), "{{instance}}: limit"),
             ],
-            ..lines("Memory", "What each replica uses, and may use.", "bytes", "", "")
+            ..lines("Memory", "Resident memory and memory limit of each replica.", "bytes", "", "")
         },
         lines(
             "CPU",
-            "Cores that each replica uses.",
+            "CPU cores used by each replica.",
             "short",
             &own("rate(process_cpu_seconds_total[$__rate_interval])"),
             "{{instance}}",
         ),
-        lines("Open files", "Connections to servers are files too.", "short", &own("process_open_fds"), "{{instance}}"),
-        lines("Traces lost", "Of recoveries; nobody took them.", "short", "baton_traces_lost_total", "{{instance}}"),
+        lines("Open files", "File descriptors, including sockets.", "short", &own("process_open_fds"), "{{instance}}"),
+        lines("Traces lost", "Recovery traces not exported.", "short", "baton_traces_lost_total", "{{instance}}"),
     ]);
     panels
 }

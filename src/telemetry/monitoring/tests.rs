@@ -114,7 +114,7 @@ fn every_analysis_has_an_alert_and_its_text_on_both_dashboards() {
         assert_eq!(said["runbook_url"], page);
         for name in ["baton-clusters", "baton-cluster"] {
             let dashboard = &all.iter().find(|(found, _)| *found == name).unwrap().1;
-            let panel = dashboard["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == "What is wrong");
+            let panel = dashboard["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == "Problems");
             let columns = panel.unwrap()["fieldConfig"]["overrides"].as_array().unwrap();
             let words = |index: usize| &columns[index]["properties"][0]["value"][0]["options"][row.name];
             assert_eq!((&words(1)["text"], &words(2)["text"]), (&row.about.into(), &row.advice.into()), "{name}");

@@ -102,140 +102,140 @@ macro_rules! codes {
 
 codes! {
     WatchingAnew, -, Critical, Nothing, failure,
-        "Baton has just begun to watch, or was not running for a moment: nothing is decided until every server was looked at.",
-        "Nothing, unless it stays or comes back: then give the operator's pods more CPU.";
+        "The operator just started or was suspended, and takes no action until it has probed every server.",
+        "If this persists or recurs, give the operator's pods more CPU.";
     OperatorIsolated, "DeadMasterAndReplicas", Critical, Nothing, failure,
-        "Most servers fell silent at once: the network of this operator is the likeliest cause, so it waits.",
-        "Look at the network between the operator and the servers; if a whole site is lost, fail over by hand.";
+        "Most servers stopped responding at once. The operator may be cut off, so it takes no action.",
+        "Check the network between the operator and the servers. If a whole site is lost, fail over manually.";
     SplitBrainSuspected, -, Critical, Nothing, failure,
-        "Two servers accept writes and each has transactions that the other lacks.",
-        "Stop the applications, make one of the two servers read-only, then compare and save what each has.";
+        "Two servers are writable, and each has transactions that the other lacks.",
+        "Stop the applications, make one server read-only, then compare and save the transactions of each.";
     DeadPrimary, "DeadMaster", Critical, Failover, failure,
-        "The primary is dead and no replica hears it.",
-        "Nothing while a failover runs; if none does, the condition FailoverReady says why.";
+        "The primary is down, and no replica receives events or heartbeats from it.",
+        "Wait for the failover to finish. If none is running, the FailoverReady condition gives the reason.";
     DeadPrimaryAndSomeReplicas, "DeadMasterAndSomeReplicas", Critical, Failover, failure,
-        "The primary is dead, some replicas do not answer, and no other replica hears it.",
-        "Nothing while a failover runs; bring the silent replicas back if it waits for them.";
+        "The primary is down. Some replicas are unreachable, and the others have lost contact with it.",
+        "Wait for the failover to finish. If it is waiting for unreachable replicas, bring them back online.";
     DeadCoPrimary, "DeadCoMaster", Critical, Failover, failure,
-        "One of two co-primaries is dead and no replica hears it.",
-        "Nothing while a failover runs; if none does, the condition FailoverReady says why.";
+        "One of two co-primaries is down, and no replica receives events or heartbeats from it.",
+        "Wait for the failover to finish. If none is running, the FailoverReady condition gives the reason.";
     DeadCoPrimaryAndSomeReplicas, "DeadCoMasterAndSomeReplicas", Critical, Failover, failure,
-        "One of two co-primaries is dead, some replicas do not answer, and no other replica hears it.",
-        "Nothing while a failover runs; bring the silent replicas back if it waits for them.";
+        "A co-primary is down. Some replicas are unreachable, and the others have lost contact with it.",
+        "Wait for the failover to finish. If it is waiting for unreachable replicas, bring them back online.";
     DeadPrimaryAndReplicas, "DeadMasterAndReplicas", Critical, Nothing, failure,
-        "The primary is dead and no replica answers.",
-        "Bring a server back; Baton goes on by itself as soon as a replica answers.";
+        "The primary is down, and all replicas are unreachable.",
+        "Bring a server back online. Baton resumes automatically as soon as a replica responds.";
     DeadPrimaryWithoutReplicas, "DeadMasterWithoutReplicas", Critical, Nothing, failure,
-        "The primary is dead and has no replicas.",
-        "Bring the primary back, or restore it from a backup.";
+        "The primary is down and has no replicas.",
+        "Bring the primary back online, or restore it from a backup.";
     UnreachablePrimaryWithLaggingReplicas, "UnreachableMasterWithLaggingReplicas", Critical, RestartReceivers, failure,
-        "The primary does not answer and its replicas cannot tell whether they hear it.",
-        "Look at the primary; afterwards turn heartbeats on, so that the next failure is noticed sooner.";
+        "The primary is unreachable, and its replicas lack recent heartbeats to show whether it is up.",
+        "Check the primary. Afterward, enable replication heartbeats so that failures are detected sooner.";
     UnreachablePrimary, "UnreachableMaster", Critical, Nothing, failure,
-        "The primary does not answer, but it is not proven dead.",
-        "Look at the network between the operator and the primary, and ask the replicas whether they hear it.";
+        "The operator cannot reach the primary, but has not confirmed that it is down.",
+        "Check the network between the operator and the primary, and run SHOW REPLICA STATUS on the replicas.";
     UnreachableCoPrimary, "UnreachableCoMaster", Critical, RestartReceivers, failure,
-        "A co-primary does not answer, but it is not proven dead.",
-        "Look at the network between the operator and the server, and ask its replicas whether they hear it.";
+        "The operator cannot reach a co-primary, but has not confirmed that it is down.",
+        "Check the network between the operator and the server, and run SHOW REPLICA STATUS on its replicas.";
     StalledPrimary, -, Critical, Failover, failure,
-        "The primary answers, but its commits hang: its disk may stall or be full.",
-        "Free space on the primary's disk or repair its storage; where Baton does not act, force a failover.";
+        "The primary responds, but its commits hang. Its disk may be stalled or full.",
+        "Free disk space on the primary or repair its storage. If Baton does not fail over, force a failover.";
     TwoWritable, -, Critical, Nothing, failure,
-        "Two servers that do not follow each other accept writes.",
-        "Make the one that is not the primary read-only.";
+        "Two servers in the cluster are writable.",
+        "Make the server that is not the primary read-only.";
     NoWritablePrimary, "NoWriteableMasterStructureWarning", Critical, Nothing, failure,
-        "No server accepts writes.",
-        "Make the right server writable.";
+        "The cluster has no writable primary.",
+        "Make the intended primary writable.";
     LockedSemiSyncPrimary, "LockedSemiSyncMaster", Critical, Nothing, failure,
-        "Commits wait for acknowledgements that do not arrive.",
-        "Bring the replicas back that should acknowledge; leave semi-sync on while commits wait.";
+        "Commits on the primary are blocked waiting for semi-sync ACKs.",
+        "Bring the semi-sync replicas back online. Do not disable semi-sync while commits are waiting.";
     Saturated, -, Critical, Nothing, failure,
-        "The server is alive but has no connection left.",
-        "End connections, or raise max_connections.";
+        "The server is running, but has reached its connection limit.",
+        "Close unneeded connections, or raise max_connections.";
     NoNewConnections, -, Critical, Nothing, failure,
-        "The server answers on the old connection but takes no new ones.",
-        "Look at the server's threads, memory and file handles, and at what is between it and its clients.";
+        "The server responds on Baton's existing connection, but new connections fail.",
+        "Check the server's threads, memory and file descriptors, and the network path from its clients.";
     Unobservable, -, Major, Nothing, failure,
-        "The server is alive but does not let Baton look at it.",
-        "Correct the Secret, the account's rights or spec.tls; the message says which.";
+        "The server is running, but Baton cannot log in or query its state.",
+        "Correct the Secret, the account's privileges or spec.tls, as the analysis message indicates.";
     LockedSemiSyncPrimaryHypothesis, "LockedSemiSyncMasterHypothesis", Major, Nothing, failure,
-        "Fewer replicas acknowledge than commits wait for: the next commits will hang.",
-        "Bring the replicas back that should acknowledge; leave semi-sync on while commits wait.";
+        "Fewer semi-sync replicas are connected than the primary requires, so new commits will hang.",
+        "Bring the semi-sync replicas back online. Do not disable semi-sync while commits are waiting.";
     SemiSyncSourceOnReplica, -, Major, Repair, failure,
-        "A replica has the source side of semi-sync on: its applier waits for acknowledgements nobody sends.",
-        "Switch the source side of semi-sync off on the replica.";
+        "A replica has source-side semi-sync enabled, so its applier can block waiting for ACKs.",
+        "Set rpl_semi_sync_source_enabled = OFF on the replica.";
     AllPrimaryReplicasNotReplicating, "AllMasterReplicasNotReplicating", Major, Nothing, failure,
-        "The primary answers, but none of its replicas replicates.",
-        "Repair what the message names and start replication.";
+        "The primary is up, but none of its replicas is replicating.",
+        "Fix the cause given in the analysis message, then start replication.";
     AllPrimaryReplicasNotReplicatingOrDead, "AllMasterReplicasNotReplicatingOrDead", Major, Nothing, failure,
-        "The primary answers; its replicas are dead or do not replicate.",
-        "Bring the replicas back and start replication.";
+        "The primary is up, but each of its replicas is unreachable or not replicating.",
+        "Bring the replicas back online and start replication.";
     PrimarySingleReplicaNotReplicating, "MasterSingleReplicaNotReplicating", Major, Nothing, failure,
-        "The primary's only replica does not replicate.",
-        "Repair the replica, and have more than one.";
+        "The primary's only replica is not replicating.",
+        "Repair replication on the replica, and consider adding a second replica.";
     PrimarySingleReplicaDead, "MasterSingleReplicaDead", Major, Nothing, failure,
-        "The primary's only replica does not answer.",
-        "Bring the replica back, and have more than one.";
+        "The primary's only replica is unreachable.",
+        "Bring the replica back online, and consider adding a second replica.";
     AllCoPrimaryReplicasNotReplicating, "AllCoMasterReplicasNotReplicating", Major, Nothing, failure,
-        "A co-primary answers, but none of its replicas replicates.",
-        "Repair what the message names and start replication.";
+        "A co-primary is up, but none of its replicas is replicating.",
+        "Fix the cause given in the analysis message, then start replication.";
     DeadIntermediatePrimary, "DeadIntermediateMaster", Major, Repair, failure,
-        "An intermediate primary is dead and none of its replicas hears it.",
-        "Bring the server back; the MysqlFailover record names replicas that could not be moved.";
+        "An intermediate primary is down, and no replica receives events or heartbeats from it.",
+        "Bring the server back online. The MysqlFailover record lists replicas that could not be relocated.";
     DeadIntermediatePrimaryAndSomeReplicas, "DeadIntermediateMasterAndSomeReplicas", Major, Repair, failure,
-        "An intermediate primary is dead, some of its replicas do not answer, and no other hears it.",
-        "Bring the servers back; the MysqlFailover record names replicas that could not be moved.";
+        "An intermediate primary is down. Some of its replicas are unreachable, and the rest lost contact with it.",
+        "Bring the servers back online. The MysqlFailover record lists replicas that could not be relocated.";
     DeadIntermediatePrimaryWithSingleReplicaFailingToConnect, "DeadIntermediateMasterWithSingleReplicaFailingToConnect",
         Major, Repair, failure,
-        "An intermediate primary is dead and its only replica has lost it.",
-        "Bring the server back; the MysqlFailover record says whether its replica was moved.";
+        "An intermediate primary is down, and its only replica cannot connect to it.",
+        "Bring the server back online. The MysqlFailover record shows whether its replica was relocated.";
     AllIntermediatePrimaryReplicasFailingToConnectOrDead, "AllIntermediateMasterReplicasFailingToConnectOrDead",
         Major, Repair, failure,
-        "An intermediate primary answers, but its replicas fail to connect to it or are dead.",
-        "Repair the network or the account between the server and its replicas.";
+        "An intermediate primary is up, but each of its replicas is unreachable or cannot connect to it.",
+        "Fix the network or the replication account between the server and its replicas.";
     DeadIntermediatePrimaryWithSingleReplica, "DeadIntermediateMasterWithSingleReplica", Major, Nothing, failure,
-        "An intermediate primary is dead; its only replica does not replicate for another reason.",
-        "Bring the server back, or give its replica another source and start it.";
+        "An intermediate primary is down, and its only replica stopped replicating for another reason.",
+        "Bring the server back online, or point its replica to another source and start replication.";
     DeadIntermediatePrimaryAndReplicas, "DeadIntermediateMasterAndReplicas", Major, Nothing, failure,
-        "An intermediate primary is dead and none of its replicas answers.",
-        "Bring the servers back.";
+        "An intermediate primary is down, and all of its replicas are unreachable.",
+        "Bring the servers back online.";
     UnreachableIntermediatePrimaryWithLaggingReplicas, "UnreachableIntermediateMasterWithLaggingReplicas",
         Major, RestartReceivers, failure,
-        "An intermediate primary does not answer and its replicas cannot tell whether they hear it.",
-        "Look at the server; afterwards turn heartbeats on, so that the next failure is noticed sooner.";
+        "An intermediate primary is unreachable, and its replicas lack recent heartbeats to show whether it is up.",
+        "Check the server. Afterward, enable replication heartbeats so that failures are detected sooner.";
     UnreachableIntermediatePrimary, "UnreachableIntermediateMaster", Major, Nothing, failure,
-        "An intermediate primary does not answer, but it is not proven dead.",
-        "Look at the network between the operator and the server, and ask its replicas whether they hear it.";
+        "The operator cannot reach an intermediate primary, but has not confirmed that it is down.",
+        "Check the network between the operator and the server, and run SHOW REPLICA STATUS on its replicas.";
     AllIntermediatePrimaryReplicasNotReplicating, "AllIntermediateMasterReplicasNotReplicating",
         Major, Nothing, failure,
-        "An intermediate primary answers, but none of its replicas replicates.",
-        "Repair what the message names and start replication.";
+        "An intermediate primary is up, but none of its replicas is replicating.",
+        "Fix the cause given in the analysis message, then start replication.";
     FirstTierReplicaFailingToConnectToPrimary, "FirstTierReplicaFailingToConnectToMaster", Major, Nothing, failure,
-        "A replica cannot connect to the primary, which answers.",
-        "Read the receiver's error on the replica: its network, its account or TLS is at fault.";
+        "A replica cannot connect to the primary, although the primary is up.",
+        "Read Last_IO_Error on the replica, and check its network, replication account and TLS settings.";
     DiskFull, -, Major, Nothing, failure,
-        "Statements fail on the server, because its disk or a table in memory is full.",
-        "Free space on the disk that holds the server's data, or hand over to a server that has some.";
+        "Statements fail on the server because its disk or an in-memory table is full.",
+        "Free space on the server's data disk, or switch over to a server that has free space.";
     ReplicaWritable, -, Major, Nothing, failure,
-        "A replica accepts writes of ordinary clients.",
+        "A replica is writable by ordinary clients.",
         "Make the replica read-only.";
     CycleDetected, -, Major, Nothing, structure,
         "Three or more servers replicate in a ring.",
         "Stop replication on the server that should be the primary.";
     ErrantTransactions, "ErrantGTIDStructureWarning", Major, Nothing, structure,
-        "A replica has transactions that the primary has not.",
-        "Find out who wrote there, then take the transactions over or rebuild the replica.";
+        "A replica has errant transactions, which do not exist on the primary.",
+        "Find the origin of the transactions, then apply them on the primary or rebuild the replica.";
     MissingRights, -, Major, Nothing, structure,
-        "Baton's account lacks rights that a failover needs: its step would be refused.",
-        "Grant what the message names.";
+        "Baton's MySQL account lacks privileges that a failover needs.",
+        "Grant the privileges listed in the analysis message.";
     QueryFailed, -, Major, Nothing, structure,
         "A query in spec.queries or promotion.lagQuery fails on the server.",
         "Correct the query, or grant Baton's account SELECT on the tables that it reads.";
     OutsideFeedAtRisk, -, Major, Nothing, structure,
-        "A channel that feeds the primary from outside the cluster did not move with it, or could not.",
+        "A replication channel from outside the cluster is missing on the primary, or would be after a failover.",
         "Create the channel on the primary, and prepare a stopped copy of it on each replica.";
     ScheduledEventsNotRunning, -, Major, Nothing, structure,
-        "Scheduled events that ran on an earlier primary may not run on this one.",
+        "Scheduled events that ran on a previous primary may not be running on the current one.",
         "Enable or disable each event on the primary, and keep its definer.";
     ReplicationAccountRefused, -, Warning, Nothing, structure,
         "Baton could not log in to the server with a replication account.",
@@ -244,57 +244,57 @@ codes! {
         "The server has a replication channel that is not part of this cluster and receives nothing.",
         "Remove the channel if it is left over from an earlier topology.";
     ActionWithheld, -, Warning, Nothing, structure,
-        "Baton does not apply a setting of the spec, because doing so could stop replication.",
-        "Remove the cause that the message names, or turn the setting off.";
+        "Baton is not applying a setting from the spec, because doing so could stop replication.",
+        "Fix the cause given in the analysis message, or disable the setting.";
     PrimaryWithTooManySemiSyncReplicas, "MasterWithTooManySemiSyncReplicas", Warning, Nothing, failure,
-        "The primary counts more acknowledging replicas than the cluster has: an unknown server may acknowledge.",
-        "Find the unknown server in the primary's process list; add it to the cluster or switch its semi-sync off.";
+        "More semi-sync replicas are connected to the primary than Baton knows about.",
+        "Find the unknown replica with SHOW PROCESSLIST. Add it to the cluster or disable semi-sync on it.";
     NotEnoughValidSemiSyncReplicas, "NotEnoughValidSemiSyncReplicasStructureWarning", Warning, Nothing, structure,
-        "Semi-sync fell back to asynchronous, because too few replicas acknowledge.",
-        "Bring replicas back that acknowledge, or let Baton keep semi-sync.";
+        "Semi-sync fell back to asynchronous replication because too few semi-sync replicas are connected.",
+        "Bring the semi-sync replicas back online, or set durability.mode to SemiSync so that Baton manages them.";
     NoLoggingReplicas, "NoLoggingReplicasStructureWarning", Warning, Nothing, structure,
-        "No replica writes replicated transactions to its own binary log, so none can become primary.",
-        "Set log_bin and log_replica_updates on the replicas, and restart them.";
+        "No replica writes replicated transactions to its binary log, so none can be promoted.",
+        "Enable log_bin and log_replica_updates on the replicas, and restart them.";
     NoFailoverSupport, "NoFailoverSupportStructureWarning", Warning, Nothing, structure,
-        "Not all replicas replicate by GTID, so they cannot follow another primary.",
-        "Turn GTIDs on everywhere, and replicate with auto-position.";
+        "Some replicas do not use GTID auto-positioning, so they cannot be pointed to a new primary.",
+        "Enable GTIDs on all servers, and use auto-positioning on all replicas.";
     NoBinaryLog, -, Warning, Nothing, structure,
-        "The server cannot be a source: its binary log, or the logging of what it replicates, is off.",
-        "Set log_bin, on a replica log_replica_updates too, and restart the server.";
+        "The server cannot be a source, because binary logging or logging of replicated updates is disabled.",
+        "Enable log_bin (and log_replica_updates on a replica), then restart the server.";
     GtidOff, -, Warning, Nothing, structure,
-        "The server's transactions have no GTIDs, so it cannot take part in a failover.",
-        "Turn GTIDs on, one step of gtid_mode at a time.";
+        "GTIDs are disabled on the server, so it cannot take part in a failover.",
+        "Enable GTIDs by changing gtid_mode one step at a time.";
     DifferentGtidModes, "DifferentGTIDModesStructureWarning", Warning, Nothing, structure,
-        "The server and its replicas differ in their GTID mode.",
-        "Finish the change of gtid_mode on the servers that the message names.";
+        "The server and its replicas have different GTID modes.",
+        "Finish changing gtid_mode on the servers listed in the analysis message.";
     RelayLogRecoveryOnAcker, -, Warning, Nothing, structure,
-        "A replica that acknowledges commits would throw away received transactions after a crash.",
-        "Set relay_log_recovery = OFF on replicas that acknowledge, and restart them.";
+        "A semi-sync replica has relay log recovery enabled, so a crash would discard unapplied transactions.",
+        "Set relay_log_recovery = OFF on the semi-sync replicas, and restart them.";
     OpenAtStart, -, Warning, Nothing, structure,
-        "After its next start the server would accept writes, or acknowledge them, before Baton has looked at it.",
-        "Persist the settings that the message names: they take effect with the next start.";
+        "After a restart, the server would accept writes or send semi-sync ACKs before Baton has probed it.",
+        "Persist the settings listed in the analysis message. They take effect at the next restart.";
     DetectionDefeated, -, Warning, Nothing, structure,
-        "A replica's settings would hide the death of its source, or keep it from coming back.",
-        "Let Baton set them (detection.replicationSettings: Enforce), or change those that the message names.";
+        "A replica's settings would delay detecting a failed source, or reconnecting to it.",
+        "Set detection.replicationSettings to Enforce, or change the settings listed in the analysis message.";
     NoReplicationAccount, -, Warning, Nothing, structure,
-        "The primary could not become a replica: nobody gave it an account to replicate with.",
-        "Put replication-username and replication-password into the cluster's Secret.";
+        "Baton has no replication account with which the primary could later rejoin as a replica.",
+        "Add replication-username and replication-password to the cluster's Secret.";
     StatementBinlog, -, Warning, Nothing, structure,
-        "The binary log is written as statements, which may do something else on a replica.",
+        "The server uses statement-based binary logging, which can produce different data on replicas.",
         "Set binlog_format = ROW.";
     StatementAndMixedLoggingReplicas, "StatementAndMixedLoggingReplicasStructureWarning", Warning, Nothing, structure,
-        "Some replicas log statements, others in mixed format.",
-        "Set binlog_format = ROW everywhere.";
+        "Some replicas use the STATEMENT binary log format, and others use MIXED.",
+        "Set binlog_format = ROW on all servers.";
     StatementAndRowLoggingReplicas, "StatementAndRowLoggingReplicasStructureWarning", Warning, Nothing, structure,
-        "Some replicas log statements, others rows.",
-        "Set binlog_format = ROW everywhere.";
+        "Some replicas use the STATEMENT binary log format, and others use ROW.",
+        "Set binlog_format = ROW on all servers.";
     MixedAndRowLoggingReplicas, "MixedAndRowLoggingReplicasStructureWarning", Warning, Nothing, structure,
-        "Some replicas log in mixed format, others rows.",
-        "Set binlog_format = ROW everywhere.";
+        "Some replicas use the MIXED binary log format, and others use ROW.",
+        "Set binlog_format = ROW on all servers.";
     MultipleMajorVersionsLoggingReplicas, "MultipleMajorVersionsLoggingReplicasStructureWarning",
         Warning, Nothing, structure,
-        "Replicas that could become primary are of different release series.",
-        "Finish the upgrade; until then give the newer servers the promotion rule PreferNot.";
+        "The replicas that could be promoted run different release series.",
+        "Finish the upgrade. Until then, give the newer servers the promotion rule PreferNot.";
 }
 
 impl Code {
