@@ -47,7 +47,7 @@ fn status_does_not_change_with_time_or_transactions() {
         assert_eq!(*first.get_or_insert(view.clone()), view, "{last}");
     }
     let said: Vec<_> = first.unwrap().analyses.into_iter().map(|one| one.message).collect();
-    let settings = "A replica's settings would hide the death of its source, or keep it from coming back \
+    let settings = "A replica's settings would delay detecting a failed source, or reconnecting to it \
                     (r1:3306 has a net timeout of 3600 s)";
     assert_eq!(said, [settings], "what is wrong is named");
 }
