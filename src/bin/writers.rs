@@ -31,7 +31,7 @@ use tokio::{
 const SECONDS_MAX: u64 = 3600;
 
 #[derive(Parser)]
-#[command(name = "baton-writers", about = "Writes rows to a MySQL cluster and remembers every outcome", version)]
+#[command(name = "baton-writers", about = "Write rows to MySQL and record the outcome of every commit", version)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -28,7 +28,7 @@ pub const SWITCHOVER: &str = "Switchover";
     category = "baton",
     namespaced,
     derive = "PartialEq",
-    doc = "One failover of a MysqlCluster: made by Baton when it acts, or by a person to force one. Also one recovery of an intermediate primary, which Baton alone makes.",
+    doc = "The record of one failover of a MysqlCluster. Baton creates it for an automatic failover, and a user creates it to force one. Baton also creates one for each recovery of an intermediate primary, which users cannot request.",
     status = "MysqlFailoverStatus",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterName"),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
@@ -39,13 +39,13 @@ pub const SWITCHOVER: &str = "Switchover";
         name = "Writable-Ms",
         type_ = "integer",
         json_path = ".status.timings.writable",
-        description = "Milliseconds from the first sign of the failure until clients could write again"
+        description = "Time from the first sign of failure until clients could write again, in milliseconds"
     ),
     printcolumn(
         name = "Lost",
         type_ = "string",
         json_path = ".status.lost.known",
-        description = "What is known about lost transactions: None, AtLeast or Unknown"
+        description = "Known transaction loss: None, AtLeast (some were lost) or Unknown"
     ),
     printcolumn(name = "Acknowledged", type_ = "boolean", json_path = ".status.acknowledged", priority = 1),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.message", priority = 1),

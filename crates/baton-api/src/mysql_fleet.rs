@@ -22,20 +22,20 @@ pub const INTERVAL: Duration = Duration::from_ms(60_000);
     category = "baton",
     namespaced,
     derive = "PartialEq",
-    doc = "An inventory of MySQL clusters, for each of which Baton keeps a MysqlCluster in this namespace.",
+    doc = "An inventory of MySQL clusters. Baton maintains one MysqlCluster in this namespace for each listed cluster.",
     status = "MysqlFleetStatus",
     validation = ("self.metadata.name.size() <= 63", "metadata.name must not be longer than 63 characters: it is a label of its clusters"),
     printcolumn(
         name = "Clusters",
         type_ = "integer",
         json_path = ".status.clusters",
-        description = "Clusters that the inventory lists"
+        description = "Number of clusters in the inventory"
     ),
     printcolumn(
         name = "Missing",
         type_ = "integer",
         json_path = ".status.missing",
-        description = "Objects whose cluster it does not list"
+        description = "Number of this fleet's MysqlClusters that are no longer in the inventory"
     ),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),

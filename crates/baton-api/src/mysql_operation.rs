@@ -18,7 +18,7 @@ use super::{common::Duration, mysql_failover::status::StepStatus};
     category = "baton",
     namespaced,
     derive = "PartialEq",
-    doc = "Something that is done once to the replication of a server of a MysqlCluster: moved, stopped, started, repaired.",
+    doc = "A one-time replication operation on a server of a MysqlCluster, such as moving a replica or stopping, starting or repairing replication.",
     status = "MysqlOperationStatus",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterName"),
     printcolumn(name = "Action", type_ = "string", json_path = ".spec.action"),

@@ -24,7 +24,7 @@ use super::mysql_cluster::{Maintenance, PromotionRule};
     category = "baton",
     namespaced,
     derive = "PartialEq",
-    doc = "What is registered about the MysqlCluster of the same name: servers that are left alone, promotion rules for a while, tags, pools.",
+    doc = "Settings registered at run time for the MysqlCluster of the same name: downtimes, maintenance windows, temporary promotion rules, tags and pools.",
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]

@@ -22,7 +22,7 @@ pub const MAX_WRITE_BLOCK: Duration = Duration::from_ms(3000);
     category = "baton",
     namespaced,
     derive = "PartialEq",
-    doc = "A planned change of the primary of a MysqlCluster: checked before anything is touched, and taken back if it fails.",
+    doc = "A planned change of the primary of a MysqlCluster. Baton checks preconditions before it changes any server, and rolls back if the switchover fails before the new primary's first write.",
     status = "MysqlSwitchoverStatus",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterName"),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
@@ -32,7 +32,7 @@ pub const MAX_WRITE_BLOCK: Duration = Duration::from_ms(3000);
         name = "Write-Block-Ms",
         type_ = "integer",
         json_path = ".status.writeBlockMs",
-        description = "Milliseconds in which nobody could write"
+        description = "Time for which writes were blocked, in milliseconds"
     ),
     printcolumn(name = "Record", type_ = "string", json_path = ".status.record", priority = 1),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.message", priority = 1),
