@@ -9,7 +9,7 @@ use crate::import::settings::{
 
 /// All settings, grouped by their Baton equivalent.
 pub const GROUPS: &[Group] = &[
-    group(Field("servers", "`host` is `ip` where there is one"), &[("hostname", Text), ("ip", Text), ("port", Text)]),
+    group(Field("servers", "`host` is `ip` if set, otherwise `hostname`"), &[("hostname", Text), ("ip", Text), ("port", Text)]),
     group(Field("servers", "`promotion: Prefer`"), &[("candidate_master", Text)]),
     group(Field("servers", "`promotion: MustNot`"), &[("no_master", Text)]),
     group(Secret("username"), &[("user", Text)]),
@@ -17,35 +17,35 @@ pub const GROUPS: &[Group] = &[
     group(Secret("replication-username"), &[("repl_user", Text)]),
     group(Secret("replication-password"), &[("repl_password", Text)]),
     group(
-        Field("hooks", "on `PostPrimaryFailover`; better is `spec.routing`: a Service, a name in DNS, a proxy"),
+        Field("hooks", "on `PostPrimaryFailover`; prefer `spec.routing`, which updates a Service, DNS name or proxy"),
         &[("master_ip_failover_script", Text)],
     ),
-    group(Field("hooks", "on `PostSwitchover`; the same"), &[("master_ip_online_change_script", Text)]),
+    group(Field("hooks", "on `PostSwitchover`; prefer `spec.routing`"), &[("master_ip_online_change_script", Text)]),
     group(Field("hooks", "on `PreFailover`, with `failurePolicy: Abort`"), &[("shutdown_script", Text)]),
     group(Field("hooks", "on `PostFailover` and `PostUnsuccessfulFailover`"), &[("report_script", Text)]),
-    group(Field("detection.writeCanary", "`On` for `INSERT`, with `--automatic`"), &[("ping_type", Text)]),
-    group(Place("`spec.detection.tier`: `Fast`, `Standard` or `Relaxed`"), &[("ping_interval", Text)]),
+    group(Field("detection.writeCanary", "`On` if the value is `INSERT` and you pass `--automatic`"), &[("ping_type", Text)]),
+    group(Place("set `spec.detection.tier` to `Fast`, `Standard` or `Relaxed`"), &[("ping_interval", Text)]),
     group(
-        Place("run it, and write what it prints into `[server default]` of a copy before you import that"),
+        Place("run the script, add its output to `[server default]` in a copy of the file, and import the copy"),
         &[("init_conf_load_script", Text)],
     ),
     group(
         Place(
-            "`spec.promotion.maxLag` and `lagQuery`; without them the one that has the most is chosen, and waited for",
+            "set `spec.promotion.maxLag` and `lagQuery`; otherwise Baton chooses the most advanced replica and waits for it to apply its relay logs",
         ),
         &[("check_repl_delay", Text), ("latest_priority", Text)],
     ),
-    group(Nothing("Baton asks every replica whether it still hears the primary"), &[("secondary_check_script", Text)]),
-    group(Nothing("a replica that is broken or gone never holds a failover up"), &[("ignore_fail", Text)]),
+    group(Nothing("Baton checks on every replica whether it is still connected to the primary"), &[("secondary_check_script", Text)]),
+    group(Nothing("a broken or unreachable replica does not by itself block a failover"), &[("ignore_fail", Text)]),
     group(Nothing("replicas that filter more than the primary are never promoted"), &[("check_repl_filter", Text)]),
-    group(Nothing("replicas of replicas are part of the cluster"), &[("multi_tier_slave", Text)]),
-    group(Nothing("a new primary forgets its source, always"), &[("skip_reset_slave", Text)]),
+    group(Nothing("Baton always includes replicas of replicas in the cluster"), &[("multi_tier_slave", Text)]),
+    group(Nothing("Baton always removes the new primary's replication source"), &[("skip_reset_slave", Text)]),
     group(
-        Nothing("Baton works by GTIDs alone: a cluster without them is watched, and its primary is not replaced"),
+        Nothing("failover requires GTIDs; Baton monitors a cluster without them, but does not replace its primary"),
         &[("use_gtid_auto_pos", Text)],
     ),
     group(
-        Place("only arguments of the imported scripts; put their SSH key into the image or a PodTemplate"),
+        Place("only passed as arguments to the imported scripts; put their SSH key in the image or a PodTemplate"),
         &[
             ("ssh_user", Text),
             ("ssh_host", Text),
@@ -56,7 +56,7 @@ pub const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("Baton does not log in to the machines of the servers"),
+        Nothing("Baton does not log in to the database hosts"),
         &[
             ("ssh_connection_timeout", Text),
             ("skip_init_ssh_check", Text),
@@ -69,7 +69,7 @@ pub const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("the state is in the resources, the log on the operator's standard error"),
+        Nothing("Baton stores its state in Kubernetes resources and logs to standard error"),
         &[("manager_workdir", Text), ("manager_log", Text), ("log_level", Text), ("node_label", Text)],
     ),
 ];

@@ -8,17 +8,17 @@ use crate::import::settings::{
 };
 
 pub(super) const GROUPS: &[Group] = &[
-    group(Field("failover.mode", "with `--automatic`, else `DetectOnly`"), &[("RecoverMasterClusterFilters", Filters)]),
+    group(Field("failover.mode", "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`"), &[("RecoverMasterClusterFilters", Filters)]),
     group(
-        Field("failover.intermediate", "with `--automatic`, else `DetectOnly`"),
+        Field("failover.intermediate", "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`"),
         &[("RecoverIntermediateMasterClusterFilters", Filters)],
     ),
     group(
-        Field("failover.readOnlyPrimary", "with `--automatic`, else `DetectOnly`"),
+        Field("failover.readOnlyPrimary", "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`"),
         &[("RecoverNonWriteableMaster", Flag)],
     ),
     group(
-        Field("failover.mode", "`DetectOnly` where a server of the cluster matches; `spec.maintenance` for a while"),
+        Field("failover.mode", "`DetectOnly` if any server of the cluster matches; for a temporary exclusion, use `spec.maintenance`"),
         &[("RecoveryIgnoreHostnameFilters", Patterns)],
     ),
     group(
@@ -41,7 +41,7 @@ pub(super) const GROUPS: &[Group] = &[
     ),
     group(
         Place(
-            "`spec.durability`: with `mode: SemiSync` Baton sets semi-sync and keeps it; `acks` is the servers' wait count",
+            "set `spec.durability`: with `mode: SemiSync`, Baton configures and maintains semi-sync; `acks` is the wait count",
         ),
         &[
             ("EnforceExactSemiSyncReplicas", Flag),
@@ -50,7 +50,7 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("a new primary forgets its source and accepts writes, always"),
+        Nothing("Baton always removes the new primary's replication source and makes it writable"),
         &[
             ("ApplyMySQLPromotionAfterMasterFailover", Flag),
             ("MasterFailoverDetachReplicaMasterHost", Flag),
@@ -58,11 +58,11 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("replicas that cannot follow the new primary are stopped and listed in the record, always"),
+        Nothing("Baton always stops replicas that cannot follow the new primary, and lists them in the MysqlFailover"),
         &[("DetachLostReplicasAfterMasterFailover", Flag), ("DetachLostSlavesAfterMasterFailover", Flag)],
     ),
     group(
-        Nothing("clients write before the other replicas are moved"),
+        Nothing("the new primary becomes writable before the remaining replicas are repointed"),
         &[
             ("PostponeReplicaRecoveryOnLagMinutes", Number),
             ("PostponeSlaveRecoveryOnLagMinutes", Number),
@@ -71,20 +71,20 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("of two that follow each other, the one that accepts writes is promoted or nobody is"),
+        Nothing("if the surviving co-primary is writable, Baton promotes either that server or none"),
         &[("CoMasterRecoveryMustPromoteOtherCoMaster", Flag)],
     ),
-    group(Nothing("super_read_only is set wherever a server has it"), &[("UseSuperReadOnly", Flag)]),
+    group(Nothing("Baton sets `super_read_only` on every server that supports it"), &[("UseSuperReadOnly", Flag)]),
     group(
-        Nothing("a promotion rule that is registered holds for an hour; those in the spec do not expire"),
+        Nothing("a rule registered through the API expires after an hour; rules in the spec do not expire"),
         &[("CandidateInstanceExpireMinutes", Number)],
     ),
     group(
-        Nothing("each failure has one record"),
+        Nothing("Baton creates only one record for each failure"),
         &[("FailureDetectionPeriodBlockMinutes", Number), ("ExpectFailureAnalysisConcensus", Flag)],
     ),
     group(
-        Nothing("orchestrator 3.2.6 does not heed it"),
+        Nothing("orchestrator 3.2.6 ignores this setting"),
         &[
             ("MasterFailoverLostInstancesDowntimeMinutes", Any),
             ("StatusSimpleHealth", Any),
@@ -104,7 +104,7 @@ pub(super) const GROUPS: &[Group] = &[
             ("AgentAutoDiscover", Any),
         ],
     ),
-    group(Nothing("a replica is never of an older release than its source"), &[("LowerReplicaVersionAllowed", Flag)]),
+    group(Nothing("Baton never points a replica to a source of a newer release series"), &[("LowerReplicaVersionAllowed", Flag)]),
 ];
 
 /// Settings for the command lists that become hooks.
@@ -124,8 +124,8 @@ pub(super) const HOOKS: &[Group] = &[
     group(Field("hooks", "on `PostUnsuccessfulFailover`"), &[("PostUnsuccessfulFailoverProcesses", Texts)]),
     group(Field("hooks", "on `PostSwitchover`"), &[("PostGracefulTakeoverProcesses", Texts)]),
     group(
-        Field("hooks", "on `PostPrimaryFailover`: orchestrator ran them when two servers had changed places"),
+        Field("hooks", "on `PostPrimaryFailover`; orchestrator ran these commands after a replica swapped places with its source"),
         &[("PostTakeMasterProcesses", Texts)],
     ),
-    group(Field("hooks", "the program in `job.command`"), &[("ProcessesShellCommand", Text)]),
+    group(Field("hooks", "the shell in `job.command`"), &[("ProcessesShellCommand", Text)]),
 ];

@@ -11,33 +11,33 @@ pub(super) const GROUPS: &[Group] = &[
     group(Secret("username"), &[("MySQLTopologyUser", Text)]),
     group(Secret("password"), &[("MySQLTopologyPassword", Text)]),
     group(
-        Place("the Secret: `username` and `password` are in the file that this names"),
+        Place("copy `username` and `password` from this file into the Secret"),
         &[("MySQLTopologyCredentialsConfigFile", Text)],
     ),
     group(
         Place(
-            "`replication-username` and `replication-password` of the Secret; without them replicas keep the account they have",
+            "set `replication-username` and `replication-password` in the Secret; otherwise replicas keep their current account",
         ),
         &[("ReplicationCredentialsQuery", Text)],
     ),
     group(
-        Field("tls.mode", "`VerifyIdentity`, `Required` where nothing was verified, else `Preferred`"),
+        Field("tls.mode", "with mutual TLS, `VerifyIdentity` if a CA file is set and verification is on, or else `Required`; without it, `Preferred`"),
         &[
             ("MySQLTopologyUseMutualTLS", Flag),
             ("MySQLTopologyUseMixedTLS", Flag),
             ("MySQLTopologySSLSkipVerify", Flag),
         ],
     ),
-    group(Field("tls.caSecretName", "a Secret with the file as `ca.crt`"), &[("MySQLTopologySSLCAFile", Text)]),
+    group(Field("tls.caSecretName", "a Secret that holds this file as `ca.crt`"), &[("MySQLTopologySSLCAFile", Text)]),
     group(
-        Field("tls.clientSecretName", "a Secret with the files as `tls.crt` and `tls.key`"),
+        Field("tls.clientSecretName", "a Secret that holds these files as `tls.crt` and `tls.key`"),
         &[("MySQLTopologySSLCertFile", Text), ("MySQLTopologySSLPrivateKeyFile", Text)],
     ),
-    group(Field("servers", "a cluster for each, where `--cluster` names none"), &[("DiscoverySeeds", Texts)]),
-    group(Field("port", "of servers that tell none"), &[("DefaultInstancePort", Number)]),
+    group(Field("servers", "one cluster for each seed, unless you pass `--cluster`"), &[("DiscoverySeeds", Texts)]),
+    group(Field("port", "the default for servers that report no port"), &[("DefaultInstancePort", Number)]),
     group(Field("discovery.from", "`ReplicaHosts`"), &[("DiscoverByShowSlaveHosts", Flag)]),
     group(
-        Field("discovery.ignore", "in both directions"),
+        Field("discovery.ignore", "each pattern applies to both sources and replicas"),
         &[
             ("DiscoveryIgnoreHostnameFilters", Patterns),
             ("DiscoveryIgnoreReplicaHostnameFilters", Patterns),
@@ -45,39 +45,39 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Place("the names of the clusters that are made of `DiscoverySeeds`: `metadata.name`, `spec.clusterName`"),
+        Place("sets `metadata.name` and `spec.clusterName` of the clusters generated from `DiscoverySeeds`"),
         &[("ClusterNameToAlias", Aliases)],
     ),
     group(Field("queries.clusterName", ""), &[("DetectClusterAliasQuery", Text)]),
     group(Field("queries.domain", ""), &[("DetectClusterDomainQuery", Text)]),
     group(Field("queries.serverAlias", ""), &[("DetectInstanceAliasQuery", Text)]),
     group(Field("queries.promotionRule", ""), &[("DetectPromotionRuleQuery", Text)]),
-    group(Field("queries.zone", "a data centre is a zone"), &[("DetectDataCenterQuery", Text)]),
+    group(Field("queries.zone", "Baton treats a data center as a zone"), &[("DetectDataCenterQuery", Text)]),
     group(Field("queries.region", ""), &[("DetectRegionQuery", Text)]),
     group(Field("queries.environment", ""), &[("DetectPhysicalEnvironmentQuery", Text)]),
     group(Field("queries.semiSyncPriority", ""), &[("DetectSemiSyncEnforcedQuery", Text)]),
     group(
-        Field("servers", "`zone`, `region` and the label `environment` of the servers that the manifest names"),
+        Field("servers", "`zone`, `region` and the `environment` label, only for servers listed in the manifest"),
         &[("DataCenterPattern", Pattern), ("RegionPattern", Pattern), ("PhysicalEnvironmentPattern", Pattern)],
     ),
     group(
-        Place("`spec.detection.tier`: `Fast`, `Standard` or `Relaxed`"),
+        Place("set `spec.detection.tier` to `Fast`, `Standard` or `Relaxed`"),
         &[("InstancePollSeconds", Number), ("ReasonableInstanceCheckSeconds", Number)],
     ),
     group(
-        Place("`spec.routing.maxReplicaLag`: replicas that lag more get no readers"),
+        Place("set `spec.routing.maxReplicaLag`; reads are not routed to replicas that lag more"),
         &[("ReasonableReplicationLagSeconds", Number)],
     ),
     group(
-        Place("`deadline` and `maxWriteBlock` of a MysqlSwitchover"),
+        Place("set `deadline` and `maxWriteBlock` in each MysqlSwitchover"),
         &[("ReasonableMaintenanceReplicationLagSeconds", Number)],
     ),
     group(
-        Place("`spec.maintenance`: servers that are left alone for a while"),
+        Place("list servers in `spec.maintenance` to stop Baton from changing them temporarily"),
         &[("ProblemIgnoreHostnameFilters", Patterns)],
     ),
     group(
-        Nothing("names are never resolved to tell servers apart; each is known by its UUID"),
+        Nothing("Baton identifies servers by `server_uuid`, not by resolving host names"),
         &[
             ("HostnameResolveMethod", Text),
             ("MySQLHostnameResolveMethod", Text),
@@ -87,7 +87,7 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("connections, deadlines and parallel looks are Baton's own, and each server has its own"),
+        Nothing("Baton manages connections, timeouts and probes itself, separately for each server"),
         &[
             ("MySQLConnectTimeoutSeconds", Number),
             ("MySQLDiscoveryReadTimeoutSeconds", Number),
@@ -107,19 +107,19 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("a server that Baton found itself is forgotten an hour after nobody knows of it any more"),
+        Nothing("Baton drops an unreachable discovered server an hour after other servers stop reporting it"),
         &[("UnseenInstanceForgetHours", Number)],
     ),
     group(
-        Nothing("replicas that filter more than the primary are never promoted, and nothing is moved below them"),
+        Nothing("a replica that filters more than the primary is never promoted, and no replica is moved below it"),
         &[("VerifyReplicationFilters", Flag)],
     ),
     group(
-        Nothing("a binary log server, as MaxScale has one, is no member of a cluster"),
+        Nothing("Baton does not treat binary log servers, such as MaxScale's, as cluster members"),
         &[("SkipMaxScaleCheck", Flag)],
     ),
     group(
-        Nothing("Baton works by GTIDs alone: a cluster without them is watched, and its primary is not replaced"),
+        Nothing("failover requires GTIDs; Baton monitors a cluster without them, but does not replace its primary"),
         &[
             ("AutoPseudoGTID", Flag),
             ("PseudoGTIDPattern", Text),
@@ -131,7 +131,7 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Place("`spec.discovery.ignore`, by host: replicas are not told apart by their account"),
+        Place("list the hosts in `spec.discovery.ignore`; Baton cannot filter replicas by replication account"),
         &[("DiscoveryIgnoreReplicationUsernameFilters", Texts)],
     ),
 ];

@@ -9,7 +9,7 @@ use crate::import::settings::{
 
 pub(super) const GROUPS: &[Group] = &[
     group(
-        Nothing("Baton's replicas elect a leader by a Lease; the chart sets how many there are"),
+        Nothing("operator replicas elect a leader through a Lease; set their number in the Helm chart"),
         &[
             ("RaftEnabled", Flag),
             ("RaftBind", Text),
@@ -21,7 +21,7 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("there is no database: the state is in the resources"),
+        Nothing("Baton has no backend database; it stores its state in Kubernetes resources"),
         &[
             ("BackendDB", Text),
             ("SQLite3DataFile", Text),
@@ -49,7 +49,7 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Place("`spec.routing.consul` writes the same keys; only when orchestrator does not any more"),
+        Place("`spec.routing.consul` writes the same keys; set it only after orchestrator has stopped writing them"),
         &[
             ("ConsulAddress", Text),
             ("ConsulScheme", Text),
@@ -61,16 +61,16 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Place("`spec.routing`: a Service, a name in DNS or a proxy; for ZooKeeper a hook on `PostPrimaryFailover`"),
+        Place("use `spec.routing` for a Service, DNS name or proxy; to update ZooKeeper, add a `PostPrimaryFailover` hook"),
         &[("ZkAddress", Text)],
     ),
     group(
-        Place("`spec.routing.replicaService` leads to the replicas that are fit for reading"),
+        Place("set `spec.routing.replicaService` for a Service that points to the replicas that can serve reads"),
         &[("SupportFuzzyPoolHostnames", Flag)],
     ),
-    group(Nothing("the API keeps a pool for an hour after it is submitted"), &[("InstancePoolExpiryMinutes", Number)]),
+    group(Nothing("a pool submitted through the API expires after an hour"), &[("InstancePoolExpiryMinutes", Number)]),
     group(
-        Place("`api` of the chart's values: how users of the API are known, and who may change something"),
+        Place("configure API authentication and write access under `api` in the Helm values"),
         &[
             ("ReadOnly", Flag),
             ("AuthenticationMethod", Text),
@@ -87,15 +87,15 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Place("MysqlFailover records and Events; `spec.failover.keepRecords` says how many are kept"),
+        Place("see MysqlFailover records and Events; `spec.failover.keepRecords` sets how many records are kept"),
         &[("AuditLogFile", Text), ("AuditToSyslog", Flag), ("AuditToBackendDB", Flag), ("AuditPurgeDays", Number)],
     ),
     group(
-        Place("the operator's log on standard error, and `--log-level`"),
+        Place("the operator logs to standard error; set the level with `--log-level`"),
         &[("Debug", Flag), ("EnableSyslog", Flag), ("EnableDiscoveryFiltersLogs", Flag)],
     ),
     group(
-        Place("metrics for Prometheus on port 9090"),
+        Place("scrape the Prometheus metrics on port 9090"),
         &[
             ("GraphiteAddr", Text),
             ("GraphitePath", Text),
@@ -103,9 +103,9 @@ pub(super) const GROUPS: &[Group] = &[
             ("GraphitePollSeconds", Number),
         ],
     ),
-    group(Place("`/healthz` and `/readyz` on port 8080"), &[("StatusEndpoint", Text), ("StatusOUVerify", Flag)]),
+    group(Place("use `/healthz` and `/readyz` on port 8080"), &[("StatusEndpoint", Text), ("StatusOUVerify", Flag)]),
     group(
-        Place("`api.tls` of the chart's values: Secrets with certificates"),
+        Place("name the certificate Secrets under `api.tls` in the Helm values"),
         &[
             ("UseSSL", Flag),
             ("UseMutualTLS", Flag),
@@ -114,8 +114,8 @@ pub(super) const GROUPS: &[Group] = &[
             ("SSLCAFile", Text),
         ],
     ),
-    group(Place("`api.service` of the chart's values, or `--api-address`"), &[("ListenAddress", Text)]),
-    group(Place("`--api-prefix`, or `BATON_API_PREFIX` in `env` of the chart's values"), &[("URLPrefix", Text)]),
+    group(Place("set `api.service` in the Helm values, or `--api-address`"), &[("ListenAddress", Text)]),
+    group(Place("set `--api-prefix`, or `BATON_API_PREFIX` under `env` in the Helm values"), &[("URLPrefix", Text)]),
     group(
         Nothing("Baton's API has no such setting"),
         &[
@@ -130,7 +130,7 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Nothing("there are no agents; `spec.failover.rebuild: Clone` copies the data of another server"),
+        Nothing("Baton has no agents; `spec.failover.rebuild: Clone` rebuilds a server from another server's data"),
         &[
             ("ServeAgentsHttp", Flag),
             ("AgentsServerPort", Text),
