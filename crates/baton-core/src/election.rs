@@ -272,8 +272,8 @@ impl Election {
         let Some(record) = record else {
             return self.write(now, Claim::unheld(self.timing));
         };
-        // A leader that has just recreated its deleted Lease need not wait for it to expire: no other leader can exist
-        // while its own leadership is valid.
+        // If the Lease was deleted and recreated without a holder, the leader need not wait for it to expire: no other
+        // leader can exist while its own leadership is valid.
         let still_ours = self.leader_until.is_some() && record.holder().is_none();
         let free = record.is_held_by(&self.me) || record.is_released() || still_ours;
         let free_at = if free || !holds(Rule::LeaseExpires) { now } else { since.plus_ms(record.wait_ms(self.timing)) };

@@ -99,7 +99,8 @@ impl Machine {
     }
 
     /// Checks whether the stopped replicas form the fencing quorum: the old primary can confirm no more commits, and
-    /// they have every commit that it confirmed.
+    /// they have every commit that it confirmed. Only lossless semi-sync gives that guarantee. With asynchronous
+    /// replication the quorum is empty, so the result is always true.
     pub(super) fn fenced(&self) -> bool {
         self.durability.fenced_by(self.vouching().into_iter())
     }

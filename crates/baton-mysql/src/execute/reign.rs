@@ -261,8 +261,8 @@ impl Work<'_> {
     /// that was applying it has been killed. The rest cannot arrive, because the receivers are stopped.
     ///
     /// The statement therefore runs in the writer session with a short timeout. If it times out and all complete
-    /// transactions are applied, the applier coordinator is killed, which usually completes the stop at once. Otherwise
-    /// the statement finishes later in the abandoned session.
+    /// transactions are applied, the applier coordinator is killed, which usually completes the stop at once. If it
+    /// does not, the statement finishes later in the abandoned session.
     async fn stop_for_good(&mut self, epoch: Epoch) -> Result<(), Failed> {
         let (what, text) = ("stop replication", self.stop_text(Threads::Both));
         if !self.version().tells_what_is_applied() {
