@@ -130,7 +130,7 @@ fn remedy(code: &str) -> Option<String> {
     Some(text)
 }
 
-/// Rewrites the Markdown links in `line` as `label (docs/page.md)` for display in a terminal.
+/// Rewrites the Markdown links in `line` as `label (PATH)` for display in a terminal.
 fn unlinked(line: &str) -> String {
     let mut text = String::new();
     let mut rest = line;

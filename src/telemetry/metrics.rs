@@ -131,13 +131,12 @@ impl Metrics {
         let add = &registry;
         let metrics = Self {
             probe_duration: per_cluster_histogram(add)?,
-            probe_failures: counter(add, "baton_probe_failures_total", "Looks that failed.", &["cluster", "kind"])?
-                .into(),
+            probe_failures: counter(add, "baton_probe_failures_total", "Failed probes.", &["cluster", "kind"])?.into(),
             analyses: gauge(add, "baton_analysis", "Servers with this analysis.", &["cluster", "code"])?.into(),
             conditions: gauge(add, "baton_cluster_condition", "1: true, 0: false, -1: unknown.", &["cluster", "type"])?
                 .into(),
             servers: gauge(add, "baton_cluster_servers", "Servers of the cluster.", &["cluster"])?.into(),
-            epoch: gauge(add, "baton_cluster_epoch", "Number of the cluster's reign.", &["cluster"])?.into(),
+            epoch: gauge(add, "baton_cluster_epoch", "Current epoch of the cluster.", &["cluster"])?.into(),
             replica_lag: gauge(
                 add,
                 "baton_cluster_replica_lag_seconds",
@@ -145,24 +144,23 @@ impl Metrics {
                 &["cluster"],
             )?
             .into(),
-            recoveries: counter(add, "baton_recoveries_total", "Recoveries that ended.", &["cluster", "outcome"])?
-                .into(),
+            recoveries: counter(add, "baton_recoveries_total", "Finished recoveries.", &["cluster", "outcome"])?.into(),
             routes: counter(
                 add,
                 "baton_routes_total",
-                "Names, proxies and replica Services led elsewhere.",
+                "Updates of DNS names, proxies and replica Services.",
                 &["cluster", "outcome"],
             )?
             .into(),
-            hooks: counter(add, "baton_hooks_total", "Runs of hooks that ended.", &["cluster", "outcome"])?.into(),
+            hooks: counter(add, "baton_hooks_total", "Finished hook runs.", &["cluster", "outcome"])?.into(),
             recovery_phase: phase_histogram(add, "baton_recovery_phase_seconds", "Time spent in a phase.", "phase")?,
-            recovery_step: phase_histogram(add, "baton_recovery_step_seconds", "Time a step took.", "step")?,
-            leader: registered(add, IntGauge::new("baton_leader", "1 on the replica that may act.")?)?,
+            recovery_step: phase_histogram(add, "baton_recovery_step_seconds", "Duration of a step.", "step")?,
+            leader: registered(add, IntGauge::new("baton_leader", "1 on the leader, otherwise 0.")?)?,
             leader_transitions: counter(add, "baton_leader_transitions_total", "Leadership gained or lost.", &["to"])?,
             lease_renewal: request_histogram(
                 add,
                 "baton_lease_renewal_seconds",
-                "Time a write of the Lease took.",
+                "Duration of Lease writes.",
                 &["outcome"],
             )?,
             lease_renewed: registered(
@@ -172,12 +170,12 @@ impl Metrics {
             api_write: request_histogram(
                 add,
                 "baton_api_write_seconds",
-                "Time a write to the API server took, Leases apart.",
+                "Duration of writes to the API server, except Leases.",
                 &["kind", "outcome"],
             )?,
             traces_lost: registered(
                 add,
-                IntCounter::new("baton_traces_lost_total", "Traces of recoveries that nobody took.")?,
+                IntCounter::new("baton_traces_lost_total", "Recovery traces that were not exported.")?,
             )?,
             registry: registry.clone(),
         };

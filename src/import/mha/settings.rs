@@ -9,7 +9,10 @@ use crate::import::settings::{
 
 /// All settings, grouped by their Baton equivalent.
 pub const GROUPS: &[Group] = &[
-    group(Field("servers", "`host` is `ip` if set, otherwise `hostname`"), &[("hostname", Text), ("ip", Text), ("port", Text)]),
+    group(
+        Field("servers", "`host` is `ip` if set, otherwise `hostname`"),
+        &[("hostname", Text), ("ip", Text), ("port", Text)],
+    ),
     group(Field("servers", "`promotion: Prefer`"), &[("candidate_master", Text)]),
     group(Field("servers", "`promotion: MustNot`"), &[("no_master", Text)]),
     group(Secret("username"), &[("user", Text)]),
@@ -23,7 +26,10 @@ pub const GROUPS: &[Group] = &[
     group(Field("hooks", "on `PostSwitchover`; prefer `spec.routing`"), &[("master_ip_online_change_script", Text)]),
     group(Field("hooks", "on `PreFailover`, with `failurePolicy: Abort`"), &[("shutdown_script", Text)]),
     group(Field("hooks", "on `PostFailover` and `PostUnsuccessfulFailover`"), &[("report_script", Text)]),
-    group(Field("detection.writeCanary", "`On` if the value is `INSERT` and you pass `--automatic`"), &[("ping_type", Text)]),
+    group(
+        Field("detection.writeCanary", "`On` if the value is `INSERT` and you pass `--automatic`"),
+        &[("ping_type", Text)],
+    ),
     group(Place("set `spec.detection.tier` to `Fast`, `Standard` or `Relaxed`"), &[("ping_interval", Text)]),
     group(
         Place("run the script, add its output to `[server default]` in a copy of the file, and import the copy"),
@@ -35,7 +41,10 @@ pub const GROUPS: &[Group] = &[
         ),
         &[("check_repl_delay", Text), ("latest_priority", Text)],
     ),
-    group(Nothing("Baton checks on every replica whether it is still connected to the primary"), &[("secondary_check_script", Text)]),
+    group(
+        Nothing("Baton checks on every replica whether it is still connected to the primary"),
+        &[("secondary_check_script", Text)],
+    ),
     group(Nothing("a broken or unreachable replica does not by itself block a failover"), &[("ignore_fail", Text)]),
     group(Nothing("replicas that filter more than the primary are never promoted"), &[("check_repl_filter", Text)]),
     group(Nothing("Baton always includes replicas of replicas in the cluster"), &[("multi_tier_slave", Text)]),

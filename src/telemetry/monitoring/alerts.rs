@@ -20,9 +20,9 @@ pub struct Alert {
     pub hold: &'static str,
     /// PromQL expression.
     pub expr: &'static str,
-    /// One-sentence description of the problem, used as the `summary` annotation.
+    /// Short description of the problem, used as the `summary` annotation.
     pub about: &'static str,
-    /// One-sentence remedy, used as the `description` annotation.
+    /// Short remedy, used as the `description` annotation.
     pub advice: &'static str,
 }
 

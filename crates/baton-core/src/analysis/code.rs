@@ -45,9 +45,9 @@ pub struct Row {
     pub act: Act,
     /// Whether this is a structural weakness rather than a failure.
     pub structure: bool,
-    /// One-sentence description of the problem.
+    /// Short description of the problem.
     pub about: &'static str,
-    /// One-sentence advice for the user. `docs/analyses.md` has the details.
+    /// Short advice for the user. `docs/analyses.md` has the details.
     pub advice: &'static str,
 }
 
@@ -304,7 +304,7 @@ impl Code {
         self.row().name
     }
 
-    /// Returns a fixed one-sentence description of the problem.
+    /// Returns a fixed, short description of the problem.
     #[must_use]
     pub const fn description(self) -> &'static str {
         self.row().about

@@ -8,17 +8,29 @@ use crate::import::settings::{
 };
 
 pub(super) const GROUPS: &[Group] = &[
-    group(Field("failover.mode", "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`"), &[("RecoverMasterClusterFilters", Filters)]),
     group(
-        Field("failover.intermediate", "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`"),
+        Field("failover.mode", "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`"),
+        &[("RecoverMasterClusterFilters", Filters)],
+    ),
+    group(
+        Field(
+            "failover.intermediate",
+            "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`",
+        ),
         &[("RecoverIntermediateMasterClusterFilters", Filters)],
     ),
     group(
-        Field("failover.readOnlyPrimary", "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`"),
+        Field(
+            "failover.readOnlyPrimary",
+            "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`",
+        ),
         &[("RecoverNonWriteableMaster", Flag)],
     ),
     group(
-        Field("failover.mode", "`DetectOnly` if any server of the cluster matches; for a temporary exclusion, use `spec.maintenance`"),
+        Field(
+            "failover.mode",
+            "`DetectOnly` if any server of the cluster matches; for a temporary exclusion, use `spec.maintenance`",
+        ),
         &[("RecoveryIgnoreHostnameFilters", Patterns)],
     ),
     group(
@@ -104,7 +116,10 @@ pub(super) const GROUPS: &[Group] = &[
             ("AgentAutoDiscover", Any),
         ],
     ),
-    group(Nothing("Baton never points a replica to a source of a newer release series"), &[("LowerReplicaVersionAllowed", Flag)]),
+    group(
+        Nothing("Baton never points a replica to a source of a newer release series"),
+        &[("LowerReplicaVersionAllowed", Flag)],
+    ),
 ];
 
 /// Settings for the command lists that become hooks.
@@ -124,7 +139,10 @@ pub(super) const HOOKS: &[Group] = &[
     group(Field("hooks", "on `PostUnsuccessfulFailover`"), &[("PostUnsuccessfulFailoverProcesses", Texts)]),
     group(Field("hooks", "on `PostSwitchover`"), &[("PostGracefulTakeoverProcesses", Texts)]),
     group(
-        Field("hooks", "on `PostPrimaryFailover`; orchestrator ran these commands after a replica swapped places with its source"),
+        Field(
+            "hooks",
+            "on `PostPrimaryFailover`; orchestrator ran these commands after a replica swapped places with its source",
+        ),
         &[("PostTakeMasterProcesses", Texts)],
     ),
     group(Field("hooks", "the shell in `job.command`"), &[("ProcessesShellCommand", Text)]),

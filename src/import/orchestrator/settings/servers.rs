@@ -21,7 +21,10 @@ pub(super) const GROUPS: &[Group] = &[
         &[("ReplicationCredentialsQuery", Text)],
     ),
     group(
-        Field("tls.mode", "with mutual TLS, `VerifyIdentity` if a CA file is set and verification is on, or else `Required`; without it, `Preferred`"),
+        Field(
+            "tls.mode",
+            "with mutual TLS, `VerifyIdentity` if a CA file is set and verification is on, or else `Required`; without it, `Preferred`",
+        ),
         &[
             ("MySQLTopologyUseMutualTLS", Flag),
             ("MySQLTopologyUseMixedTLS", Flag),

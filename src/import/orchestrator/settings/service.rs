@@ -61,7 +61,9 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     ),
     group(
-        Place("use `spec.routing` for a Service, DNS name or proxy; to update ZooKeeper, add a `PostPrimaryFailover` hook"),
+        Place(
+            "use `spec.routing` for a Service, DNS name or proxy; to update ZooKeeper, add a `PostPrimaryFailover` hook",
+        ),
         &[("ZkAddress", Text)],
     ),
     group(
