@@ -4890,8 +4890,8 @@ components:
   schemas:
     ActiveNode:
       description: >-
-        The replica of the operator that leads. Others know its name, and not since
-        when.
+        The operator replica that is the leader. The time at which it became the leader
+        is not reported.
       properties:
         AppVersion:
           type: string
@@ -4923,7 +4923,7 @@ components:
       - LastReported
       type: object
     Audit:
-      description: Something that was done.
+      description: An entry in the audit log.
       properties:
         AuditId:
           format: uint64
@@ -4945,7 +4945,7 @@ components:
       - Message
       type: object
     Blocked:
-      description: A failure about which nothing is done because of a recent recovery.
+      description: A failure whose recovery is blocked by the cooldown of a recent recovery.
       properties:
         Analysis:
           type: string
@@ -4967,7 +4967,7 @@ components:
       - BlockingRecoveryId
       type: object
     ClusterInfo:
-      description: What `cluster-info` tells.
+      description: Summary of a cluster, as returned by `cluster-info`.
       properties:
         ClusterAlias:
           type: string
@@ -4997,7 +4997,7 @@ components:
       - HasAutomatedIntermediateMasterRecovery
       type: object
     Coordinates:
-      description: A place in a log.
+      description: A position in a binary log or relay log.
       properties:
         LogFile:
           type: string
@@ -5006,7 +5006,7 @@ components:
           minimum: 0
           type: integer
         Type:
-          description: "0: binary log; 1: relay log."
+          description: "Kind of log: 0 for a binary log, 1 for a relay log."
           format: uint8
           maximum: 255
           minimum: 0
@@ -5029,10 +5029,12 @@ components:
       - Details
       type: object
     Entry:
-      description: One server with what is wrong with it.
+      description: Analysis of one server that has a failure or a structural warning.
       properties:
         Analysis:
-          description: orchestrator's code; Baton's own where orchestrator has none.
+          description: >-
+            Analysis code, for example DeadMaster. Baton's own code is used if orchestrator
+            has no equivalent.
           type: string
         AnalyzedInstanceBinlogCoordinates:
           $ref: "#/components/schemas/Coordinates"
@@ -5260,7 +5262,7 @@ components:
       - Details
       type: object
     Instance:
-      description: A server.
+      description: State of a MySQL server.
       properties:
         AllowTLS:
           type: boolean
@@ -5285,7 +5287,7 @@ components:
         DowntimeReason:
           type: string
         ElapsedDowntime:
-          description: In nanoseconds.
+          description: Time since the downtime began, in nanoseconds.
           format: uint64
           minimum: 0
           type: integer
@@ -5326,7 +5328,7 @@ components:
         Key:
           $ref: "#/components/schemas/Key"
         LastDiscoveryLatency:
-          description: In nanoseconds.
+          description: Duration of the last successful probe, in nanoseconds.
           format: uint64
           minimum: 0
           type: integer
@@ -5564,13 +5566,13 @@ components:
       - ReplicationGroupPrimaryInstanceKey
       type: object
     Key:
-      description: A server as orchestrator names it; of none both fields are empty.
+      description: Host and port of a server. An empty host with port 0 means no server.
       properties:
         Hostname:
-          description: Host name or address.
+          description: Host name or IP address.
           type: string
         Port:
-          description: Port.
+          description: TCP port.
           format: uint16
           maximum: 65535
           minimum: 0
@@ -5580,7 +5582,7 @@ components:
       - Port
       type: object
     Maintenance:
-      description: What `maintenance` tells of a server.
+      description: An active maintenance of a server, as returned by `maintenance`.
       properties:
         BeginTimestamp:
           type: string
@@ -5610,7 +5612,7 @@ components:
       - Reason
       type: object
     NullInt:
-      description: A number that may be missing, as orchestrator's database library writes it.
+      description: An optional integer. Int64 holds the value if Valid is true.
       properties:
         Int64:
           format: uint64
@@ -5623,7 +5625,7 @@ components:
       - Valid
       type: object
     Pair:
-      description: A key in Consul.
+      description: A key and its value in Consul's KV store.
       properties:
         Key:
           type: string
@@ -5634,7 +5636,7 @@ components:
       - Value
       type: object
     Recovery:
-      description: One recovery.
+      description: "A recovery: a failover, a switchover or a relocation of replicas."
       properties:
         Acknowledged:
           type: boolean
@@ -5722,7 +5724,7 @@ components:
       - RecoveryType
       type: object
     Rule:
-      description: What `bulk-promotion-rules` tells of a server.
+      description: Promotion rule of a server, as returned by `bulk-promotion-rules`.
       properties:
         Hostname:
           type: string
@@ -5789,7 +5791,7 @@ components:
       - RaftHealthyMembers
       type: object
     Step:
-      description: One step of a recovery.
+      description: One step of a recovery, with its result.
       properties:
         AuditAt:
           type: string

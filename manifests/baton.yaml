@@ -82,7 +82,7 @@ spec:
     - jsonPath: .status.primary
       name: Primary
       type: string
-    - description: Servers that answer, of all known ones
+    - description: Number of servers that respond to probes, out of all known servers
       jsonPath: .status.answering
       name: Servers
       type: string
@@ -90,8 +90,8 @@ spec:
       name: Ready
       type: string
     - description: >-
-        Whether a failover would succeed now; the condition FailoverReady says how and
-        what would be lost
+        Whether a failover would succeed now; the FailoverReady condition gives
+        details, including possible data loss
       jsonPath: .status.conditions[?(@.type=="FailoverReady")].status
       name: Failover-Ready
       type: string
@@ -111,15 +111,18 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A MySQL replication cluster that Baton observes and keeps writable.
+        description: >-
+          A MySQL replication cluster that Baton monitors and keeps writable by failing
+          over when the primary fails.
         properties:
           spec:
-            description: The desired behaviour of one MySQL replication cluster.
+            description: Configuration of one MySQL replication cluster.
             properties:
               clusterName:
                 description: |-
-                  Name that people and the compatible API use for the cluster. Unique among all clusters the operator serves; of two
-                  clusters with the same name only the older one is served. Defaults to metadata.name.
+                  Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
+                  second MysqlCluster with the same name is not managed and reports DuplicateClusterName. Default: the result of
+                  queries.clusterName, or else metadata.name.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -129,13 +132,13 @@ spec:
                     start and end with a letter or digit
                   rule: self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')
               credentials:
-                description: The MySQL account that Baton uses.
+                description: MySQL accounts for Baton's connections and for replication.
                 properties:
                   secretName:
                     description: |-
-                      Secret in this namespace with the keys username and password, and optionally replication-username and
-                      replication-password for replicas (else replicas keep the account they have). A changed Secret is used within
-                      seconds.
+                      Name of a Secret in this namespace with the keys username and password of Baton's MySQL account. The optional
+                      keys replication-username and replication-password set the account that Baton configures on replicas. Without
+                      them, replicas keep their current account. Changes to the Secret take effect within seconds.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -150,12 +153,13 @@ spec:
                   replicationSettings: Report
                   tier: Standard
                   writeCanary: "Off"
-                description: How quickly silence counts as failure.
+                description: "Failure detection settings: probe intervals, timeouts and replication heartbeats."
                 properties:
                   heartbeatInterval:
                     description: |-
-                      Heartbeat interval of replication, from 100ms to 60s. Defaults to what suits the tier. Set on replicas that have
-                      none of their own, and on all with replicationSettings Enforce.
+                      Replication heartbeat interval (SOURCE_HEARTBEAT_PERIOD), from 100ms to 60s. Baton sets it when it repoints a
+                      replica that has none, and on the primary's replicas if replicationSettings is Enforce. Default by tier: Fast
+                      100ms, Standard 500ms, Relaxed 2s.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -171,16 +175,18 @@ spec:
                   replicationSettings:
                     default: Report
                     description: |-
-                      Report: settings of replicas that hide a failure of their source are reported. Enforce: heartbeat interval, net
-                      timeout and connect retry are set so that it is noticed.
+                      Handling of replica settings that delay the detection of a hung primary. Report (default): Baton reports them as
+                      DetectionDefeated. Enforce: Baton sets SOURCE_HEARTBEAT_PERIOD, SOURCE_CONNECT_RETRY and replica_net_timeout on
+                      the primary's replicas.
                     enum:
                     - Report
                     - Enforce
                     type: string
                   stallAfter:
                     description: |-
-                      How long commits must hang on a primary that answers before it counts as stalled, from 2s to 10m. Defaults to 5s;
-                      where the server does not count its writes (performance_schema off, MariaDB) 30s at least.
+                      Time for which commits must hang on a reachable primary before Baton may fail over (see
+                      failover.stalledPrimary), from 2s to 10m. Baton waits at least 30s on servers that do not count their binary log
+                      writes (MariaDB, or performance_schema off). Default: 5s.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -195,7 +201,9 @@ spec:
                         duration('2s') && duration(self) <= duration('10m')
                   tier:
                     default: Standard
-                    description: "Fast, Standard or Relaxed: how often servers are looked at and how soon silence counts."
+                    description: |-
+                      Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard (default): probes the primary
+                      every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout.
                     enum:
                     - Fast
                     - Standard
@@ -204,9 +212,9 @@ spec:
                   writeCanary:
                     default: "Off"
                     description: |-
-                      Enabled: Baton commits a row of its own (table baton.canary) on the primary every second, so that a stall is noticed
-                      while no client writes. One such commit is under way at most. On and Off mean the same as Enabled and Disabled, but
-                      need quotes in YAML.
+                      Enabled: Baton commits a row to the table baton.canary on the primary every second, one commit at a time. This
+                      detects hanging commits even when no client writes. Disabled: no canary writes. On and Off are synonyms that
+                      need quotes in YAML. Default: Off.
                     enum:
                     - "Off"
                     - "On"
@@ -219,34 +227,37 @@ spec:
                   addresses: AsReported
                   follow: true
                   from: ProcessList
-                description: How servers beyond the given ones are found.
+                description: Discovery of servers that are not listed in servers or selected by podSelector.
                 properties:
                   addresses:
                     default: AsReported
                     description: |-
-                      AsReported: addresses are used as servers report them. Resolve: host names are resolved to IP addresses (not
-                      served by this version yet).
+                      AsReported (default): Baton uses addresses as the servers report them. Resolve, which would resolve host names
+                      to IP addresses, is not implemented and is rejected.
                     enum:
                     - AsReported
                     - Resolve
                     type: string
                   follow:
                     default: true
-                    description: >-
-                      Follow sources upward and replicas downward from the given servers or the
-                      selected pods.
+                    description: |-
+                      If true (default), Baton recursively adds the sources and replicas of the listed servers or selected pods to the
+                      cluster.
                     type: boolean
                   from:
                     default: ProcessList
                     description: |-
-                      Where a server's replicas are read: ProcessList (its dump threads) or ReplicaHosts (SHOW REPLICAS, which needs
-                      report_host on the replicas).
+                      Method for finding a server's replicas. ProcessList (default): reads the Binlog Dump threads and assumes
+                      spec.port. ReplicaHosts: reads SHOW REPLICAS, which needs report_host on the replicas. Use ReplicaHosts if ports
+                      differ.
                     enum:
                     - ProcessList
                     - ReplicaHosts
                     type: string
                   ignore:
-                    description: Regular expressions on host:port; servers that match one are never followed.
+                    description: >-
+                      Regular expressions matched against host:port. Discovery skips servers that
+                      match one.
                     items:
                       maxLength: 256
                       minLength: 1
@@ -255,9 +266,9 @@ spec:
                     type: array
                   networks:
                     description: |-
-                      Networks in which servers may be discovered, for example 10.20.0.0/16 or 2001:db8::/32. Baton sends its password to no
-                      discovered address outside them; a host name must resolve into them. The given servers and the selected pods may be
-                      anywhere. Defaults to any network.
+                      Networks to which discovery is limited, for example 10.20.0.0/16 or 2001:db8::/32. Baton does not send its
+                      password to a discovered server outside them, and a discovered host name must resolve into them. Listed servers
+                      and selected pods are exempt. Default: no limit.
                     items:
                       maxLength: 64
                       minLength: 1
@@ -266,9 +277,9 @@ spec:
                     type: array
                 type: object
               domain:
-                description: >-
-                  Name by which clients reach the writable server, for hooks and people. Baton
-                  does not resolve it.
+                description: |-
+                  DNS name that applications use to reach the primary, for example shop.db.example. Baton passes it to hooks and
+                  uses it as the default for routing.dns.name, but does not connect to it.
                 maxLength: 253
                 minLength: 1
                 type: string
@@ -279,27 +290,31 @@ spec:
               durability:
                 default:
                   mode: AsFound
-                description: What is guaranteed about acknowledged transactions.
+                description: >-
+                  Semi-synchronous replication settings, which decide whether a confirmed commit
+                  survives the loss of the primary.
                 properties:
                   acks:
-                    description: Replicas that must have a transaction before it is acknowledged. Defaults to 1.
+                    description: |-
+                      Number of replicas that must send a semi-sync ACK before a commit is confirmed to the client. Requires mode
+                      SemiSync. Default: 1.
                     maximum: 64.0
                     minimum: 1.0
                     type: integer
                   mode:
                     default: AsFound
                     description: |-
-                      AsFound: Baton works out what the found settings guarantee and changes none. SemiSync: Baton sets lossless
-                      semi-synchronous replication and keeps it: source side on at the primary alone, replicas that could become
-                      primary acknowledge, one more than needed.
+                      AsFound (default): Baton reports what the servers' semi-sync settings guarantee and does not change them.
+                      SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
+                      the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits.
                     enum:
                     - AsFound
                     - SemiSync
                     type: string
                   zones:
-                    description: >-
-                      Zones, the primary's included, that must have a transaction before it is
-                      acknowledged. Defaults to 1.
+                    description: |-
+                      Number of zones, including the primary's, that must have a transaction before its commit is confirmed to the
+                      client. At most acks + 1. Requires mode SemiSync. Default: 1.
                     maximum: 16.0
                     minimum: 1.0
                     type: integer
@@ -323,13 +338,15 @@ spec:
                   rebuild: Never
                   rebuildTimeout: 1h
                   stalledPrimary: Automatic
-                description: What is done about failures.
+                description: "Failover policy: which failures Baton recovers from automatically, and how it handles the old primary."
                 properties:
                   blockPeriod:
                     default: 1h
                     description: |-
-                      No second automatic failover within this time after one that nobody acknowledged, unless the process of the
-                      primary that it made is gone; even then three at most.
+                      Cooldown from the start of a failover, during which Baton starts no other automatic failover. Acknowledging the
+                      failover (kubectl baton ack) ends it. Exceptions: a new primary that refuses connections is still replaced, up
+                      to three failovers per period, and so is one that stalls after a failover for a dead primary, or the reverse.
+                      Default: 1h.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -340,8 +357,8 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   dataLoss:
                     description: |-
-                      A failover that may lose acknowledged transactions. Without a word about it, one that is known to lose some is refused
-                      where commits wait for replicas, and accepted elsewhere.
+                      Policy for a failover that may lose confirmed commits. If it is unset, Baton refuses only when the primary uses
+                      semi-sync and transactions are known to be missing.
                     enum:
                     - Refuse
                     - Accept
@@ -349,29 +366,32 @@ spec:
                   detachLost:
                     default: true
                     description: |-
-                      Replicas that cannot follow the new primary are detached, which means that their receivers stay stopped, and
-                      listed in the record. This version always does so.
+                      If true (default), replicas that cannot replicate from the new primary keep their receiver threads stopped and
+                      are listed in status.lostReplicas of the MysqlFailover. This version rejects false.
                     type: boolean
                   executor:
                     default: Operator
                     description: |-
-                      Operator: the operator itself makes another server writable; a Job does the rest where the operator is set up to
-                      run Jobs. Job: a Job carries out the whole failover, and clients wait for its pod to start. Where it does not
-                      start within 10 s, or dies, the operator goes on by itself.
+                      Process that executes a failover. Operator (default): the operator promotes the new primary, and a Job does the
+                      remaining steps if Jobs are enabled. Job: a Job executes the whole failover, so the outage includes the start of
+                      its pod. The operator takes over if the Job does not start within 10s or dies.
                     enum:
                     - Operator
                     - Job
                     type: string
                   export:
                     description: |-
-                      Where what only an old primary, or a replica that somebody wrote to, has is saved, as a binary log with a manifest
-                      beside it. Without, it stays on that server, and status.quarantined says how to save it.
+                      Destination for errant transactions found on a former primary or a replica. A Job exports them as a binary log
+                      with a JSON manifest. Set either volumeClaimName or s3. If unset, the transactions stay only on that server, and
+                      status.quarantined lists commands to save them.
                     properties:
                       s3:
-                        description: "Bucket of an object storage with the S3 protocol: AWS, MinIO, Ceph, Garage and others."
+                        description: >-
+                          Bucket to export to, on AWS S3 or compatible storage such as MinIO, Ceph or
+                          Garage.
                         properties:
                           bucket:
-                            description: Name of the bucket. It must exist.
+                            description: Name of an existing bucket.
                             maxLength: 63
                             minLength: 3
                             type: string
@@ -381,8 +401,8 @@ spec:
                                 self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                           endpoint:
                             description: |-
-                              URL of the storage: scheme, host and port, without a path. Defaults to AWS. With the scheme http everybody on the way
-                              can read the transactions.
+                              URL of the S3 service without a path, for example `https://minio:9000`. With http, the transactions are sent
+                              unencrypted. Default: AWS.
                             maxLength: 300
                             minLength: 1
                             type: string
@@ -391,7 +411,7 @@ spec:
                               rule: >-
                                 self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?$')
                           prefix:
-                            description: "What the names of the objects begin with, like a folder: mysql/shop. Defaults to nothing."
+                            description: "Prefix of the object keys, for example mysql/shop. Default: none."
                             maxLength: 512
                             minLength: 1
                             type: string
@@ -402,7 +422,7 @@ spec:
                               rule: self.matches('^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$')
                           region:
                             default: us-east-1
-                            description: Region of the bucket, as the storage names it.
+                            description: "Region of the bucket. Default: us-east-1."
                             maxLength: 63
                             minLength: 1
                             type: string
@@ -411,8 +431,8 @@ spec:
                               rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                           secretName:
                             description: |-
-                              Secret in this namespace with the keys access-key-id and secret-access-key, and optionally session-token, and
-                              ca.crt for a storage whose certificate is from an authority of your own. The Job reads it when it starts.
+                              Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
+                              session-token, and ca.crt for a private CA. The export Job reads the Secret when it starts.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -424,9 +444,9 @@ spec:
                         - secretName
                         type: object
                       volumeClaimName:
-                        description: >-
-                          PersistentVolumeClaim in this namespace. A Job writes to it as user and group
-                          65532, unless the operator is configured otherwise.
+                        description: |-
+                          Name of a PersistentVolumeClaim in this namespace to export to. The export Job writes as user and group 65532,
+                          unless the operator is configured with another security context for Jobs.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -442,23 +462,27 @@ spec:
                   intermediate:
                     default: Automatic
                     description: |-
-                      Automatic: replicas of a dead intermediate primary are given another source. DetectOnly: Baton only says that it
-                      is dead.
+                      Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic (default):
+                      Baton moves its replicas to another source, even if mode is DetectOnly. DetectOnly: Baton only reports the
+                      failure.
                     enum:
                     - Automatic
                     - DetectOnly
                     type: string
                   keepRecords:
                     default: 20
-                    description: >-
-                      Finished MysqlFailover records that are kept, and as many finished switchovers
-                      and operations whose names were generated.
+                    description: |-
+                      Number of finished MysqlFailover objects to keep. The limit applies separately to recoveries of intermediate
+                      primaries, and to MysqlSwitchover and MysqlOperation objects created with generateName. A failover whose
+                      cooldown is still running is never deleted. Default: 20.
                     maximum: 1000.0
                     minimum: 1.0
                     type: integer
                   mode:
                     default: Automatic
-                    description: "Automatic: a dead primary is replaced. DetectOnly: Baton only says what it would do."
+                    description: |-
+                      Automatic (default): Baton promotes a replica when the primary fails. DetectOnly: Baton only reports the
+                      failure. You can still force a failover.
                     enum:
                     - Automatic
                     - DetectOnly
@@ -466,8 +490,9 @@ spec:
                   oldPrimary:
                     default: Rejoin
                     description: |-
-                      Rejoin: the old primary is fenced, and made a replica when it has no transactions of its own. Fence: it is fenced.
-                      Leave: it is left alone.
+                      Handling of the old primary after a failover. Rejoin (default): Baton fences it (offline_mode, super_read_only)
+                      and makes it a replica unless it has errant transactions. Fence: Baton only fences it. Leave: Baton does
+                      neither.
                     enum:
                     - Rejoin
                     - Fence
@@ -476,16 +501,18 @@ spec:
                   priority:
                     default: 0
                     description: |-
-                      Order among the clusters of this namespace when more of them need a failover than the operator runs at once. A
-                      higher priority starts first, and a cluster that has waited for 10 s precedes all priorities. Default: 0.
+                      Priority among the clusters of this namespace when more of them need a failover than the operator runs
+                      concurrently. Higher values start first, but a cluster that has waited for 10s precedes all priorities. Default:
+                      0.
                     maximum: 1000.0
                     minimum: 0.0
                     type: integer
                   readOnlyPrimary:
                     default: DetectOnly
                     description: |-
-                      Automatic: a primary that refuses writes, as after a restart of all servers, is made writable again, once in
-                      blockPeriod, if no other server has anything that it lacks. DetectOnly: a person does it.
+                      Handling of a read-only primary, for example after all servers restarted. Automatic: Baton makes it writable if
+                      no other server has transactions that it lacks, at most once per blockPeriod. Not supported on MariaDB.
+                      DetectOnly (default): Baton only reports it.
                     enum:
                     - Automatic
                     - DetectOnly
@@ -493,18 +520,18 @@ spec:
                   rebuild:
                     default: Never
                     description: |-
-                      Clone: an old primary with transactions of its own, which provably nobody was told are committed and which are saved
-                      (export), is overwritten with the data of another server (CLONE INSTANCE, MySQL 8.0.17 and newer) and becomes a
-                      replica. Never: a person does that.
+                      Handling of an old primary with errant transactions. Never (default): you rebuild it. Clone: Baton overwrites
+                      its data with CLONE INSTANCE (MySQL 8.0.27 or newer) and makes it a replica, but only after the transactions are
+                      exported and proven never to have been confirmed to a client. Clone requires export, and oldPrimary Rejoin.
                     enum:
                     - Never
                     - Clone
                     type: string
                   rebuildTimeout:
                     default: 1h
-                    description: >-
-                      Longest time that such a copy may take, from 1m to 168h. It is ended then, and
-                      the server is left to a person.
+                    description: |-
+                      Time limit for the CLONE INSTANCE of a rebuild, from 1m to 168h. After it, Baton aborts the clone, and you must
+                      rebuild the server manually. Default: 1h.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -520,8 +547,9 @@ spec:
                   stalledPrimary:
                     default: Automatic
                     description: |-
-                      The same for a primary that answers and whose commits hang, because its disk stalls or is full: Automatic or
-                      DetectOnly.
+                      Handling of a reachable primary whose commits hang, for example on a full or stalled disk. Automatic (default):
+                      Baton fails over after detection.stallAfter, provided that mode is Automatic too. DetectOnly: Baton only reports
+                      the stall.
                     enum:
                     - Automatic
                     - DetectOnly
@@ -533,34 +561,42 @@ spec:
                     saved before, and failover.oldPrimary Rejoin
                   rule: self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')
               hooks:
-                description: Programs and requests that run when something happens to the cluster.
+                description: |-
+                  Hooks that run as Kubernetes Jobs before or after a failover or switchover. Requires jobs.enabled in the Helm
+                  chart.
                 items:
-                  description: "One hook: when it runs, and exactly one thing to do."
+                  description: "A hook: the events that trigger it, and exactly one of http, sql, dns, job and podTemplateName."
                   properties:
                     dns:
-                      description: A name in DNS that is made to lead to the new primary.
+                      description: >-
+                        Points a DNS name at the new primary. Only for the events PostPrimaryFailover
+                        and PostSwitchover.
                       properties:
                         rfc2136:
-                          description: Dynamic update of a zone; here its name must be given.
+                          description: Dynamic DNS update (RFC 2136) to send. In a hook, its name field is required.
                           properties:
                             name:
-                              description: Name whose address is set. Defaults to the cluster's domain.
+                              description: |-
+                                DNS name to point at the primary, for example shop.db.example. Required in a hook. In routing.dns, the default
+                                is spec.domain.
                               maxLength: 253
                               minLength: 1
                               type: string
                             server:
-                              description: Name server as host:port; it is asked over TCP.
+                              description: Address of the DNS server, as host:port. Updates are sent over TCP.
                               maxLength: 262
                               minLength: 1
                               type: string
                             tsigSecretName:
-                              description: "Secret in this namespace with the TSIG key: name, algorithm (hmac-sha256, -sha384 or -sha512), secret (Base64)."
+                              description: |-
+                                Name of a Secret in this namespace with the TSIG key that signs updates. Its keys are name, algorithm
+                                (hmac-sha256, hmac-sha384 or hmac-sha512) and secret (Base64).
                               maxLength: 253
                               minLength: 1
                               type: string
                             ttl:
                               default: 5s
-                              description: Time to live.
+                              description: "TTL of the DNS record. Default: 5s."
                               maxLength: 20
                               pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                               type: string
@@ -570,7 +606,7 @@ spec:
                                   24h
                                 rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                             zone:
-                              description: Zone that is updated.
+                              description: DNS zone to update, for example db.example.
                               maxLength: 253
                               minLength: 1
                               type: string
@@ -582,9 +618,14 @@ spec:
                       - rfc2136
                       type: object
                     events:
-                      description: Events that run the hook, for example PostFailover.
+                      description: |-
+                        Events that trigger the hook. OnFailureDetection: Baton detected a failure. PreFailover, PreSwitchover: before
+                        any server is changed. PostPrimaryFailover: clients are routed to the new primary. PostIntermediateFailover: the
+                        replicas of a failed intermediate primary were moved. PostFailover: a failover or switchover completed.
+                        PostSwitchover: a switchover completed. PostUnsuccessfulFailover: a failover or switchover failed, was refused
+                        or was rolled back.
                       items:
-                        description: What a hook is about.
+                        description: An event that triggers hooks.
                         enum:
                         - OnFailureDetection
                         - PreSwitchover
@@ -600,38 +641,44 @@ spec:
                       type: array
                     failurePolicy:
                       default: Ignore
-                      description: "Abort: a failure of a Pre hook refuses the operation. Ignore: a failure is only reported."
+                      description: |-
+                        Abort: Baton waits for the hook on PreFailover and PreSwitchover, and refuses the failover or switchover if the
+                        hook fails. Ignore (default): Baton does not wait, and only reports a failure.
                       enum:
                       - Abort
                       - Ignore
                       type: string
                     http:
-                      description: An HTTP request.
+                      description: Sends an HTTP request. The hook fails unless the response status is 2xx.
                       properties:
                         body:
-                          description: >-
-                            Body; $(NAME) stands for a hook variable. Defaults to all variables as JSON,
-                            with GET to none.
+                          description: |-
+                            Request body. $(NAME) is replaced by the hook variable NAME. Default: all hook variables as JSON, or no body for
+                            GET.
                           maxLength: 16384
                           type: string
                         headers:
                           additionalProperties:
                             type: string
-                          description: Headers.
+                          description: Request headers. $(NAME) in a value is replaced by the hook variable NAME.
                           maxProperties: 32
                           type: object
                         method:
                           default: POST
-                          description: GET, POST, PUT, PATCH or DELETE.
+                          description: "HTTP method: GET, POST (default), PUT, PATCH or DELETE."
                           pattern: ^(GET|POST|PUT|PATCH|DELETE)$
                           type: string
                         secretName:
-                          description: Secret in this namespace whose keys are sent as headers.
+                          description: |-
+                            Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
+                            only CA to trust.
                           maxLength: 253
                           minLength: 1
                           type: string
                         url:
-                          description: Where to.
+                          description: >-
+                            URL of the request. $(NAME) is replaced by the hook variable NAME, for example
+                            $(BATON_CLUSTER).
                           maxLength: 2048
                           minLength: 1
                           pattern: ^https?://
@@ -640,24 +687,26 @@ spec:
                       - url
                       type: object
                     job:
-                      description: A container.
+                      description: >-
+                        Runs a container, with the hook variables in its environment. The hook fails on
+                        a non-zero exit code.
                       properties:
                         args:
-                          description: Arguments.
+                          description: Arguments to the entrypoint.
                           items:
                             maxLength: 4096
                             type: string
                           maxItems: 64
                           type: array
                         command:
-                          description: Command; defaults to the image's.
+                          description: "Entrypoint of the container. Default: the image's entrypoint."
                           items:
                             maxLength: 4096
                             type: string
                           maxItems: 64
                           type: array
                         env:
-                          description: Environment beside the hook variables.
+                          description: Environment variables in addition to the hook variables.
                           items:
                             description: EnvVar represents an environment variable present in a Container.
                             properties:
@@ -773,7 +822,7 @@ spec:
                           maxItems: 64
                           type: array
                         envFrom:
-                          description: Environment from Secrets and ConfigMaps.
+                          description: Secrets and ConfigMaps to read environment variables from.
                           items:
                             description: EnvFromSource represents the source of a set of ConfigMaps or Secrets
                             properties:
@@ -810,12 +859,12 @@ spec:
                           maxItems: 16
                           type: array
                         image:
-                          description: Image.
+                          description: Container image.
                           maxLength: 512
                           minLength: 1
                           type: string
                         serviceAccountName:
-                          description: ServiceAccount of the pod; without one it gets no token.
+                          description: ServiceAccount of the pod. If unset, no API token is mounted.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -823,17 +872,17 @@ spec:
                       - image
                       type: object
                     name:
-                      description: Name, unique in the cluster.
+                      description: Name of the hook, unique in this MysqlCluster.
                       maxLength: 40
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     "on":
-                      description: >-
-                        Another name for events. It needs quotes in YAML ("on"), because kubectl and
-                        Helm read an unquoted on as true.
+                      description: |-
+                        Alias of events. Prefer events: this key needs quotes in YAML ("on"), because kubectl and Helm read an unquoted
+                        on as true.
                       items:
-                        description: What a hook is about.
+                        description: An event that triggers hooks.
                         enum:
                         - OnFailureDetection
                         - PreSwitchover
@@ -848,21 +897,23 @@ spec:
                       minItems: 1
                       type: array
                     podTemplateName:
-                      description: A PodTemplate of this namespace.
+                      description: Name of a PodTemplate in this namespace to run as the hook.
                       maxLength: 253
                       minLength: 1
                       type: string
                     retries:
                       default: 0
-                      description: How often a failed run is tried again.
+                      description: "Number of retries after a failed attempt. Default: 0."
                       maximum: 10.0
                       minimum: 0.0
                       type: integer
                     sql:
-                      description: An SQL statement on another database.
+                      description: Runs one SQL statement on a MySQL or MariaDB server of your choice.
                       properties:
                         params:
-                          description: Names of hook variables, one for each ?.
+                          description: >-
+                            Hook variables to bind to the ? placeholders, in order, for example
+                            BATON_NEW_PRIMARY.
                           items:
                             maxLength: 64
                             minLength: 1
@@ -870,14 +921,14 @@ spec:
                           maxItems: 32
                           type: array
                         secretName:
-                          description: >-
-                            Secret in this namespace with the keys host, port, username, password and
-                            database.
+                          description: |-
+                            Name of a Secret in this namespace with the keys host, port, username, password and database. With the optional
+                            key ca.crt, TLS is required and verified.
                           maxLength: 253
                           minLength: 1
                           type: string
                         statement:
-                          description: The statement, with ? for parameters.
+                          description: SQL statement, with a ? placeholder for each parameter.
                           maxLength: 16384
                           minLength: 1
                           type: string
@@ -887,9 +938,9 @@ spec:
                       type: object
                     timeout:
                       default: 1m
-                      description: >-
-                        A run that takes longer is ended and has failed. Where a failover or switchover
-                        waits for it, the start of its pod counts, too.
+                      description: |-
+                        Time limit for one attempt, after which the attempt fails. If a failover or switchover waits for the hook
+                        (failurePolicy Abort), the limit covers pod startup and all retries too. Default: 1m.
                       maxLength: 20
                       pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                       type: string
@@ -900,7 +951,9 @@ spec:
                         rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                     wait:
                       default: true
-                      description: Whether later hooks of the same event wait for this one.
+                      description: >-
+                        If true (default), later hooks of the same event start only after this one has
+                        finished.
                       type: boolean
                   required:
                   - name
@@ -920,21 +973,25 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               maintenance:
-                description: Servers that Baton must leave alone for a while. Entries expire by themselves.
+                description: |-
+                  Maintenance windows. Baton does not promote, repair or automatically fail over a server under maintenance. An
+                  entry has no effect after its end time.
                 items:
-                  description: Servers under maintenance until a point in time.
+                  description: A maintenance window for one or more servers.
                   properties:
                     owner:
-                      description: Who, for people.
+                      description: Person or team responsible for the maintenance. Free text.
                       maxLength: 128
                       type: string
                     reason:
-                      description: Why, for people.
+                      description: Reason for the maintenance. Free text.
                       maxLength: 256
                       minLength: 1
                       type: string
                     servers:
-                      description: Servers as host:port, or as a host alone, which means every port of it.
+                      description: >-
+                        Servers under maintenance, as host:port. A host without a port means all
+                        servers on that host.
                       items:
                         maxLength: 262
                         minLength: 1
@@ -950,7 +1007,7 @@ spec:
                           self.all(s,
                           s.matches('^([A-Za-z0-9][A-Za-z0-9._-]*(:[0-9]{1,5})?|\\[[0-9A-Fa-f:.]+\\](:[0-9]{1,5})?|[0-9A-Fa-f:.]+)$'))
                     until:
-                      description: When the maintenance ends by itself.
+                      description: End time of the maintenance, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -965,12 +1022,14 @@ spec:
                 type: array
               paused:
                 default: false
-                description: No automatic action at all for this cluster. Observation goes on.
+                description: |-
+                  If true, Baton keeps monitoring the cluster but starts no automatic action, including failover. A recovery in
+                  progress finishes, and requested switchovers, forced failovers and operations still run. Default: false.
                 type: boolean
               podSelector:
                 description: |-
-                  Instead of servers: pods of this namespace, whoever owns them. Each is one server at its pod IP; zone and region
-                  come from its node.
+                  Selects the MySQL pods in this namespace, as an alternative to servers. Each pod is one server, reached at its
+                  pod IP. Zone and region come from the topology.kubernetes.io labels of its node.
                 properties:
                   matchExpressions:
                     description: >-
@@ -1014,9 +1073,9 @@ spec:
                 type: object
               port:
                 default: 3306
-                description: >-
-                  Port of MySQL in the selected pods, of discovered servers that do not tell
-                  theirs, and of the Services.
+                description: |-
+                  MySQL port of the selected pods, of discovered servers that report no port, and of the Services that Baton
+                  creates. Does not apply to entries of servers, which have their own port. Default: 3306.
                 maximum: 65535.0
                 minimum: 1.0
                 type: integer
@@ -1024,17 +1083,19 @@ spec:
                 default:
                   relayLog: Wait
                   within: Anywhere
-                description: Who may become primary.
+                description: Rules and limits for choosing a new primary.
                 properties:
                   lagQuery:
-                    description: >-
-                      Query that returns a replica's lag in seconds, for instance from a heartbeat
-                      table.
+                    description: |-
+                      SQL query that returns a replica's lag in seconds, for example from a heartbeat table. Used for maxLag and
+                      routing.maxReplicaLag.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   maxLag:
-                    description: A candidate whose lag is at or above this is refused. Needs lagQuery.
+                    description: |-
+                      Replication lag at or above which a replica is not promoted, for example 30s. Requires lagQuery. Default: no
+                      limit.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -1045,21 +1106,29 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   relayLog:
                     default: Wait
-                    description: "What happens when the chosen server has not applied everything it received: Wait until it has, or Refuse."
+                    description: |-
+                      Handling of a candidate with unapplied transactions in its relay log. Wait (default): Baton promotes it after it
+                      has applied them. Refuse: Baton does not promote it.
                     enum:
                     - Wait
                     - Refuse
                     type: string
                   rules:
-                    description: Rules by server; the first that matches wins, none means Neutral.
+                    description: |-
+                      Promotion rules. The first rule that matches a server applies. If none matches, the server gets the result of
+                      queries.promotionRule, or else Neutral.
                     items:
-                      description: One rule.
+                      description: A promotion rule and the servers that it applies to.
                       properties:
                         match:
-                          description: Which servers it is about.
+                          description: >-
+                            Selects the servers that the rule applies to. A server must match all fields
+                            that are set.
                           properties:
                             host:
-                              description: "Host name or IP address as a glob: * stands for any text, ? for one character."
+                              description: |-
+                                Glob that must match the server's whole host name or IP address, for example db-backup-*. The wildcard * matches
+                                any text, and ? matches one character.
                               maxLength: 253
                               minLength: 1
                               type: string
@@ -1070,25 +1139,25 @@ spec:
                                 rule: self.matches('^[A-Za-z0-9._:*?-]+$')
                             hostPattern:
                               description: |-
-                                Regular expression that is searched for, ignoring case, in the server's address, its hostname variable and its
-                                report_host, each with and without the port. For example ^db-(backup|report).
+                                Case-insensitive, unanchored regular expression, for example ^db-(backup|report). Baton tries it on the server's
+                                address, its hostname variable and its report_host, each with and without the port.
                               maxLength: 256
                               minLength: 1
                               type: string
                             labels:
                               additionalProperties:
                                 type: string
-                              description: Labels of the server or pod.
+                              description: Labels that the server's pod, or its entry in spec.servers, must have.
                               maxProperties: 32
                               minProperties: 1
                               type: object
                             region:
-                              description: Region.
+                              description: Region that the server must be in.
                               maxLength: 128
                               minLength: 1
                               type: string
                             serverUuid:
-                              description: The server's UUID.
+                              description: server_uuid that the server must have.
                               maxLength: 36
                               minLength: 36
                               type: string
@@ -1096,7 +1165,7 @@ spec:
                               - message: serverUuid must be a UUID
                                 rule: self.matches('^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$')
                             zone:
-                              description: Failure domain.
+                              description: Zone that the server must be in.
                               maxLength: 128
                               minLength: 1
                               type: string
@@ -1109,7 +1178,9 @@ spec:
                               has(self.host) || has(self.hostPattern) || has(self.zone) || has(self.region)
                               || has(self.labels) || has(self.serverUuid)
                         rule:
-                          description: Must, Prefer, Neutral, PreferNot or MustNot become primary.
+                          description: |-
+                            Preference for promoting these servers, highest first: Must, Prefer, Neutral, PreferNot, MustNot. Only MustNot
+                            excludes a server. Must does not prevent the promotion of another one.
                           enum:
                           - Must
                           - Prefer
@@ -1125,7 +1196,7 @@ spec:
                     type: array
                   within:
                     default: Anywhere
-                    description: "How far from the lost primary a new one may be: Anywhere, Region, Zone."
+                    description: "Allowed location of the new primary: Anywhere (default), or in the same Region or Zone as the old primary."
                     enum:
                     - Anywhere
                     - Region
@@ -1133,53 +1204,55 @@ spec:
                     type: string
                 type: object
               queries:
-                description: >-
-                  Queries that read facts about the cluster from the servers themselves. Each
-                  returns one row with one column.
+                description: |-
+                  SQL queries that read metadata, such as a server's zone, from the servers. Each must return one row with one
+                  column. Values set in the spec take precedence.
                 properties:
                   clusterName:
-                    description: >-
-                      Name of the cluster, asked on the primary. Shown in status.clusterName; not
-                      asked when spec.clusterName is given.
+                    description: |-
+                      Query on the primary that returns the cluster's name, for status.clusterName. Not run if spec.clusterName is
+                      set.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   domain:
                     description: >-
-                      Domain of the cluster, asked on the primary. Shown in status.domain; not asked
-                      when spec.domain is given.
+                      Query on the primary that returns the cluster's DNS name, for status.domain.
+                      Not run if spec.domain is set.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   environment:
-                    description: Environment of the server, for people. Shown in status.servers.
+                    description: >-
+                      Query that returns the server's environment, for example production. Shown in
+                      status.servers.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   promotionRule:
-                    description: "Promotion rule of the server: must, prefer, neutral, prefer_not, must_not."
+                    description: "Query that returns the server's promotion rule: must, prefer, neutral, prefer_not or must_not."
                     maxLength: 4096
                     minLength: 1
                     type: string
                   region:
-                    description: Region of the server.
+                    description: Query that returns the server's region.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   semiSyncPriority:
                     description: |-
-                      Priority of the server as one that acknowledges semi-synchronous transactions, higher first; 0: never; none is 1.
-                      For durability.mode SemiSync.
+                      Query that returns the server's priority for becoming a semi-sync replica under durability.mode SemiSync. Higher
+                      values are chosen first, and 0 means never. A server without a result has priority 1.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   serverAlias:
-                    description: Name of the server for people. Shown in status.servers.
+                    description: Query that returns a display name for the server. Shown in status.servers.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   zone:
-                    description: Failure domain of the server.
+                    description: Query that returns the server's zone (failure domain).
                     maxLength: 4096
                     minLength: 1
                     type: string
@@ -1187,27 +1260,32 @@ spec:
               repair:
                 default:
                   replicas: Report
-                description: What is repaired besides failures.
+                description: Automatic repair of replication problems that need no failover.
                 properties:
                   replicas:
                     default: Report
                     description: |-
-                      Replicas whose threads stopped without an error, or for want of a connection; that replicate from a server which
-                      does not get what the primary writes; or that accept writes. Report: they are shown. Repair: they are started,
-                      moved to the primary if their transactions allow it, set read only. Servers under maintenance are left alone.
+                      Report (default): Baton only reports replica problems. Repair: Baton starts replication threads that stopped
+                      without an error or after a connection failure, and sets super_read_only on writable replicas. It also moves a
+                      replica to the primary if its source does not receive the primary's writes and its GTID set allows the move.
+                      Servers under maintenance are skipped.
                     enum:
                     - Report
                     - Repair
                     type: string
                 type: object
               routing:
-                description: Where clients are sent.
+                description: >-
+                  Services, DNS name, proxies and Consul keys that Baton keeps pointed at the
+                  primary or the replicas.
                 properties:
                   consul:
-                    description: Keys in Consul that tell the writable primary, in orchestrator's shape.
+                    description: >-
+                      Consul keys in which Baton publishes the primary's address, in the layout that
+                      orchestrator uses.
                     properties:
                       datacenters:
-                        description: Datacenters whose keys are kept. Defaults to that of who answers.
+                        description: "Consul datacenters in which to write the keys. Default: the datacenter of the agent at url."
                         items:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9_-]+$
@@ -1215,19 +1293,21 @@ spec:
                         maxItems: 16
                         type: array
                       key:
-                        description: The key. Defaults to mysql/master/ and the name of the MysqlCluster.
+                        description: |-
+                          Key that holds the primary as host:port. Baton also writes its subkeys hostname, port, ipv4 and ipv6. Default:
+                          mysql/master/NAME, where NAME is the name of the MysqlCluster.
                         maxLength: 256
                         pattern: ^[A-Za-z0-9_-][A-Za-z0-9._-]*(/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$
                         type: string
                       secretName:
                         description: >-
-                          Secret in this namespace with an ACL `token`, the authority's certificates as
-                          `ca.crt`, or both.
+                          Name of a Secret in this namespace with the key token (an ACL token), ca.crt
+                          (the CA to trust), or both.
                         maxLength: 253
                         minLength: 1
                         type: string
                       url:
-                        description: Its HTTP API, as http://HOST:PORT.
+                        description: URL of Consul's HTTP API, for example `http://consul:8500`.
                         maxLength: 512
                         pattern: ^https?://[A-Za-z0-9.:\[\]_-]+/?$
                         type: string
@@ -1235,26 +1315,32 @@ spec:
                     - url
                     type: object
                   dns:
-                    description: A name in DNS that leads to the writable primary.
+                    description: >-
+                      DNS name that Baton keeps pointed at the writable primary, by dynamic update
+                      (RFC 2136).
                     properties:
                       name:
-                        description: Name whose address is set. Defaults to the cluster's domain.
+                        description: |-
+                          DNS name to point at the primary, for example shop.db.example. Required in a hook. In routing.dns, the default
+                          is spec.domain.
                         maxLength: 253
                         minLength: 1
                         type: string
                       server:
-                        description: Name server as host:port; it is asked over TCP.
+                        description: Address of the DNS server, as host:port. Updates are sent over TCP.
                         maxLength: 262
                         minLength: 1
                         type: string
                       tsigSecretName:
-                        description: "Secret in this namespace with the TSIG key: name, algorithm (hmac-sha256, -sha384 or -sha512), secret (Base64)."
+                        description: |-
+                          Name of a Secret in this namespace with the TSIG key that signs updates. Its keys are name, algorithm
+                          (hmac-sha256, hmac-sha384 or hmac-sha512) and secret (Base64).
                         maxLength: 253
                         minLength: 1
                         type: string
                       ttl:
                         default: 5s
-                        description: Time to live.
+                        description: "TTL of the DNS record. Default: 5s."
                         maxLength: 20
                         pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                         type: string
@@ -1264,7 +1350,7 @@ spec:
                             24h
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                       zone:
-                        description: Zone that is updated.
+                        description: DNS zone to update, for example db.example.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -1273,9 +1359,9 @@ spec:
                     - zone
                     type: object
                   maxReplicaLag:
-                    description: >-
-                      Replicas that lag more than this get no readers until they lag half as much.
-                      Defaults to any lag.
+                    description: |-
+                      Replication lag above which a replica is removed from read routing, for example 10s. The replica returns when
+                      its lag drops to half this value. Default: no limit.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -1285,37 +1371,40 @@ spec:
                         24h
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   minReadable:
-                    description: >-
-                      When fewer replicas than this would be left, those that lag least stay.
-                      Defaults to 1.
+                    description: |-
+                      Minimum number of replicas to keep in read routing even if they exceed maxReplicaLag. Baton prefers replicas
+                      that already serve reads, then those with the least lag. Default: 1.
                     maximum: 64.0
                     minimum: 0.0
                     type: integer
                   primaryService:
                     description: |-
-                      Name of a Service that Baton makes and keeps pointed at the writable primary, or at nobody while there is none.
-                      A Service of this name that is not Baton's is left alone.
+                      Name of a Service that Baton creates and keeps pointed at the writable primary. It has no endpoints while there
+                      is no such primary. Servers must be pods or have IP addresses. Baton does not modify an existing Service that it
+                      did not create.
                     maxLength: 57
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   proxies:
-                    description: Proxies that are told the writable primary.
+                    description: HAProxy and ProxySQL instances that Baton keeps pointed at the writable primary.
                     items:
-                      description: A proxy that is told the writable primary.
+                      description: A proxy to point at the primary. Set either haproxy or proxysql.
                       properties:
                         haproxy:
-                          description: An HAProxy, by its Runtime API.
+                          description: HAProxy to update through its Runtime API.
                           properties:
                             address:
-                              description: Its "stats socket" with "level admin" as host:port.
+                              description: >-
+                                Address of HAProxy's "stats socket", as host:port. The socket needs "level
+                                admin".
                               maxLength: 262
                               minLength: 1
                               type: string
                             server:
                               description: |-
-                                The server that stands for the primary, as backend/server; its address and port are changed. Default: the name of
-                                the MysqlCluster and "primary".
+                                HAProxy server whose address and port Baton sets to the primary's, as backend/server. Default: NAME/primary,
+                                where NAME is the name of the MysqlCluster.
                               maxLength: 256
                               minLength: 3
                               pattern: ^[A-Za-z0-9_.:-]+/[A-Za-z0-9_.:-]+$
@@ -1324,33 +1413,35 @@ spec:
                           - address
                           type: object
                         name:
-                          description: Name, unique in the cluster.
+                          description: Name of the proxy, unique in this MysqlCluster.
                           maxLength: 63
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
                         proxysql:
-                          description: "Experimental: a ProxySQL, by its admin interface."
+                          description: ProxySQL to update through its admin interface. Experimental.
                           properties:
                             address:
-                              description: Its admin interface as host:port.
+                              description: Address of ProxySQL's admin interface, as host:port.
                               maxLength: 262
                               minLength: 1
                               type: string
                             readerHostgroup:
                               description: >-
-                                The hostgroup that has the replicas for reading, the same as behind
-                                `replicaService`.
+                                Hostgroup in which Baton keeps the replicas for reads, selected as for
+                                replicaService.
                               maximum: 2147483647.0
                               minimum: 0.0
                               type: integer
                             secretName:
-                              description: Secret in this namespace with the admin interface's username and password.
+                              description: >-
+                                Name of a Secret in this namespace with the keys username and password for the
+                                admin interface.
                               maxLength: 253
                               minLength: 1
                               type: string
                             writerHostgroup:
-                              description: The hostgroup that has the writable primary and nobody else.
+                              description: Hostgroup in which Baton keeps only the writable primary.
                               maximum: 2147483647.0
                               minimum: 0.0
                               type: integer
@@ -1375,8 +1466,9 @@ spec:
                     x-kubernetes-list-type: map
                   replicaService:
                     description: |-
-                      Name of a Service for reading, which Baton keeps pointed at the replicas that replicate. Those under maintenance,
-                      in quarantine or delayed on purpose get no readers. A Service of this name that is not Baton's is left alone.
+                      Name of a Service for reads that Baton creates and keeps pointed at the replicating replicas. Replicas that are
+                      under maintenance, quarantined or delayed (SOURCE_DELAY) are excluded. Baton does not modify an existing Service
+                      that it did not create.
                     maxLength: 57
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
@@ -1386,12 +1478,14 @@ spec:
                 - message: primaryService and replicaService must differ
                   rule: "!(has(self.primaryService) && has(self.replicaService)) || self.primaryService != self.replicaService"
               servers:
-                description: "Existing servers by address. One is enough: discovery finds the rest."
+                description: |-
+                  Addresses of existing MySQL servers. One is enough if discovery can find the rest. Set either servers or
+                  podSelector.
                 items:
-                  description: One server by address.
+                  description: An existing MySQL server.
                   properties:
                     host:
-                      description: Host name or IP address, without port and without brackets.
+                      description: Host name or IP address, without a port. Write an IPv6 address without brackets.
                       maxLength: 253
                       minLength: 1
                       type: string
@@ -1407,12 +1501,12 @@ spec:
                       type: object
                     port:
                       default: 3306
-                      description: TCP port.
+                      description: "MySQL port. Default: 3306, regardless of spec.port."
                       maximum: 65535.0
                       minimum: 1.0
                       type: integer
                     promotion:
-                      description: How much a server is wanted as primary.
+                      description: Preference for promoting a server, highest first.
                       enum:
                       - Must
                       - Prefer
@@ -1421,12 +1515,14 @@ spec:
                       - MustNot
                       type: string
                     region:
-                      description: Region the server is in.
+                      description: Region of the server. Used by promotion rules and promotion.within.
                       maxLength: 128
                       minLength: 1
                       type: string
                     zone:
-                      description: Failure domain the server is in.
+                      description: >-
+                        Zone (failure domain) of the server. Used by promotion rules, promotion.within
+                        and durability.zones.
                       maxLength: 128
                       minLength: 1
                       type: string
@@ -1443,12 +1539,14 @@ spec:
               tls:
                 default:
                   mode: Preferred
-                description: TLS of Baton's sessions and of replication.
+                description: >-
+                  TLS settings for Baton's connections to MySQL and for the replication channels
+                  that it creates.
                 properties:
                   caSecretName:
                     description: |-
-                      Secret in this namespace with the key ca.crt. Used only with mode VerifyCA or VerifyIdentity; otherwise the condition
-                      TlsVerified reports that it is not used.
+                      Name of a Secret in this namespace with the CA certificate in the key ca.crt. Required for mode VerifyCA and
+                      VerifyIdentity. With Preferred or Required it is ignored, and the TlsVerified condition reports CaNotUsed.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1456,7 +1554,9 @@ spec:
                     - message: caSecretName must be the name of a Secret in this namespace
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   clientSecretName:
-                    description: "Secret of type kubernetes.io/tls in this namespace with Baton's client certificate: tls.crt and tls.key."
+                    description: >-
+                      Name of a kubernetes.io/tls Secret in this namespace with Baton's client
+                      certificate (tls.crt and tls.key).
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1466,10 +1566,11 @@ spec:
                   mode:
                     default: Preferred
                     description: |-
-                      Disabled, Preferred (falls back to plaintext if the server has no TLS or the handshake fails), Required (accepts any
-                      certificate), VerifyCA (the server's certificate is signed by the CA;
-                      this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
-                      Also restated in every change of a replica's source.
+                      Disabled: no TLS. Preferred (default): TLS, or plaintext if the server has no TLS or the handshake fails.
+                      Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.
+                      VerifyIdentity: it must also match the server's name. In this version, Baton's own connections check the name
+                      under VerifyCA too. The mode also applies to a replication channel that Baton creates, unless it can copy the
+                      TLS settings of another replica.
                     enum:
                     - Disabled
                     - Preferred
@@ -1504,24 +1605,24 @@ spec:
             - message: "failover.detachLost false is not served by this version yet: the receivers of replicas that cannot follow the new primary stay stopped"
               rule: self.failover.detachLost
           status:
-            description: What is known of a cluster.
+            description: Observed state of the cluster.
             properties:
               analyses:
-                description: What is wrong now, most urgent first.
+                description: Problems that Baton currently detects, most urgent first; at most 32.
                 items:
-                  description: One thing that is wrong.
+                  description: A problem that Baton has detected.
                   properties:
                     code:
-                      description: Code of the analysis.
+                      description: Problem code, for example DeadPrimary. docs/analyses.md explains each code.
                       type: string
                     message:
-                      description: The reason in words.
+                      description: Description of the problem.
                       type: string
                     server:
-                      description: Address of the server it is about.
+                      description: Address of the affected server.
                       type: string
                     since:
-                      description: Since when.
+                      description: Time when the problem was first reported.
                       format: date-time
                       type: string
                   required:
@@ -1530,7 +1631,9 @@ spec:
                   type: object
                 type: array
               answering:
-                description: Servers that answer, of all known ones, as 3/4.
+                description: >-
+                  Number of servers that respond to probes, out of all known servers, for example
+                  3/4.
                 type: string
               binlogReaders:
                 description: |-
@@ -1540,12 +1643,15 @@ spec:
                   type: string
                 type: array
               clusterName:
-                description: Name by which people and the compatible API know the cluster.
+                description: "Effective cluster name: spec.clusterName, the result of spec.queries.clusterName, or metadata.name."
                 type: string
               conditions:
-                description: >-
-                  Ready, FailoverReady, Replicating, Durable, Writable, Paused, TlsVerified,
-                  Reconciling and Stalled.
+                description: |-
+                  Ready: clients can write to the primary. FailoverReady: a failover would succeed now. Replicating: all replicas
+                  replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
+                  automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
+                  progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
+                  intended effect.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1596,30 +1702,34 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               domain:
-                description: Name that clients use for writing.
+                description: >-
+                  DNS name that applications use to reach the primary, from spec.domain or
+                  spec.queries.domain.
                 type: string
               epoch:
-                description: Number of the reign; grows with every change of primary.
+                description: |-
+                  Counter that increases with every failover and switchover. A server promoted in a higher epoch supersedes all
+                  earlier primaries.
                 format: int64
                 type: integer
               lastFailover:
-                description: The newest failover or switchover.
+                description: Summary of the most recent failover or switchover.
                 properties:
                   from:
-                    description: The old primary.
+                    description: Address of the old primary.
                     type: string
                   phase:
-                    description: How far it is.
+                    description: Phase of that MysqlFailover, for example Succeeded.
                     type: string
                   record:
-                    description: Name of its record.
+                    description: Name of the MysqlFailover that has the details.
                     type: string
                   time:
-                    description: When it began.
+                    description: Start time.
                     format: date-time
                     type: string
                   to:
-                    description: The new primary.
+                    description: Address of the new primary.
                     type: string
                 required:
                 - phase
@@ -1627,23 +1737,23 @@ spec:
                 - time
                 type: object
               lastSwitchover:
-                description: The newest switchover.
+                description: Summary of the most recent switchover.
                 properties:
                   from:
-                    description: The old primary.
+                    description: Address of the old primary.
                     type: string
                   phase:
-                    description: How far it is.
+                    description: Phase of that MysqlFailover, for example Succeeded.
                     type: string
                   record:
-                    description: Name of its record.
+                    description: Name of the MysqlFailover that has the details.
                     type: string
                   time:
-                    description: When it began.
+                    description: Start time.
                     format: date-time
                     type: string
                   to:
-                    description: The new primary.
+                    description: Address of the new primary.
                     type: string
                 required:
                 - phase
@@ -1651,21 +1761,22 @@ spec:
                 - time
                 type: object
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               primary:
-                description: Address of the primary.
+                description: Address of the current primary, as host:port.
                 type: string
               primaryWorkload:
                 description: |-
-                  Outside feeds and scheduled events that run on the primary. An operator that starts during a failover or switchover reads them
-                  here, and moves them to the new primary.
+                  Replication channels from outside the cluster and scheduled events that run on the primary. Baton moves them to
+                  a new primary. They are persisted here so that an operator that starts during a failover or switchover can still
+                  move them.
                 properties:
                   disabledEvents:
                     description: Events with status DISABLED; at most 500.
                     items:
-                      description: A scheduled event of MySQL.
+                      description: A MySQL scheduled event.
                       properties:
                         name:
                           description: Name of the event.
@@ -1681,7 +1792,7 @@ spec:
                   enabledEvents:
                     description: Events with status ENABLED; at most 500.
                     items:
-                      description: A scheduled event of MySQL.
+                      description: A MySQL scheduled event.
                       properties:
                         name:
                           description: Name of the event.
@@ -1695,16 +1806,16 @@ spec:
                       type: object
                     type: array
                   epoch:
-                    description: >-
-                      Epoch in which they were last seen on a writable primary. While it is below
-                      status.epoch, they are being moved.
+                    description: |-
+                      Epoch in which this workload was last observed on a writable primary. A value below status.epoch means that
+                      Baton is still moving it to the new primary.
                     format: int64
                     type: integer
                   eventScheduler:
                     description: Whether event_scheduler is ON.
                     type: boolean
                   feeds:
-                    description: Sources of the outside feeds, as host:port.
+                    description: Sources outside the cluster that the primary replicates from, as host:port.
                     items:
                       type: string
                     type: array
@@ -1713,34 +1824,37 @@ spec:
                 type: object
               quarantined:
                 description: |-
-                  Servers with transactions that the primary lacks: an old primary that is back, or a replica that somebody wrote
-                  to. They are kept out until a person, or the policy, decides.
+                  Servers with errant transactions (transactions that the primary lacks), such as a returned old primary or a
+                  replica that a client wrote to. Baton does not promote them, rejoin them or route reads to them until you or
+                  spec.failover.rebuild resolve the difference.
                 items:
-                  description: One server with transactions that the primary lacks.
+                  description: A server with errant transactions.
                   properties:
                     acknowledged:
-                      description: "Impossible: nobody was told that they are committed, provably. Possible: somebody may have been."
+                      description: |-
+                        Whether a client may have seen the errant transactions commit. Impossible: it is proven that no commit was
+                        confirmed to a client. Possible: review the transactions before you rebuild the server.
                       enum:
                       - Impossible
                       - Possible
                       type: string
                     address:
-                      description: Address as host:port.
+                      description: Address of the server, as host:port.
                       type: string
                     export:
-                      description: Whether they are saved, where failover.export wishes for it.
+                      description: Progress of exporting the errant transactions, if spec.failover.export is set.
                       properties:
                         job:
-                          description: The Job that does it.
+                          description: Name of the export Job. To retry a failed export, delete the Job.
                           type: string
                         message:
-                          description: Why it failed.
+                          description: Error message of a failed export.
                           type: string
                         place:
-                          description: PersistentVolumeClaim and file, or the object as s3://bucket/name.
+                          description: "Location of the exported binary log: CLAIM/FILE on a PersistentVolumeClaim, or `s3://BUCKET/KEY`."
                           type: string
                         state:
-                          description: Pending, Running, Succeeded or Failed.
+                          description: "State of the export: Pending, Running, Succeeded or Failed."
                           enum:
                           - Pending
                           - Running
@@ -1753,49 +1867,58 @@ spec:
                       - state
                       type: object
                     extra:
-                      description: The transactions. Left out while they may become more.
+                      description: The errant transactions. Absent while their set may still grow.
                       properties:
                         count:
-                          description: "How many they are. MariaDB: at most, for servers of a domain share their numbers."
+                          description: |-
+                            Number of errant transactions. On MariaDB this is an upper bound, because the servers of a GTID domain share one
+                            sequence.
                           format: int64
                           type: integer
                         set:
-                          description: "As a GTID set; MariaDB: domain-server:first-last. Left out when it is very long."
+                          description: |-
+                            GTID set of the errant transactions. On MariaDB the format is domain-server:first-last. Omitted if longer than
+                            4096 bytes.
                           type: string
                       required:
                       - count
                       type: object
                     instructions:
-                      description: What to run, in order.
+                      description: >-
+                        Commands to inspect and save the errant transactions and to rebuild the server
+                        manually, in order.
                       items:
                         type: string
                       type: array
                     reason:
-                      description: Why.
+                      description: Explanation of the value of acknowledged.
                       type: string
                     rebuild:
-                      description: How far overwriting the server is, where failover.rebuild wishes for it.
+                      description: >-
+                        Progress of rebuilding the server with CLONE INSTANCE, if spec.failover.rebuild
+                        is Clone.
                       properties:
                         began:
-                          description: "When it began; none: nothing was done to the server."
+                          description: Start time of the rebuild. If absent, the server has not been changed.
                           format: date-time
                           type: string
                         donor:
-                          description: Address of the server whose data it gets.
+                          description: Address of the server that the data is cloned from.
                           type: string
                         extra:
-                          description: What it had alone when it began, as a GTID set.
+                          description: GTID set of the server's errant transactions when the rebuild began.
                           type: string
                         message:
-                          description: What it waits for, or why it failed.
+                          description: Unmet precondition, or the reason for the failure.
                           type: string
                         serverUuid:
-                          description: server_uuid of the server that is overwritten.
+                          description: server_uuid of the server being rebuilt.
                           type: string
                         state:
-                          description: >-
-                            Waiting, Running or Failed. Running is written before anything is done to the
-                            server.
+                          description: |-
+                            Waiting: a precondition is not met. Running: the clone is in progress; Baton persists this state before it
+                            changes the server. Failed: manual action is needed, and if began is set, the server may have lost its data. To
+                            retry, set spec.failover.rebuild to Never and back to Clone.
                           enum:
                           - Waiting
                           - Running
@@ -1805,7 +1928,9 @@ spec:
                       - state
                       type: object
                     record:
-                      description: "Name of the MysqlFailover that replaced it; none: it was a replica."
+                      description: >-
+                        Name of the MysqlFailover that replaced this server as the primary. Absent if
+                        the server was a replica.
                       type: string
                   required:
                   - acknowledged
@@ -1817,76 +1942,84 @@ spec:
                 - address
                 x-kubernetes-list-type: map
               rebuilt:
-                description: "Name of the MysqlFailover whose old primary was overwritten, or was to be (failover.rebuild): it is done once."
+                description: |-
+                  Name of the latest MysqlFailover whose old primary Baton began to rebuild (spec.failover.rebuild). Prevents a
+                  second rebuild for the same failover.
                 type: string
               semiSync:
-                description: >-
-                  Who may acknowledge transactions, with durability.mode SemiSync. Written before
-                  it takes effect.
+                description: |-
+                  Semi-sync configuration that Baton manages under spec.durability.mode SemiSync. A replica is listed here before
+                  it may send ACKs, so that a failover knows every server that may hold a confirmed commit.
                 properties:
                   ackers:
-                    description: Addresses of the servers that may acknowledge.
+                    description: Addresses of the replicas that may send semi-sync ACKs.
                     items:
                       type: string
                     type: array
                   acks:
-                    description: Acknowledgements that a commit waits for there, at least.
+                    description: Minimum number of semi-sync ACKs that a commit on the primary waits for.
                     minimum: 0.0
                     type: integer
                   source:
-                    description: Address of the primary.
+                    description: Address of the primary that this configuration applies to.
                     type: string
                   uuids:
                     additionalProperties:
                       type: string
-                    description: "server_uuid by address, of those that are pods: one that is made anew has another address."
+                    description: >-
+                      server_uuid by address, for servers that are pods. Identifies a pod that was
+                      recreated with a new IP address.
                     type: object
                 required:
                 - acks
                 - source
                 type: object
               servers:
-                description: All known servers.
+                description: All known servers, including discovered ones.
                 items:
-                  description: One known server.
+                  description: Observed state of one server.
                   properties:
                     address:
-                      description: Address as host:port.
+                      description: Address of the server, as host:port.
                       type: string
                     alias:
-                      description: Name for people.
+                      description: Display name, from spec.queries.serverAlias.
                       type: string
                     discovered:
-                      description: "Found by discovery: neither `servers` nor `serverSelector` names it."
+                      description: |-
+                        True if the server was found by discovery, and is neither listed in spec.servers nor selected by
+                        spec.podSelector.
                       type: boolean
                     environment:
-                      description: Environment.
+                      description: Environment, from spec.queries.environment.
                       type: string
                     problems:
-                      description: What is wrong with it.
+                      description: Descriptions of the server's current problems.
                       items:
                         type: string
                       type: array
                     promotion:
-                      description: Promotion rule in effect.
+                      description: "Effective promotion rule: Must, Prefer, Neutral, PreferNot or MustNot."
                       type: string
                     region:
-                      description: Region it is in.
+                      description: Region of the server.
                       type: string
                     role:
-                      description: Primary, Replica, IntermediatePrimary, CoPrimary, Detached or Unknown.
+                      description: |-
+                        Role in the topology: Primary, Replica, IntermediatePrimary (a replica with replicas of its own), CoPrimary
+                        (replicates to and from the primary), Detached (has no source in this cluster) or Unknown.
                       type: string
                     source:
-                      description: Address of the server it replicates from.
+                      description: Address of the server's replication source.
                       type: string
                     state:
-                      description: Answering, Unreachable or Unknown.
+                      description: "Result of Baton's probes: Answering, Unreachable or Unknown."
                       type: string
                     version:
-                      description: Version of MySQL.
+                      description: MySQL or MariaDB version.
                       type: string
                     zone:
-                      description: Failure domain it is in.
+                      description: Zone (failure domain) of the server.
                       type: string
                   required:
                   - address
@@ -1943,11 +2076,13 @@ spec:
     - jsonPath: .status.newPrimary
       name: New-Primary
       type: string
-    - description: Milliseconds from the first sign of the failure until clients could write again
+    - description: >-
+        Time from the first sign of failure until clients could write again, in
+        milliseconds
       jsonPath: .status.timings.writable
       name: Writable-Ms
       type: integer
-    - description: "What is known about lost transactions: None, AtLeast or Unknown"
+    - description: "Known transaction loss: None, AtLeast (some were lost) or Unknown"
       jsonPath: .status.lost.known
       name: Lost
       type: string
@@ -1965,34 +2100,43 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "One failover of a MysqlCluster: made by Baton when it acts, or by a person to force one. Also one recovery of an intermediate primary, which Baton alone makes."
+        description: >-
+          The record of one failover of a MysqlCluster. Baton creates it for an automatic
+          failover, and a user creates it to force one. Baton also creates one for each
+          recovery of an intermediate primary, which users cannot request.
         properties:
           spec:
-            description: What is to be replaced and why. Immutable.
+            description: Cluster, cause and options of the failover. Immutable.
             properties:
               candidate:
-                description: >-
-                  The server to promote, as host:port, when a person forces a failover. It must
-                  still be able to become primary.
+                description: |-
+                  Server to promote in a forced failover, as host:port. The failover is refused if this server is not eligible.
+                  Default: Baton chooses.
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
               cause:
-                description: Why.
+                description: >-
+                  Cause of the failover. To force a failover, set analysis to Forced and give a
+                  reason.
                 properties:
                   analysis:
-                    description: Code of the analysis, or Forced.
+                    description: |-
+                      Code of the detected problem, for example DeadPrimary, or Switchover for the record of a switchover. In an
+                      object that you create, it must be Forced.
                     maxLength: 64
                     minLength: 1
                     pattern: ^[A-Z][A-Za-z]*$
                     type: string
                   reason:
-                    description: Why, for people.
+                    description: Reason for the failover. Free text, required in a forced failover.
                     maxLength: 256
                     type: string
                   server:
-                    description: "Address of the lost server as host:port. When forced: defaults to the primary there is."
+                    description: >-
+                      Address of the failed server, as host:port. In a forced failover, the default
+                      is the current primary.
                     maxLength: 262
                     minLength: 3
                     pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
@@ -2013,9 +2157,9 @@ spec:
                 type: string
               goneServers:
                 description: |-
-                  Servers, as host:port, that are gone for good, as you vouch when you force a failover: they will never acknowledge a
-                  transaction again, so nobody waits for them. What they alone had acknowledged is lost. The old primary may be among
-                  them: it counts as dead. If one of them answers, the failover is refused.
+                  Servers that you declare permanently lost in a forced failover, as host:port. Baton assumes that they will never
+                  send a semi-sync ACK again, and does not wait for them. Confirmed commits that only they had are lost. If the
+                  old primary is listed, it counts as dead. The failover is refused if a listed server responds.
                 items:
                   maxLength: 262
                   minLength: 3
@@ -2026,15 +2170,16 @@ spec:
               role:
                 default: Primary
                 description: |-
-                  What was lost. Primary: another server becomes the primary. IntermediatePrimary: a server that others replicated
-                  from; they are given another source, the primary and the epoch stay.
+                  Role of the failed server. Primary (default): Baton promotes another server. IntermediatePrimary: the server was
+                  a replica with replicas of its own. Baton moves those to another source, and the primary and the epoch do not
+                  change.
                 enum:
                 - Primary
                 - IntermediatePrimary
                 type: string
               skipHooks:
                 default: false
-                description: No hook runs for this failover.
+                description: "If true, no hooks run for this failover. Default: false."
                 type: boolean
             required:
             - cause
@@ -2048,55 +2193,65 @@ spec:
             - message: "goneServers is for a failover that you force: cause.analysis must be Forced"
               rule: "!has(self.goneServers) || self.cause.analysis == 'Forced'"
           status:
-            description: What has happened and what Baton needs to go on.
+            description: >-
+              Progress and result of the failover. If the executing process dies, the next
+              one resumes from this status.
             properties:
               acknowledged:
                 default: false
-                description: >-
-                  A person has taken note; the next automatic failover is not held back by this
-                  one.
+                description: |-
+                  True once a user has acknowledged the failover (kubectl baton ack), which ends its cooldown
+                  (failover.blockPeriod of the MysqlCluster).
                 type: boolean
               acknowledgement:
-                description: What the old primary waited for before it acknowledged a transaction.
+                description: >-
+                  Semi-sync configuration of the old primary. Determines how many replicas Baton
+                  must stop to fence it.
                 properties:
                   ackers:
-                    description: Servers that could acknowledge.
+                    description: Replicas that could send semi-sync ACKs to the old primary.
                     items:
                       type: string
                     type: array
                   goneAckers:
-                    description: "Servers that could acknowledge and are gone for good, as a person vouches: nobody waits for them."
+                    description: >-
+                      Semi-sync replicas that a user declared permanently lost (goneServers). The
+                      failover does not wait for them.
                     items:
                       type: string
                     type: array
                   lossless:
                     default: false
-                    description: Nothing was acknowledged without them.
+                    description: >-
+                      True if the old primary confirmed no commit to a client without waitCount ACKs
+                      (lossless semi-sync).
                     type: boolean
                   unknownAckers:
                     default: 0
-                    description: Servers that could acknowledge and that Baton does not know.
+                    description: Number of further semi-sync replicas that Baton could not identify.
                     minimum: 0.0
                     type: integer
                   waitCount:
                     default: 0
-                    description: "Acknowledgements that a transaction waited for; 0: none."
+                    description: >-
+                      Number of semi-sync ACKs that each commit waited for. 0 means asynchronous
+                      replication.
                     minimum: 0.0
                     type: integer
                 type: object
               candidates:
-                description: Every replica with the decision about it.
+                description: Replicas considered for promotion, each with Baton's verdict.
                 items:
-                  description: One replica with the decision about it.
+                  description: A replica considered for promotion.
                   properties:
                     reason:
-                      description: Why.
+                      description: Reason for the verdict.
                       type: string
                     server:
-                      description: The server.
+                      description: Address of the replica.
                       type: string
                     verdict:
-                      description: Chosen, Eligible or Excluded.
+                      description: "Chosen: selected as the new primary. Eligible: promotable, but not selected. Excluded: not promotable."
                       enum:
                       - Chosen
                       - Eligible
@@ -2109,14 +2264,18 @@ spec:
                   type: object
                 type: array
               claim:
-                description: The executor's right to act, while that is the Job.
+                description: |-
+                  Executor lease, present while a Job executes the failover. The operator takes over if this object does not
+                  change for durationSeconds.
                 properties:
                   durationSeconds:
-                    description: How long others wait after the last change that they saw, in seconds.
+                    description: >-
+                      Lease duration in seconds. The operator counts it from the last change that it
+                      observed on this object.
                     minimum: 0.0
                     type: integer
                   renewTime:
-                    description: When it was renewed, by the Job's clock; for people.
+                    description: Time of the last renewal, by the Job's clock. Informational only.
                     format: date-time
                     type: string
                 required:
@@ -2124,9 +2283,7 @@ spec:
                 - renewTime
                 type: object
               conditions:
-                description: >-
-                  Ready (it succeeded), Reconciling (it is under way) and Stalled (it failed or
-                  was refused).
+                description: Ready (succeeded), Reconciling (in progress) and Stalled (failed or refused).
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2177,25 +2334,27 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               epoch:
-                description: >-
-                  Number of the reign that this failover begins, or, for an intermediate primary,
-                  in which it happened.
+                description: |-
+                  Value of the cluster's status.epoch that this failover starts. The recovery of an intermediate primary has the
+                  epoch in which it ran.
                 format: int64
                 type: integer
               evidence:
-                description: What was seen, by whom, and when.
+                description: Observations that led to the failover.
                 items:
-                  description: One thing that was seen.
+                  description: An observation that led to the failover.
                   properties:
                     atMs:
-                      description: "When, in milliseconds since the first sign of the failure; negative: before it."
+                      description: >-
+                        Time of the observation, in milliseconds since the first sign of the failure.
+                        Negative if it was earlier.
                       format: int64
                       type: integer
                     saw:
-                      description: What.
+                      description: Description of the observation, for example "connection refused".
                       type: string
                     server:
-                      description: Server that saw it or showed it.
+                      description: Address of the server on which the observation was made.
                       type: string
                   required:
                   - atMs
@@ -2204,28 +2363,30 @@ spec:
                   type: object
                 type: array
               executor:
-                description: "Process that carries it out: one of the operator's or of the Job's. None: it is left to the Job."
+                description: |-
+                  Identity of the operator or Job process that executes the failover. Absent while the failover waits for its Job
+                  to take over.
                 type: string
               hooks:
                 description: >-
-                  Runs of hooks that it calls for, in order. Those for events that did not happen
-                  are removed at its end.
+                  Hook runs of this failover, in order. Entries for events that did not occur are
+                  removed when the failover ends.
                 items:
                   description: One run of a hook.
                   properties:
                     job:
-                      description: Its Job, once there is one.
+                      description: Name of the hook's Job, once it is created.
                       type: string
                     message:
-                      description: >-
-                        Why it failed, with the end of what it said; if it succeeded, what it wrote
-                        into its termination message.
+                      description: |-
+                        Output of the run: its termination message, or else the end of its log. For a failed run, also the reason for
+                        the failure.
                       type: string
                     name:
                       description: Name of the hook.
                       type: string
                     "on":
-                      description: The event that it runs for.
+                      description: Event that triggers this run.
                       enum:
                       - OnFailureDetection
                       - PreSwitchover
@@ -2237,7 +2398,9 @@ spec:
                       - PostSwitchover
                       type: string
                     outcome:
-                      description: Pending, Running, Succeeded or Failed. Written when the failover has ended.
+                      description: |-
+                        State of the run: Pending, Running, Succeeded or Failed. In a MysqlFailover, it is updated only after the
+                        failover has ended.
                       enum:
                       - Pending
                       - Running
@@ -2251,15 +2414,17 @@ spec:
                   type: object
                 type: array
               identities:
-                description: "The other servers with their server UUIDs, as far as they are known: a pod that is made anew has another address."
+                description: >-
+                  server_uuid of each other server, if known. Identifies a pod that is recreated
+                  with a new IP address.
                 items:
-                  description: A server and how it is known wherever it is.
+                  description: Address and server_uuid of a server.
                   properties:
                     server:
-                      description: Its address.
+                      description: Address of the server, as host:port.
                       type: string
                     uuid:
-                      description: Its server UUID.
+                      description: server_uuid of the server.
                       type: string
                   required:
                   - server
@@ -2267,77 +2432,75 @@ spec:
                   type: object
                 type: array
               job:
-                description: The Job that carries it out or completes it.
+                description: Job that executes the failover, or completes it after the promotion.
                 properties:
                   message:
-                    description: Why the operator goes on without it.
+                    description: Reason why the operator continued without the Job.
                     type: string
                   name:
-                    description: "Its name in this namespace; empty: there is none."
+                    description: Name of the Job in this namespace. Empty if there is no Job.
                     type: string
                 required:
                 - name
                 type: object
               lost:
-                description: >-
-                  What is known about acknowledged transactions that the new primary does not
-                  have.
+                description: "Data loss assessment: whether the new primary lacks commits that were confirmed to clients."
                 properties:
                   count:
-                    description: How many they are.
+                    description: Number of transactions known to be missing.
                     format: int64
                     type: integer
                   known:
                     description: |-
-                      None: proven that nothing acknowledged is missing. AtLeast: these are missing. Unknown: nothing proves that
-                      nothing is.
+                      None: it is proven that no confirmed commit was lost. AtLeast: the transactions in set are missing, and possibly
+                      more. Unknown: none is known to be missing, but a loss cannot be ruled out, as with asynchronous replication.
                     enum:
                     - None
                     - AtLeast
                     - Unknown
                     type: string
                   set:
-                    description: The missing transactions that are known, as a GTID set.
+                    description: GTID set of the transactions known to be missing.
                     type: string
                 required:
                 - known
                 type: object
               lostReplicas:
-                description: Replicas that cannot follow the new primary, or anybody.
+                description: >-
+                  Replicas that cannot replicate from the new primary, or for which no new source
+                  was found.
                 items:
                   type: string
                 type: array
               message:
-                description: Why it waits, failed or was refused.
+                description: Reason why the failover is waiting, has failed or was refused.
                 type: string
               newPrimary:
-                description: "The primary that was made. For an intermediate primary: the server that most of its replicas follow now."
+                description: "Address of the new primary. For a failed intermediate primary: the source that most of its replicas now use."
                 type: string
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               oldPrimary:
-                description: The primary that was lost, or the intermediate primary.
+                description: Address of the primary being replaced, or of the failed intermediate primary.
                 type: string
               oldPrimaryDead:
-                description: A person forced the failover, and it was dead when Baton began.
+                description: True if the failover was forced and Baton considered the old primary dead.
                 type: boolean
               oldPrimarySet:
-                description: >-
-                  Transactions it had when it was last seen before anything was done, as a GTID
-                  set.
+                description: GTID set of the old primary at its last successful probe before the failover.
                 type: string
               oldPrimaryUuid:
-                description: Its server UUID.
+                description: server_uuid of the old primary.
                 type: string
               pendingReplicas:
-                description: Replicas that are still to follow another server.
+                description: Replicas that have yet to be repointed to a new source.
                 items:
                   type: string
                 type: array
               phase:
-                description: How far a failover is.
+                description: Phase of a failover.
                 enum:
                 - Pending
                 - Fencing
@@ -2350,43 +2513,47 @@ spec:
                 - Refused
                 type: string
               promotedSet:
-                description: Transactions the new primary had when it was promoted, as a GTID set.
+                description: GTID set of the new primary at its promotion.
                 type: string
               restingReplicas:
-                description: "Replicas under maintenance that had been stopped before Baton began: they stay so."
+                description: |-
+                  Replicas under maintenance whose replication was already stopped before the failover. Baton leaves them stopped
+                  unless the new primary needs their semi-sync ACKs.
                 items:
                   type: string
                 type: array
               startedAt:
-                description: When Baton began.
+                description: Time when Baton started the failover.
                 format: date-time
                 type: string
               steps:
-                description: Steps that were taken, oldest first.
+                description: Steps executed on the servers, oldest first.
                 items:
-                  description: One step that was taken.
+                  description: A step executed on a server.
                   properties:
                     outcome:
-                      description: Done or Failed.
+                      description: "Result of the step: Done or Failed."
                       enum:
                       - Done
                       - Failed
                       type: string
                     reason:
-                      description: Why it failed.
+                      description: Error message of a failed step.
                       type: string
                     server:
-                      description: On which server.
+                      description: Address of the server on which the step ran.
                       type: string
                     startedMs:
-                      description: When it began, in milliseconds since the first sign of the failure.
+                      description: >-
+                        Start of the step, in milliseconds since the first sign of the failure or the
+                        start of the requested operation.
                       format: int64
                       type: integer
                     step:
-                      description: What.
+                      description: Name of the step, for example StopReceiver or Repoint.
                       type: string
                     tookMs:
-                      description: How long it took, in milliseconds.
+                      description: Duration of the step, in milliseconds.
                       format: int64
                       type: integer
                   required:
@@ -2398,23 +2565,23 @@ spec:
                   type: object
                 type: array
               switchover:
-                description: The MysqlSwitchover that it carries out.
+                description: MysqlSwitchover that this record executes. Absent for a failover.
                 properties:
                   maxWriteBlockMs:
-                    description: Longest time in which nobody can write, in milliseconds.
+                    description: Maximum time for which writes may be blocked, in milliseconds.
                     format: int64
                     type: integer
                   name:
-                    description: Its name in this namespace.
+                    description: Name of the MysqlSwitchover in this namespace.
                     type: string
                   requestedBy:
-                    description: Who asked for it, as far as that is said.
+                    description: Requester named in the MysqlSwitchover, if any.
                     type: string
                   to:
-                    description: The server that is to become the primary.
+                    description: Address of the server to promote.
                     type: string
                   uid:
-                    description: Its UID.
+                    description: UID of the MysqlSwitchover.
                     type: string
                 required:
                 - maxWriteBlockMs
@@ -2423,34 +2590,36 @@ spec:
                 - uid
                 type: object
               timings:
-                description: When things were reached, in milliseconds since the first sign of the failure.
+                description: >-
+                  Times of the failover's milestones, in milliseconds since the first sign of the
+                  failure.
                 properties:
                   chosen:
-                    description: The new primary was chosen.
+                    description: Milliseconds until the new primary was chosen.
                     format: int64
                     type: integer
                   completed:
-                    description: Everything was done.
+                    description: Milliseconds until the failover was complete.
                     format: int64
                     type: integer
                   detected:
-                    description: The failure was certain enough to act.
+                    description: Milliseconds until Baton had confirmed the failure and decided to act.
                     format: int64
                     type: integer
                   fenced:
-                    description: The old primary could acknowledge nothing any more.
+                    description: Milliseconds until the old primary could no longer confirm commits.
                     format: int64
                     type: integer
                   recorded:
-                    description: This record was written.
+                    description: Milliseconds until this record was persisted.
                     format: int64
                     type: integer
                   routed:
-                    description: Clients were sent to the new primary.
+                    description: Milliseconds until clients were routed to the new primary.
                     format: int64
                     type: integer
                   writable:
-                    description: Clients could write again.
+                    description: Milliseconds until the new primary accepted writes.
                     format: int64
                     type: integer
                 type: object
@@ -2482,11 +2651,11 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: Clusters that the inventory lists
+    - description: Number of clusters in the inventory
       jsonPath: .status.clusters
       name: Clusters
       type: integer
-    - description: Objects whose cluster it does not list
+    - description: Number of this fleet's MysqlClusters that are no longer in the inventory
       jsonPath: .status.missing
       name: Missing
       type: integer
@@ -2503,15 +2672,17 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          An inventory of MySQL clusters, for each of which Baton keeps a MysqlCluster in
-          this namespace.
+          An inventory of MySQL clusters. Baton maintains one MysqlCluster in this
+          namespace for each listed cluster.
         properties:
           spec:
-            description: Where the inventory is, and what becomes of its clusters.
+            description: >-
+              Source of the inventory, and the template for the MysqlCluster objects created
+              from it.
             properties:
               interval:
                 default: 1m
-                description: Time between two looks at it; 10s at least.
+                description: "Time between two reads of the inventory. Values below 10s count as 10s. Default: 1m."
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -2524,10 +2695,14 @@ spec:
                 default:
                   keepWhenDown: false
                   maxShare: 10
-                description: When objects go whose cluster is not listed any more.
+                description: |-
+                  Policy for deleting MysqlCluster objects whose cluster is no longer in the inventory. Nothing is deleted while
+                  the inventory is empty, partial or unreadable, or has errors.
                 properties:
                   after:
-                    description: "So long after it vanished. Default: never."
+                    description: |-
+                      Time for which a cluster must be missing from the inventory before its MysqlCluster is deleted, for example 24h.
+                      Default: never delete.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -2538,38 +2713,45 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   keepWhenDown:
                     default: false
-                    description: Keep those whose cluster is not Ready.
+                    description: "If true, a MysqlCluster that is not Ready is not deleted. Default: false."
                     type: boolean
                   maxShare:
                     default: 10
-                    description: None goes while more than this part of all is missing, in percent.
+                    description: |-
+                      Safety limit in percent. Nothing is deleted while more than this share of the fleet's MysqlCluster objects is
+                      missing from the inventory. Default: 10.
                     maximum: 100.0
                     minimum: 0.0
                     type: integer
                 type: object
               source:
-                description: Where the clusters are listed.
+                description: |-
+                  Source of the inventory: exactly one of sql, http and seeds. Each row is one server, with the columns name (of
+                  its cluster) and host. Optional columns are port and domain, and for sql and http also zone, region and
+                  promotion, as in spec.servers of a MysqlCluster.
                 properties:
                   http:
-                    description: JSON that a web server answers with.
+                    description: Reads the rows from an HTTP endpoint, as a JSON array of objects.
                     properties:
                       pointer:
-                        description: "Where the array of lines is in the answer, as a JSON pointer like /data/servers. Default: the answer itself."
+                        description: "JSON pointer to the array of rows in the response, for example /data/servers. Default: the whole response."
                         maxLength: 256
                         pattern: ^(/[^/]*)+$
                         type: string
                       secretName:
-                        description: "Secret in this namespace whose keys are sent as headers; ca.crt: the only authority that is trusted."
+                        description: |-
+                          Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
+                          only CA to trust.
                         maxLength: 253
                         minLength: 1
                         type: string
                       singlePage:
                         description: |-
-                          Reads only this URL and takes it for the complete inventory, even if the response announces further pages or rows. By default
-                          Baton follows links to the next page within the same scheme, host and port.
+                          If true, Baton reads only this URL and treats it as the complete inventory, even if the response announces more
+                          pages or rows. By default, Baton follows next-page links with the same scheme, host and port.
                         type: boolean
                       url:
-                        description: What is asked for, with GET.
+                        description: URL to fetch with GET.
                         maxLength: 2048
                         minLength: 1
                         pattern: ^https?://
@@ -2578,12 +2760,12 @@ spec:
                     - url
                     type: object
                   seeds:
-                    description: The lines themselves.
+                    description: Lists the rows inline.
                     items:
-                      description: One server of one cluster.
+                      description: "An inventory row: one server of one cluster."
                       properties:
                         domain:
-                          description: Domain of the cluster.
+                          description: DNS name that applications use to reach the cluster's primary.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -2593,13 +2775,13 @@ spec:
                           minLength: 1
                           type: string
                         name:
-                          description: Name of the cluster.
+                          description: Name of the cluster. Rows with the same name form one cluster.
                           maxLength: 63
                           minLength: 1
                           type: string
                         port:
                           default: 3306
-                          description: Its port.
+                          description: "MySQL port. Default: 3306."
                           maximum: 65535.0
                           minimum: 1.0
                           type: integer
@@ -2611,17 +2793,19 @@ spec:
                     minItems: 1
                     type: array
                   sql:
-                    description: A query on a database that speaks MySQL's protocol.
+                    description: Reads the rows with an SQL query from a MySQL-compatible database.
                     properties:
                       query:
-                        description: The query; its columns have the names of the values.
+                        description: >-
+                          SQL query that returns one row per server, for example SELECT cluster AS name,
+                          ip AS host FROM servers.
                         maxLength: 16384
                         minLength: 1
                         type: string
                       secretName:
-                        description: >-
-                          Secret in this namespace with the keys host, port, username, password and
-                          database; ca.crt to check the server.
+                        description: |-
+                          Name of a Secret in this namespace with the keys host, port, username, password and database. With the optional
+                          key ca.crt, TLS is required and verified.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -2635,8 +2819,8 @@ spec:
                   rule: "[has(self.sql), has(self.http), has(self.seeds)].filter(x, x).size() == 1"
               template:
                 description: >-
-                  Spec of each MysqlCluster, but for clusterName, domain and servers, which the
-                  inventory tells.
+                  Spec of each MysqlCluster. Omit clusterName, domain and servers, which come
+                  from the inventory.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             required:
@@ -2644,16 +2828,16 @@ spec:
             - template
             type: object
           status:
-            description: How the inventory and the objects compare.
+            description: Result of synchronizing the MysqlCluster objects with the inventory.
             properties:
               clusters:
-                description: Clusters that the inventory lists.
+                description: Number of clusters in the inventory.
                 format: int64
                 type: integer
               conditions:
                 description: |-
-                  Ready (every cluster of the inventory has its object), Reconciling (the inventory is still to be read) and Stalled (something
-                  has to be corrected, see the message).
+                  Ready (every cluster in the inventory has its MysqlCluster), Reconciling (the inventory has yet to be read) and
+                  Stalled (an error needs your attention; see the message).
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2704,17 +2888,19 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               missing:
-                description: Objects whose cluster it does not list.
+                description: >-
+                  Number of this fleet's MysqlCluster objects whose cluster is not in the
+                  inventory.
                 format: int64
                 type: integer
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               problems:
                 description: >-
-                  Errors in the inventory, and MysqlClusters that could not be made to match it;
-                  at most 20 entries.
+                  Errors in the inventory, and MysqlCluster objects that could not be created or
+                  updated; at most 20 entries.
                 items:
                   type: string
                 type: array
@@ -2777,13 +2963,32 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "Something that is done once to the replication of a server of a MysqlCluster: moved, stopped, started, repaired."
+        description: >-
+          A one-time replication operation on a server of a MysqlCluster, such as moving
+          a replica or stopping, starting or repairing replication.
         properties:
           spec:
-            description: What is done, and to which server. Immutable.
+            description: The requested operation and its target server. Immutable.
             properties:
               action:
-                description: What is to be done.
+                description: |-
+                  Operation to run on server.
+                  Relocate: repoint it to source.
+                  RelocateReplicas: repoint all its replicas to source.
+                  Regroup: make its most advanced replica the source of its other replicas.
+                  MakeCoPrimary: make the primary replicate from it too; it stays read-only.
+                  Detach: apply its relay log, then stop replication and remove its source.
+                  StartReplica, StopReplica, RestartReplica: start, stop or restart replication.
+                  SetReadOnly: make it read-only.
+                  SetWritable: make a read-only primary writable, if no other server can have transactions that it lacks.
+                  EnableSemiSyncSource, DisableSemiSyncSource: set whether commits on the primary wait for semi-sync ACKs.
+                  EnableSemiSyncReplica, DisableSemiSyncReplica: set whether it sends semi-sync ACKs.
+                  SkipTransaction: skip the transaction at which its applier stopped.
+                  InjectEmpty: commit an empty transaction on the primary for each of its errant GTIDs.
+                  ResetErrant: remove its errant GTIDs and all its binary logs; the rows remain.
+                  PurgeBinaryLogs: delete its binary logs before binaryLog.
+                  FlushBinaryLogs: rotate its binary log.
+                  DelayReplication: set its SOURCE_DELAY to delay.
                 enum:
                 - Relocate
                 - RelocateReplicas
@@ -2807,9 +3012,9 @@ spec:
                 - DelayReplication
                 type: string
               binaryLog:
-                description: >-
-                  The oldest binary log that stays, or the one to go on to; by default that is
-                  the next.
+                description: |-
+                  Name of a binary log, for example binlog.000042. For PurgeBinaryLogs (required): the oldest file to keep. For
+                  FlushBinaryLogs: the file to rotate to, by default the next one.
                 maxLength: 255
                 minLength: 1
                 pattern: ^[A-Za-z0-9._-]+\.[0-9]+$
@@ -2821,7 +3026,9 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
               delay:
-                description: "How far it is to lag behind, in whole seconds; 0s: not on purpose."
+                description: >-
+                  Replication delay for DelayReplication, for example 1h. Rounded up to whole
+                  seconds. 0s removes the delay.
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -2831,21 +3038,21 @@ spec:
                     24h
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
               reason:
-                description: Why, for people.
+                description: Reason for the operation. Free text.
                 maxLength: 256
                 type: string
               requestedBy:
-                description: Name of the requester. Free text, which the audit marks as unverified.
+                description: Name of the requester. Free text, which the audit log marks as unverified.
                 maxLength: 256
                 type: string
               server:
-                description: The server that it is done to, as host:port.
+                description: Server to operate on, as host:port.
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
               source:
-                description: "The server to replicate from, as host:port. Default: the primary."
+                description: "New replication source for Relocate and RelocateReplicas, as host:port. Default: the primary."
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
@@ -2867,12 +3074,10 @@ spec:
             - message: a server cannot replicate from itself
               rule: "!has(self.source) || self.source != self.server"
           status:
-            description: How far it is.
+            description: Progress and result of the operation.
             properties:
               conditions:
-                description: >-
-                  Ready (it succeeded), Reconciling (it is under way) and Stalled (it came to
-                  nothing).
+                description: Ready (succeeded), Reconciling (in progress) and Stalled (failed or refused).
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2923,27 +3128,31 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               kept:
-                description: "For `ResetErrant`: what the server keeps, written down before it forgets all."
+                description: |-
+                  For ResetErrant: the GTIDs that the server must keep. They are persisted before RESET BINARY LOGS AND GTIDS, so
+                  that gtid_purged can be restored if the operation is interrupted.
                 properties:
                   gtids:
-                    description: Its `gtid_purged`.
+                    description: GTID set to restore as gtid_purged after the reset.
                     type: string
                   serverUuid:
-                    description: Its `server_uuid`.
+                    description: server_uuid of the server that is reset.
                     type: string
                 required:
                 - gtids
                 - serverUuid
                 type: object
               message:
-                description: Why it is not as it was asked for.
+                description: >-
+                  Reason why the operation failed, was refused, or did not do everything that was
+                  requested.
                 type: string
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               phase:
-                description: How far an operation is.
+                description: Phase of an operation.
                 enum:
                 - Running
                 - Succeeded
@@ -2951,31 +3160,35 @@ spec:
                 - Refused
                 type: string
               steps:
-                description: Steps that were taken, oldest first; times count from its beginning.
+                description: >-
+                  Steps executed on the servers, oldest first. Times are relative to the start of
+                  the operation.
                 items:
-                  description: One step that was taken.
+                  description: A step executed on a server.
                   properties:
                     outcome:
-                      description: Done or Failed.
+                      description: "Result of the step: Done or Failed."
                       enum:
                       - Done
                       - Failed
                       type: string
                     reason:
-                      description: Why it failed.
+                      description: Error message of a failed step.
                       type: string
                     server:
-                      description: On which server.
+                      description: Address of the server on which the step ran.
                       type: string
                     startedMs:
-                      description: When it began, in milliseconds since the first sign of the failure.
+                      description: >-
+                        Start of the step, in milliseconds since the first sign of the failure or the
+                        start of the requested operation.
                       format: int64
                       type: integer
                     step:
-                      description: What.
+                      description: Name of the step, for example StopReceiver or Repoint.
                       type: string
                     tookMs:
-                      description: How long it took, in milliseconds.
+                      description: Duration of the step, in milliseconds.
                       format: int64
                       type: integer
                   required:
@@ -3020,26 +3233,28 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "What is registered about the MysqlCluster of the same name: servers that are left alone, promotion rules for a while, tags, pools."
+        description: "Settings registered at run time for the MysqlCluster of the same name: downtimes, maintenance windows, temporary promotion rules, tags and pools."
         properties:
           spec:
             description: |-
-              What is registered about a cluster and its servers. Entries whose time is over do not count, and go when the operator next
-              writes.
+              Runtime settings for the MysqlCluster of the same name, set by hand or through the orchestrator-compatible API.
+              Expired entries have no effect, and are removed when Baton next updates this object.
             properties:
               alias:
-                description: Another name of the cluster in orchestrator's API.
+                description: Additional name of the cluster in the orchestrator-compatible API.
                 maxLength: 128
                 minLength: 1
                 pattern: ^[^/\s]+$
                 type: string
               candidates:
-                description: Promotion rules of single servers. They win over all others but MustNot.
+                description: |-
+                  Temporary promotion rules for individual servers (orchestrator's register-candidate). They override all other
+                  rules, except a MustNot in the servers or promotion.rules of the MysqlCluster.
                 items:
-                  description: How much a server is wanted as primary for a while.
+                  description: A temporary promotion rule for one server.
                   properties:
                     rule:
-                      description: Must, Prefer, Neutral, PreferNot or MustNot become primary.
+                      description: "Preference for promoting the server, highest first: Must, Prefer, Neutral, PreferNot, MustNot (never)."
                       enum:
                       - Must
                       - Prefer
@@ -3048,13 +3263,13 @@ spec:
                       - MustNot
                       type: string
                     server:
-                      description: The server, as host:port.
+                      description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
                     until:
-                      description: When it ends by itself.
+                      description: Expiry time, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -3068,31 +3283,37 @@ spec:
                 - server
                 x-kubernetes-list-type: map
               changes:
-                description: >-
-                  What people and programs had Baton change about the cluster, newest last. Baton
-                  writes it down, and keeps the newest 100.
+                description: |-
+                  Audit log of the changes that users and scripts made to this cluster through Baton, oldest first. Baton writes
+                  it and keeps the latest 100 entries.
                 items:
-                  description: Something that somebody had done.
+                  description: An audit log entry.
                   properties:
                     at:
-                      description: When.
+                      description: Time of the change.
                       format: date-time
                       type: string
                     by:
-                      description: "Author and client address. Not verified: any editor can write this field. The operator's log has the authenticated callers."
+                      description: |-
+                        User and client address. Not verified, because anyone who can edit this object can write this field. The
+                        operator's log has the authenticated callers.
                       maxLength: 256
                       type: string
                     said:
-                      description: What else there is to say.
+                      description: Details of the change, for example the owner, reason and end of a downtime.
                       maxLength: 256
                       type: string
                     server:
-                      description: To which server, as host:port. Without one to the whole cluster.
+                      description: >-
+                        Affected server, as host:port. Absent if the change applies to the whole
+                        cluster.
                       maxLength: 262
                       minLength: 3
                       type: string
                     what:
-                      description: "What, by the name that orchestrator's audit has for it: begin-downtime."
+                      description: >-
+                        Type of the change, named as in orchestrator's audit log, for example
+                        begin-downtime.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -3104,34 +3325,34 @@ spec:
                 maxItems: 100
                 type: array
               downtimes:
-                description: >-
-                  Servers that Baton leaves alone, as those in spec.maintenance of the
-                  MysqlCluster.
+                description: |-
+                  Server downtimes (orchestrator's begin-downtime). They have the same effect as spec.maintenance of the
+                  MysqlCluster: Baton does not promote, repair or automatically fail over these servers.
                 items:
-                  description: A server that is left alone for a while.
+                  description: A downtime or maintenance window of one server.
                   properties:
                     owner:
-                      description: Who, for people.
+                      description: Person or tool responsible. Free text.
                       maxLength: 128
                       minLength: 1
                       type: string
                     reason:
-                      description: Why, for people.
+                      description: Reason for the downtime or maintenance. Free text.
                       maxLength: 256
                       minLength: 1
                       type: string
                     server:
-                      description: The server, as host:port.
+                      description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
                     since:
-                      description: Since when.
+                      description: "Start time, in RFC 3339 format. Informational: a future time does not delay the effect."
                       format: date-time
                       type: string
                     until:
-                      description: When it ends by itself.
+                      description: Expiry time, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -3147,32 +3368,34 @@ spec:
                 - server
                 x-kubernetes-list-type: map
               maintenance:
-                description: "The same, for servers that somebody works on: one owner at a time."
+                description: |-
+                  Servers under maintenance (orchestrator's begin-maintenance), each with one owner at a time. The effect is the
+                  same as for downtimes.
                 items:
-                  description: A server that is left alone for a while.
+                  description: A downtime or maintenance window of one server.
                   properties:
                     owner:
-                      description: Who, for people.
+                      description: Person or tool responsible. Free text.
                       maxLength: 128
                       minLength: 1
                       type: string
                     reason:
-                      description: Why, for people.
+                      description: Reason for the downtime or maintenance. Free text.
                       maxLength: 256
                       minLength: 1
                       type: string
                     server:
-                      description: The server, as host:port.
+                      description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
                     since:
-                      description: Since when.
+                      description: "Start time, in RFC 3339 format. Informational: a future time does not delay the effect."
                       format: date-time
                       type: string
                     until:
-                      description: When it ends by itself.
+                      description: Expiry time, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -3188,17 +3411,19 @@ spec:
                 - server
                 x-kubernetes-list-type: map
               pools:
-                description: Servers in use for something.
+                description: >-
+                  Named groups of servers, for use through the orchestrator-compatible API. They
+                  do not affect failover.
                 items:
-                  description: Servers that somebody uses for something.
+                  description: A named group of servers.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the pool.
                       maxLength: 128
                       minLength: 1
                       type: string
                     servers:
-                      description: Its servers in this cluster, as host:port.
+                      description: Members of the pool that belong to this cluster, as host:port.
                       items:
                         maxLength: 262
                         minLength: 3
@@ -3206,7 +3431,7 @@ spec:
                       maxItems: 128
                       type: array
                     until:
-                      description: When it ends by itself.
+                      description: Expiry time, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -3220,25 +3445,27 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               tags:
-                description: Words about servers, for people and their programs.
+                description: >-
+                  Name-value tags on servers, for use through the orchestrator-compatible API.
+                  They do not affect failover.
                 items:
-                  description: A word about a server.
+                  description: A tag on one server.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the tag.
                       maxLength: 128
                       minLength: 1
                       pattern: ^[^~=,\s][^=,]*$
                       type: string
                     server:
-                      description: The server, as host:port.
+                      description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
                     value:
                       default: ""
-                      description: Its value; may be empty.
+                      description: Value of the tag. May be empty.
                       maxLength: 256
                       type: string
                   required:
@@ -3289,7 +3516,7 @@ spec:
     - jsonPath: .status.to
       name: To
       type: string
-    - description: Milliseconds in which nobody could write
+    - description: Time for which writes were blocked, in milliseconds
       jsonPath: .status.writeBlockMs
       name: Write-Block-Ms
       type: integer
@@ -3307,10 +3534,13 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A planned change of the primary of a MysqlCluster: checked before anything is touched, and taken back if it fails."
+        description: >-
+          A planned change of the primary of a MysqlCluster. Baton checks preconditions
+          before it changes any server, and rolls back if the switchover fails before the
+          new primary's first write.
         properties:
           spec:
-            description: Which cluster hands over, to whom, and under which conditions. Immutable.
+            description: Cluster, target and limits of the switchover. Immutable.
             properties:
               clusterName:
                 description: Name of the MysqlCluster in this namespace.
@@ -3319,18 +3549,20 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
               deadline:
-                description: "Checks that fail are repeated until this time; then it is refused. Default: a few seconds."
+                description: |-
+                  Time until which failed checks are retried, in RFC 3339 format. After it, the switchover is refused. Default:
+                  checks are retried for 3s.
                 format: date-time
                 type: string
               dryRun:
                 default: false
-                description: Only check whether it could be done now.
+                description: "If true, Baton only runs the checks and changes nothing. Default: false."
                 type: boolean
               maxWriteBlock:
                 default: 3s
-                description: >-
-                  Longest time in which nobody can write. When it is over before the new primary
-                  is ready, the old one goes on.
+                description: |-
+                  Maximum time for which writes may be blocked. If the new primary is not ready by then, Baton rolls back and
+                  makes the old primary writable again. Default: 3s.
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -3340,19 +3572,19 @@ spec:
                     24h
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
               notBefore:
-                description: Not begun before this time.
+                description: "Earliest start time, in RFC 3339 format. Default: immediately."
                 format: date-time
                 type: string
               reason:
-                description: Why, for people.
+                description: Reason for the switchover. Free text.
                 maxLength: 256
                 type: string
               requestedBy:
-                description: Name of the requester. Free text, which the audit marks as unverified.
+                description: Name of the requester. Free text, which the audit log marks as unverified.
                 maxLength: 256
                 type: string
               to:
-                description: "The server to promote, as host:port. Default: the one that a failover would promote."
+                description: "Server to promote, as host:port. Default: the replica that a failover would promote."
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
@@ -3370,21 +3602,21 @@ spec:
                 (!has(self.notBefore) || self.notBefore < timestamp('9999-01-01T00:00:00Z')) &&
                 (!has(self.deadline) || self.deadline < timestamp('9999-01-01T00:00:00Z'))
           status:
-            description: How far it is.
+            description: Progress and result of the switchover.
             properties:
               checks:
-                description: Everything that was checked before anything was touched.
+                description: Results of the checks that run before the switchover starts.
                 items:
-                  description: One thing that was checked.
+                  description: Result of one check before a switchover.
                   properties:
                     detail:
-                      description: What was found.
+                      description: Description of what the check found.
                       type: string
                     name:
-                      description: What.
+                      description: Name of the check, for example TargetCaughtUp.
                       type: string
                     passed:
-                      description: Whether it holds.
+                      description: Whether the check passed.
                       type: boolean
                   required:
                   - detail
@@ -3394,8 +3626,8 @@ spec:
                 type: array
               conditions:
                 description: >-
-                  Ready (it succeeded), Reconciling (it is under way) and Stalled (it came to
-                  nothing).
+                  Ready (succeeded), Reconciling (in progress) and Stalled (refused, rolled back
+                  or failed).
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -3446,34 +3678,32 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               expectedWriteBlockMs:
-                description: |-
-                  Of a dry run: longest time in which nobody could write in the last five switchovers of the cluster, in
-                  milliseconds.
+                description: "For a dry run: the highest writeBlockMs among the cluster's last five switchovers, in milliseconds."
                 format: int64
                 type: integer
               from:
-                description: The primary that hands over.
+                description: Address of the old primary.
                 type: string
               hooks:
-                description: >-
-                  The hooks that ran for it before it began, or when it was refused, and how each
-                  ended. The others are in the record.
+                description: |-
+                  Hooks that ran before the switchover started or after it was refused. All other hook runs are listed in the
+                  MysqlFailover named in record.
                 items:
                   description: One run of a hook.
                   properties:
                     job:
-                      description: Its Job, once there is one.
+                      description: Name of the hook's Job, once it is created.
                       type: string
                     message:
-                      description: >-
-                        Why it failed, with the end of what it said; if it succeeded, what it wrote
-                        into its termination message.
+                      description: |-
+                        Output of the run: its termination message, or else the end of its log. For a failed run, also the reason for
+                        the failure.
                       type: string
                     name:
                       description: Name of the hook.
                       type: string
                     "on":
-                      description: The event that it runs for.
+                      description: Event that triggers this run.
                       enum:
                       - OnFailureDetection
                       - PreSwitchover
@@ -3485,7 +3715,9 @@ spec:
                       - PostSwitchover
                       type: string
                     outcome:
-                      description: Pending, Running, Succeeded or Failed. Written when the failover has ended.
+                      description: |-
+                        State of the run: Pending, Running, Succeeded or Failed. In a MysqlFailover, it is updated only after the
+                        failover has ended.
                       enum:
                       - Pending
                       - Running
@@ -3499,14 +3731,16 @@ spec:
                   type: object
                 type: array
               message:
-                description: Why it is not as it was asked for.
+                description: >-
+                  Reason why the switchover is waiting, was refused, failed or differs from the
+                  request.
                 type: string
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               phase:
-                description: How far a switchover is.
+                description: Phase of a switchover.
                 enum:
                 - Pending
                 - Prepared
@@ -3520,10 +3754,10 @@ spec:
                 description: Name of the MysqlFailover that records each step.
                 type: string
               to:
-                description: The server that takes over, or would.
+                description: Address of the new primary. In a dry run, the server that would be promoted.
                 type: string
               writeBlockMs:
-                description: How long nobody could write, in milliseconds.
+                description: Time for which writes were blocked, in milliseconds.
                 format: int64
                 type: integer
             type: object

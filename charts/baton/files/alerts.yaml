@@ -8,18 +8,18 @@ groups:
     labels:
       severity: critical
     annotations:
-      description: Look at the operator's pods, then at what Prometheus scrapes.
+      description: Check the operator's pods, then the Prometheus scrape targets.
       runbook_url: docs/alerts.md#batonabsent
-      summary: "Baton: No operator is there, or none is scraped: nobody replaces a primary that dies."
+      summary: "Baton: The operator is not running or not being scraped. If it is not running, automatic failover is off."
   - alert: BatonNoLeader
     expr: sum by (job, namespace) (baton_leader) < 1
     for: 1m
     labels:
       severity: critical
     annotations:
-      description: "Look at the API server: who leads is decided there."
+      description: Check the Kubernetes API server and the operator's Lease.
       runbook_url: docs/alerts.md#batonnoleader
-      summary: "Baton: No replica of the operator leads: nobody replaces a primary that dies."
+      summary: "Baton: No operator replica is the leader, so a failed primary will not be replaced."
   - alert: BatonTwoLeaders
     expr: sum by (job, namespace) (baton_leader) > 1
     for: 1m
@@ -28,7 +28,7 @@ groups:
     annotations:
       description: Delete the pod that does not hold the Lease.
       runbook_url: docs/alerts.md#batontwoleaders
-      summary: "Baton: Two replicas of the operator say that they lead."
+      summary: "Baton: More than one operator replica reports that it is the leader."
   - alert: BatonRestarts
     expr: >-
       changes(process_start_time_seconds[1h]) > 3 and on (job, instance)
@@ -37,9 +37,9 @@ groups:
     labels:
       severity: warning
     annotations:
-      description: Read the end of the log of the process before.
+      description: Read the end of the previous container's log (kubectl logs --previous).
       runbook_url: docs/alerts.md#batonrestarts
-      summary: "Baton: A replica of the operator was started again and again within an hour."
+      summary: "Baton: An operator replica restarted more than three times in the last hour."
   - alert: BatonLeaseRenewalsLate
     expr: >-
       1 - sum by (job, namespace)
@@ -49,9 +49,9 @@ groups:
     labels:
       severity: warning
     annotations:
-      description: Look at the API server and etcd, or choose a slower lease.tier.
+      description: Check the latency of the API server and etcd, or choose a slower lease.tier.
       runbook_url: docs/alerts.md#batonleaserenewalslate
-      summary: "Baton: One in twenty renewals of the Lease fails or takes longer than half a second: the leader may lose it."
+      summary: "Baton: More than 5% of Lease renewals fail or take over 0.5 s, so the leader may lose the Lease."
   - alert: BatonMemory
     expr: process_resident_memory_bytes / (baton_memory_limit_bytes > 0) > 0.8
     for: 10m
@@ -60,16 +60,16 @@ groups:
     annotations:
       description: Raise resources.limits.memory.
       runbook_url: docs/alerts.md#batonmemory
-      summary: "Baton: A replica of the operator uses more than four fifths of the memory that it may use."
+      summary: "Baton: An operator replica is using more than 80% of its memory limit."
   - alert: BatonNoStandby
     expr: count by (job, namespace) (baton_build_info) < 2
     for: 15m
     labels:
       severity: info
     annotations:
-      description: Look at the pods of the Deployment; have two replicas.
+      description: Check the Deployment's pods, and run two replicas.
       runbook_url: docs/alerts.md#batonnostandby
-      summary: "Baton: One replica of the operator runs, and nobody takes over from it."
+      summary: "Baton: Only one operator replica is running, so there is no standby to take over."
   - alert: BatonWritesWhileIdle
     expr: >-
       sum by (job, namespace) (increase(baton_api_write_seconds_count[30m])) > 60 +
@@ -79,9 +79,11 @@ groups:
     labels:
       severity: info
     annotations:
-      description: See which kind of object it writes, and who else writes that.
+      description: >-
+        Find out which kind of object it writes, and which other controller modifies
+        that object.
       runbook_url: docs/alerts.md#batonwriteswhileidle
-      summary: "Baton: The operator writes more to the API server than what happens explains."
+      summary: "Baton: The operator is writing to the API server more often than cluster activity explains."
 - name: baton-analyses
   rules:
   - alert: BatonWatchingAnew
@@ -91,9 +93,9 @@ groups:
       code: WatchingAnew
       severity: critical
     annotations:
-      description: "Nothing, unless it stays or comes back: then give the operator's pods more CPU."
+      description: If this persists or recurs, give the operator's pods more CPU.
       runbook_url: docs/analyses.md#watchinganew
-      summary: "Baton on {{ $labels.instance }}: Baton has just begun to watch, or was not running for a moment: nothing is decided until every server was looked at."
+      summary: "Baton on {{ $labels.instance }}: The operator just started or was suspended, and takes no action until it has probed every server."
   - alert: BatonOperatorIsolated
     expr: count by (job, instance) (baton_analysis{code="OperatorIsolated"} > 0) > 0
     for: 1m
@@ -102,10 +104,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Look at the network between the operator and the servers; if a whole site is
-        lost, fail over by hand.
+        Check the network between the operator and the servers. If a whole site is
+        lost, fail over manually.
       runbook_url: docs/analyses.md#operatorisolated
-      summary: "Baton on {{ $labels.instance }}: Most servers fell silent at once: the network of this operator is the likeliest cause, so it waits."
+      summary: "Baton on {{ $labels.instance }}: Most servers stopped responding at once. The operator may be cut off, so it takes no action."
   - alert: BatonSplitBrainSuspected
     expr: max by (cluster) (baton_analysis{code="SplitBrainSuspected"}) > 0
     for: 1m
@@ -114,10 +116,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Stop the applications, make one of the two servers read-only, then compare and
-        save what each has.
+        Stop the applications, make one server read-only, then compare and save the
+        transactions of each.
       runbook_url: docs/analyses.md#splitbrainsuspected
-      summary: "{{ $labels.cluster }}: Two servers accept writes and each has transactions that the other lacks."
+      summary: "{{ $labels.cluster }}: Two servers are writable, and each has transactions that the other lacks."
   - alert: BatonDeadPrimary
     expr: max by (cluster) (baton_analysis{code="DeadPrimary"}) > 0
     for: 1m
@@ -126,10 +128,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Nothing while a failover runs; if none does, the condition FailoverReady says
-        why.
+        Wait for the failover to finish. If none is running, the FailoverReady
+        condition gives the reason.
       runbook_url: docs/analyses.md#deadprimary
-      summary: "{{ $labels.cluster }}: The primary is dead and no replica hears it."
+      summary: "{{ $labels.cluster }}: The primary is down, and no replica receives events or heartbeats from it."
   - alert: BatonDeadPrimaryAndSomeReplicas
     expr: max by (cluster) (baton_analysis{code="DeadPrimaryAndSomeReplicas"}) > 0
     for: 1m
@@ -138,10 +140,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Nothing while a failover runs; bring the silent replicas back if it waits for
-        them.
+        Wait for the failover to finish. If it is waiting for unreachable replicas,
+        bring them back online.
       runbook_url: docs/analyses.md#deadprimaryandsomereplicas
-      summary: "{{ $labels.cluster }}: The primary is dead, some replicas do not answer, and no other replica hears it."
+      summary: "{{ $labels.cluster }}: The primary is down. Some replicas are unreachable, and the others have lost contact with it."
   - alert: BatonDeadCoPrimary
     expr: max by (cluster) (baton_analysis{code="DeadCoPrimary"}) > 0
     for: 1m
@@ -150,10 +152,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Nothing while a failover runs; if none does, the condition FailoverReady says
-        why.
+        Wait for the failover to finish. If none is running, the FailoverReady
+        condition gives the reason.
       runbook_url: docs/analyses.md#deadcoprimary
-      summary: "{{ $labels.cluster }}: One of two co-primaries is dead and no replica hears it."
+      summary: "{{ $labels.cluster }}: One of two co-primaries is down, and no replica receives events or heartbeats from it."
   - alert: BatonDeadCoPrimaryAndSomeReplicas
     expr: max by (cluster) (baton_analysis{code="DeadCoPrimaryAndSomeReplicas"}) > 0
     for: 1m
@@ -162,10 +164,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Nothing while a failover runs; bring the silent replicas back if it waits for
-        them.
+        Wait for the failover to finish. If it is waiting for unreachable replicas,
+        bring them back online.
       runbook_url: docs/analyses.md#deadcoprimaryandsomereplicas
-      summary: "{{ $labels.cluster }}: One of two co-primaries is dead, some replicas do not answer, and no other replica hears it."
+      summary: "{{ $labels.cluster }}: A co-primary is down. Some replicas are unreachable, and the others have lost contact with it."
   - alert: BatonDeadPrimaryAndReplicas
     expr: max by (cluster) (baton_analysis{code="DeadPrimaryAndReplicas"}) > 0
     for: 1m
@@ -173,9 +175,11 @@ groups:
       code: DeadPrimaryAndReplicas
       severity: critical
     annotations:
-      description: Bring a server back; Baton goes on by itself as soon as a replica answers.
+      description: >-
+        Bring a server back online. Baton resumes automatically as soon as a replica
+        responds.
       runbook_url: docs/analyses.md#deadprimaryandreplicas
-      summary: "{{ $labels.cluster }}: The primary is dead and no replica answers."
+      summary: "{{ $labels.cluster }}: The primary is down, and all replicas are unreachable."
   - alert: BatonDeadPrimaryWithoutReplicas
     expr: max by (cluster) (baton_analysis{code="DeadPrimaryWithoutReplicas"}) > 0
     for: 1m
@@ -183,9 +187,9 @@ groups:
       code: DeadPrimaryWithoutReplicas
       severity: critical
     annotations:
-      description: Bring the primary back, or restore it from a backup.
+      description: Bring the primary back online, or restore it from a backup.
       runbook_url: docs/analyses.md#deadprimarywithoutreplicas
-      summary: "{{ $labels.cluster }}: The primary is dead and has no replicas."
+      summary: "{{ $labels.cluster }}: The primary is down and has no replicas."
   - alert: BatonUnreachablePrimaryWithLaggingReplicas
     expr: >-
       max by (cluster) (baton_analysis{code="UnreachablePrimaryWithLaggingReplicas"})
@@ -196,10 +200,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Look at the primary; afterwards turn heartbeats on, so that the next failure is
-        noticed sooner.
+        Check the primary. Afterward, enable replication heartbeats so that failures
+        are detected sooner.
       runbook_url: docs/analyses.md#unreachableprimarywithlaggingreplicas
-      summary: "{{ $labels.cluster }}: The primary does not answer and its replicas cannot tell whether they hear it."
+      summary: "{{ $labels.cluster }}: The primary is unreachable, and its replicas lack recent heartbeats to show whether it is up."
   - alert: BatonUnreachablePrimary
     expr: max by (cluster) (baton_analysis{code="UnreachablePrimary"}) > 0
     for: 1m
@@ -208,10 +212,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Look at the network between the operator and the primary, and ask the replicas
-        whether they hear it.
+        Check the network between the operator and the primary, and run SHOW REPLICA
+        STATUS on the replicas.
       runbook_url: docs/analyses.md#unreachableprimary
-      summary: "{{ $labels.cluster }}: The primary does not answer, but it is not proven dead."
+      summary: "{{ $labels.cluster }}: The operator cannot reach the primary, but has not confirmed that it is down."
   - alert: BatonUnreachableCoPrimary
     expr: max by (cluster) (baton_analysis{code="UnreachableCoPrimary"}) > 0
     for: 1m
@@ -220,10 +224,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Look at the network between the operator and the server, and ask its replicas
-        whether they hear it.
+        Check the network between the operator and the server, and run SHOW REPLICA
+        STATUS on its replicas.
       runbook_url: docs/analyses.md#unreachablecoprimary
-      summary: "{{ $labels.cluster }}: A co-primary does not answer, but it is not proven dead."
+      summary: "{{ $labels.cluster }}: The operator cannot reach a co-primary, but has not confirmed that it is down."
   - alert: BatonStalledPrimary
     expr: max by (cluster) (baton_analysis{code="StalledPrimary"}) > 0
     for: 1m
@@ -232,10 +236,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Free space on the primary's disk or repair its storage; where Baton does not
-        act, force a failover.
+        Free disk space on the primary or repair its storage. If Baton does not fail
+        over, force a failover.
       runbook_url: docs/analyses.md#stalledprimary
-      summary: "{{ $labels.cluster }}: The primary answers, but its commits hang: its disk may stall or be full."
+      summary: "{{ $labels.cluster }}: The primary responds, but its commits hang. Its disk may be stalled or full."
   - alert: BatonTwoWritable
     expr: max by (cluster) (baton_analysis{code="TwoWritable"}) > 0
     for: 1m
@@ -243,9 +247,9 @@ groups:
       code: TwoWritable
       severity: critical
     annotations:
-      description: Make the one that is not the primary read-only.
+      description: Make the server that is not the primary read-only.
       runbook_url: docs/analyses.md#twowritable
-      summary: "{{ $labels.cluster }}: Two servers that do not follow each other accept writes."
+      summary: "{{ $labels.cluster }}: Two servers in the cluster are writable."
   - alert: BatonNoWritablePrimary
     expr: max by (cluster) (baton_analysis{code="NoWritablePrimary"}) > 0
     for: 1m
@@ -253,9 +257,9 @@ groups:
       code: NoWritablePrimary
       severity: critical
     annotations:
-      description: Make the right server writable.
+      description: Make the intended primary writable.
       runbook_url: docs/analyses.md#nowritableprimary
-      summary: "{{ $labels.cluster }}: No server accepts writes."
+      summary: "{{ $labels.cluster }}: The cluster has no writable primary."
   - alert: BatonLockedSemiSyncPrimary
     expr: max by (cluster) (baton_analysis{code="LockedSemiSyncPrimary"}) > 0
     for: 1m
@@ -264,10 +268,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Bring the replicas back that should acknowledge; leave semi-sync on while
-        commits wait.
+        Bring the semi-sync replicas back online. Do not disable semi-sync while
+        commits are waiting.
       runbook_url: docs/analyses.md#lockedsemisyncprimary
-      summary: "{{ $labels.cluster }}: Commits wait for acknowledgements that do not arrive."
+      summary: "{{ $labels.cluster }}: Commits on the primary are blocked waiting for semi-sync ACKs."
   - alert: BatonSaturated
     expr: max by (cluster) (baton_analysis{code="Saturated"}) > 0
     for: 1m
@@ -275,9 +279,9 @@ groups:
       code: Saturated
       severity: critical
     annotations:
-      description: End connections, or raise max_connections.
+      description: Close unneeded connections, or raise max_connections.
       runbook_url: docs/analyses.md#saturated
-      summary: "{{ $labels.cluster }}: The server is alive but has no connection left."
+      summary: "{{ $labels.cluster }}: The server is running, but has reached its connection limit."
   - alert: BatonNoNewConnections
     expr: max by (cluster) (baton_analysis{code="NoNewConnections"}) > 0
     for: 1m
@@ -286,10 +290,10 @@ groups:
       severity: critical
     annotations:
       description: >-
-        Look at the server's threads, memory and file handles, and at what is between
-        it and its clients.
+        Check the server's threads, memory and file descriptors, and the network path
+        from its clients.
       runbook_url: docs/analyses.md#nonewconnections
-      summary: "{{ $labels.cluster }}: The server answers on the old connection but takes no new ones."
+      summary: "{{ $labels.cluster }}: The server responds on Baton's existing connection, but new connections fail."
   - alert: BatonUnobservable
     expr: max by (cluster) (baton_analysis{code="Unobservable"}) > 0
     for: 5m
@@ -297,9 +301,11 @@ groups:
       code: Unobservable
       severity: warning
     annotations:
-      description: Correct the Secret, the account's rights or spec.tls; the message says which.
+      description: >-
+        Correct the Secret, the account's privileges or spec.tls, as the analysis
+        message indicates.
       runbook_url: docs/analyses.md#unobservable
-      summary: "{{ $labels.cluster }}: The server is alive but does not let Baton look at it."
+      summary: "{{ $labels.cluster }}: The server is running, but Baton cannot log in or query its state."
   - alert: BatonLockedSemiSyncPrimaryHypothesis
     expr: max by (cluster) (baton_analysis{code="LockedSemiSyncPrimaryHypothesis"}) > 0
     for: 5m
@@ -308,10 +314,10 @@ groups:
       severity: warning
     annotations:
       description: >-
-        Bring the replicas back that should acknowledge; leave semi-sync on while
-        commits wait.
+        Bring the semi-sync replicas back online. Do not disable semi-sync while
+        commits are waiting.
       runbook_url: docs/analyses.md#lockedsemisyncprimaryhypothesis
-      summary: "{{ $labels.cluster }}: Fewer replicas acknowledge than commits wait for: the next commits will hang."
+      summary: "{{ $labels.cluster }}: Fewer semi-sync replicas are connected than the primary requires, so new commits will hang."
   - alert: BatonSemiSyncSourceOnReplica
     expr: max by (cluster) (baton_analysis{code="SemiSyncSourceOnReplica"}) > 0
     for: 5m
@@ -319,9 +325,9 @@ groups:
       code: SemiSyncSourceOnReplica
       severity: warning
     annotations:
-      description: Switch the source side of semi-sync off on the replica.
+      description: Set rpl_semi_sync_source_enabled = OFF on the replica.
       runbook_url: docs/analyses.md#semisyncsourceonreplica
-      summary: "{{ $labels.cluster }}: A replica has the source side of semi-sync on: its applier waits for acknowledgements nobody sends."
+      summary: "{{ $labels.cluster }}: A replica has source-side semi-sync enabled, so its applier can block waiting for ACKs."
   - alert: BatonAllPrimaryReplicasNotReplicating
     expr: max by (cluster) (baton_analysis{code="AllPrimaryReplicasNotReplicating"}) > 0
     for: 5m
@@ -329,9 +335,9 @@ groups:
       code: AllPrimaryReplicasNotReplicating
       severity: warning
     annotations:
-      description: Repair what the message names and start replication.
+      description: Fix the cause given in the analysis message, then start replication.
       runbook_url: docs/analyses.md#allprimaryreplicasnotreplicating
-      summary: "{{ $labels.cluster }}: The primary answers, but none of its replicas replicates."
+      summary: "{{ $labels.cluster }}: The primary is up, but none of its replicas is replicating."
   - alert: BatonAllPrimaryReplicasNotReplicatingOrDead
     expr: >-
       max by (cluster)
@@ -341,9 +347,9 @@ groups:
       code: AllPrimaryReplicasNotReplicatingOrDead
       severity: warning
     annotations:
-      description: Bring the replicas back and start replication.
+      description: Bring the replicas back online and start replication.
       runbook_url: docs/analyses.md#allprimaryreplicasnotreplicatingordead
-      summary: "{{ $labels.cluster }}: The primary answers; its replicas are dead or do not replicate."
+      summary: "{{ $labels.cluster }}: The primary is up, but each of its replicas is unreachable or not replicating."
   - alert: BatonPrimarySingleReplicaNotReplicating
     expr: max by (cluster) (baton_analysis{code="PrimarySingleReplicaNotReplicating"}) > 0
     for: 5m
@@ -351,9 +357,9 @@ groups:
       code: PrimarySingleReplicaNotReplicating
       severity: warning
     annotations:
-      description: Repair the replica, and have more than one.
+      description: Repair replication on the replica, and consider adding a second replica.
       runbook_url: docs/analyses.md#primarysinglereplicanotreplicating
-      summary: "{{ $labels.cluster }}: The primary's only replica does not replicate."
+      summary: "{{ $labels.cluster }}: The primary's only replica is not replicating."
   - alert: BatonPrimarySingleReplicaDead
     expr: max by (cluster) (baton_analysis{code="PrimarySingleReplicaDead"}) > 0
     for: 5m
@@ -361,9 +367,9 @@ groups:
       code: PrimarySingleReplicaDead
       severity: warning
     annotations:
-      description: Bring the replica back, and have more than one.
+      description: Bring the replica back online, and consider adding a second replica.
       runbook_url: docs/analyses.md#primarysinglereplicadead
-      summary: "{{ $labels.cluster }}: The primary's only replica does not answer."
+      summary: "{{ $labels.cluster }}: The primary's only replica is unreachable."
   - alert: BatonAllCoPrimaryReplicasNotReplicating
     expr: max by (cluster) (baton_analysis{code="AllCoPrimaryReplicasNotReplicating"}) > 0
     for: 5m
@@ -371,9 +377,9 @@ groups:
       code: AllCoPrimaryReplicasNotReplicating
       severity: warning
     annotations:
-      description: Repair what the message names and start replication.
+      description: Fix the cause given in the analysis message, then start replication.
       runbook_url: docs/analyses.md#allcoprimaryreplicasnotreplicating
-      summary: "{{ $labels.cluster }}: A co-primary answers, but none of its replicas replicates."
+      summary: "{{ $labels.cluster }}: A co-primary is up, but none of its replicas is replicating."
   - alert: BatonDeadIntermediatePrimary
     expr: max by (cluster) (baton_analysis{code="DeadIntermediatePrimary"}) > 0
     for: 5m
@@ -382,10 +388,10 @@ groups:
       severity: warning
     annotations:
       description: >-
-        Bring the server back; the MysqlFailover record names replicas that could not
-        be moved.
+        Bring the server back online. The MysqlFailover record lists replicas that
+        could not be relocated.
       runbook_url: docs/analyses.md#deadintermediateprimary
-      summary: "{{ $labels.cluster }}: An intermediate primary is dead and none of its replicas hears it."
+      summary: "{{ $labels.cluster }}: An intermediate primary is down, and no replica receives events or heartbeats from it."
   - alert: BatonDeadIntermediatePrimaryAndSomeReplicas
     expr: >-
       max by (cluster)
@@ -396,10 +402,10 @@ groups:
       severity: warning
     annotations:
       description: >-
-        Bring the servers back; the MysqlFailover record names replicas that could not
-        be moved.
+        Bring the servers back online. The MysqlFailover record lists replicas that
+        could not be relocated.
       runbook_url: docs/analyses.md#deadintermediateprimaryandsomereplicas
-      summary: "{{ $labels.cluster }}: An intermediate primary is dead, some of its replicas do not answer, and no other hears it."
+      summary: "{{ $labels.cluster }}: An intermediate primary is down. Some of its replicas are unreachable, and the rest lost contact with it."
   - alert: BatonDeadIntermediatePrimaryWithSingleReplicaFailingToConnect
     expr: >-
       max by (cluster)
@@ -410,10 +416,10 @@ groups:
       severity: warning
     annotations:
       description: >-
-        Bring the server back; the MysqlFailover record says whether its replica was
-        moved.
+        Bring the server back online. The MysqlFailover record shows whether its
+        replica was relocated.
       runbook_url: docs/analyses.md#deadintermediateprimarywithsinglereplicafailingtoconnect
-      summary: "{{ $labels.cluster }}: An intermediate primary is dead and its only replica has lost it."
+      summary: "{{ $labels.cluster }}: An intermediate primary is down, and its only replica cannot connect to it."
   - alert: BatonAllIntermediatePrimaryReplicasFailingToConnectOrDead
     expr: >-
       max by (cluster)
@@ -423,9 +429,9 @@ groups:
       code: AllIntermediatePrimaryReplicasFailingToConnectOrDead
       severity: warning
     annotations:
-      description: Repair the network or the account between the server and its replicas.
+      description: Fix the network or the replication account between the server and its replicas.
       runbook_url: docs/analyses.md#allintermediateprimaryreplicasfailingtoconnectordead
-      summary: "{{ $labels.cluster }}: An intermediate primary answers, but its replicas fail to connect to it or are dead."
+      summary: "{{ $labels.cluster }}: An intermediate primary is up, but each of its replicas is unreachable or cannot connect to it."
   - alert: BatonDeadIntermediatePrimaryWithSingleReplica
     expr: >-
       max by (cluster)
@@ -435,9 +441,11 @@ groups:
       code: DeadIntermediatePrimaryWithSingleReplica
       severity: warning
     annotations:
-      description: Bring the server back, or give its replica another source and start it.
+      description: >-
+        Bring the server back online, or point its replica to another source and start
+        replication.
       runbook_url: docs/analyses.md#deadintermediateprimarywithsinglereplica
-      summary: "{{ $labels.cluster }}: An intermediate primary is dead; its only replica does not replicate for another reason."
+      summary: "{{ $labels.cluster }}: An intermediate primary is down, and its only replica stopped replicating for another reason."
   - alert: BatonDeadIntermediatePrimaryAndReplicas
     expr: max by (cluster) (baton_analysis{code="DeadIntermediatePrimaryAndReplicas"}) > 0
     for: 5m
@@ -445,9 +453,9 @@ groups:
       code: DeadIntermediatePrimaryAndReplicas
       severity: warning
     annotations:
-      description: Bring the servers back.
+      description: Bring the servers back online.
       runbook_url: docs/analyses.md#deadintermediateprimaryandreplicas
-      summary: "{{ $labels.cluster }}: An intermediate primary is dead and none of its replicas answers."
+      summary: "{{ $labels.cluster }}: An intermediate primary is down, and all of its replicas are unreachable."
   - alert: BatonUnreachableIntermediatePrimaryWithLaggingReplicas
     expr: >-
       max by (cluster)
@@ -458,10 +466,10 @@ groups:
       severity: warning
     annotations:
       description: >-
-        Look at the server; afterwards turn heartbeats on, so that the next failure is
-        noticed sooner.
+        Check the server. Afterward, enable replication heartbeats so that failures are
+        detected sooner.
       runbook_url: docs/analyses.md#unreachableintermediateprimarywithlaggingreplicas
-      summary: "{{ $labels.cluster }}: An intermediate primary does not answer and its replicas cannot tell whether they hear it."
+      summary: "{{ $labels.cluster }}: An intermediate primary is unreachable, and its replicas lack recent heartbeats to show whether it is up."
   - alert: BatonUnreachableIntermediatePrimary
     expr: max by (cluster) (baton_analysis{code="UnreachableIntermediatePrimary"}) > 0
     for: 5m
@@ -470,10 +478,10 @@ groups:
       severity: warning
     annotations:
       description: >-
-        Look at the network between the operator and the server, and ask its replicas
-        whether they hear it.
+        Check the network between the operator and the server, and run SHOW REPLICA
+        STATUS on its replicas.
       runbook_url: docs/analyses.md#unreachableintermediateprimary
-      summary: "{{ $labels.cluster }}: An intermediate primary does not answer, but it is not proven dead."
+      summary: "{{ $labels.cluster }}: The operator cannot reach an intermediate primary, but has not confirmed that it is down."
   - alert: BatonAllIntermediatePrimaryReplicasNotReplicating
     expr: >-
       max by (cluster)
@@ -483,9 +491,9 @@ groups:
       code: AllIntermediatePrimaryReplicasNotReplicating
       severity: warning
     annotations:
-      description: Repair what the message names and start replication.
+      description: Fix the cause given in the analysis message, then start replication.
       runbook_url: docs/analyses.md#allintermediateprimaryreplicasnotreplicating
-      summary: "{{ $labels.cluster }}: An intermediate primary answers, but none of its replicas replicates."
+      summary: "{{ $labels.cluster }}: An intermediate primary is up, but none of its replicas is replicating."
   - alert: BatonFirstTierReplicaFailingToConnectToPrimary
     expr: >-
       max by (cluster)
@@ -495,9 +503,11 @@ groups:
       code: FirstTierReplicaFailingToConnectToPrimary
       severity: warning
     annotations:
-      description: "Read the receiver's error on the replica: its network, its account or TLS is at fault."
+      description: >-
+        Read Last_IO_Error on the replica, and check its network, replication account
+        and TLS settings.
       runbook_url: docs/analyses.md#firsttierreplicafailingtoconnecttoprimary
-      summary: "{{ $labels.cluster }}: A replica cannot connect to the primary, which answers."
+      summary: "{{ $labels.cluster }}: A replica cannot connect to the primary, although the primary is up."
   - alert: BatonDiskFull
     expr: max by (cluster) (baton_analysis{code="DiskFull"}) > 0
     for: 5m
@@ -506,10 +516,10 @@ groups:
       severity: warning
     annotations:
       description: >-
-        Free space on the disk that holds the server's data, or hand over to a server
-        that has some.
+        Free space on the server's data disk, or switch over to a server that has free
+        space.
       runbook_url: docs/analyses.md#diskfull
-      summary: "{{ $labels.cluster }}: Statements fail on the server, because its disk or a table in memory is full."
+      summary: "{{ $labels.cluster }}: Statements fail on the server because its disk or an in-memory table is full."
   - alert: BatonReplicaWritable
     expr: max by (cluster) (baton_analysis{code="ReplicaWritable"}) > 0
     for: 5m
@@ -519,7 +529,7 @@ groups:
     annotations:
       description: Make the replica read-only.
       runbook_url: docs/analyses.md#replicawritable
-      summary: "{{ $labels.cluster }}: A replica accepts writes of ordinary clients."
+      summary: "{{ $labels.cluster }}: A replica is writable by ordinary clients."
   - alert: BatonCycleDetected
     expr: max by (cluster) (baton_analysis{code="CycleDetected"}) > 0
     for: 5m
@@ -538,10 +548,10 @@ groups:
       severity: warning
     annotations:
       description: >-
-        Find out who wrote there, then take the transactions over or rebuild the
-        replica.
+        Find the origin of the transactions, then apply them on the primary or rebuild
+        the replica.
       runbook_url: docs/analyses.md#erranttransactions
-      summary: "{{ $labels.cluster }}: A replica has transactions that the primary has not."
+      summary: "{{ $labels.cluster }}: A replica has errant transactions, which do not exist on the primary."
   - alert: BatonMissingRights
     expr: max by (cluster) (baton_analysis{code="MissingRights"}) > 0
     for: 5m
@@ -549,9 +559,9 @@ groups:
       code: MissingRights
       severity: warning
     annotations:
-      description: Grant what the message names.
+      description: Grant the privileges listed in the analysis message.
       runbook_url: docs/analyses.md#missingrights
-      summary: "{{ $labels.cluster }}: Baton's account lacks rights that a failover needs: its step would be refused."
+      summary: "{{ $labels.cluster }}: Baton's MySQL account lacks privileges that a failover needs."
   - alert: BatonQueryFailed
     expr: max by (cluster) (baton_analysis{code="QueryFailed"}) > 0
     for: 5m
@@ -573,7 +583,7 @@ groups:
         Create the channel on the primary, and prepare a stopped copy of it on each
         replica.
       runbook_url: docs/analyses.md#outsidefeedatrisk
-      summary: "{{ $labels.cluster }}: A channel that feeds the primary from outside the cluster did not move with it, or could not."
+      summary: "{{ $labels.cluster }}: A replication channel from outside the cluster is missing on the primary, or would be after a failover."
   - alert: BatonScheduledEventsNotRunning
     expr: max by (cluster) (baton_analysis{code="ScheduledEventsNotRunning"}) > 0
     for: 5m
@@ -583,7 +593,7 @@ groups:
     annotations:
       description: Enable or disable each event on the primary, and keep its definer.
       runbook_url: docs/analyses.md#scheduledeventsnotrunning
-      summary: "{{ $labels.cluster }}: Scheduled events that ran on an earlier primary may not run on this one."
+      summary: "{{ $labels.cluster }}: Scheduled events that ran on a previous primary may not be running on the current one."
   - alert: BatonReplicationAccountRefused
     expr: max by (cluster) (baton_analysis{code="ReplicationAccountRefused"}) > 0
     for: 30m
@@ -611,9 +621,9 @@ groups:
       code: ActionWithheld
       severity: info
     annotations:
-      description: Remove the cause that the message names, or turn the setting off.
+      description: Fix the cause given in the analysis message, or disable the setting.
       runbook_url: docs/analyses.md#actionwithheld
-      summary: "{{ $labels.cluster }}: Baton does not apply a setting of the spec, because doing so could stop replication."
+      summary: "{{ $labels.cluster }}: Baton is not applying a setting from the spec, because doing so could stop replication."
   - alert: BatonPrimaryWithTooManySemiSyncReplicas
     expr: max by (cluster) (baton_analysis{code="PrimaryWithTooManySemiSyncReplicas"}) > 0
     for: 30m
@@ -622,10 +632,10 @@ groups:
       severity: info
     annotations:
       description: >-
-        Find the unknown server in the primary's process list; add it to the cluster or
-        switch its semi-sync off.
+        Find the unknown replica with SHOW PROCESSLIST. Add it to the cluster or
+        disable semi-sync on it.
       runbook_url: docs/analyses.md#primarywithtoomanysemisyncreplicas
-      summary: "{{ $labels.cluster }}: The primary counts more acknowledging replicas than the cluster has: an unknown server may acknowledge."
+      summary: "{{ $labels.cluster }}: More semi-sync replicas are connected to the primary than Baton knows about."
   - alert: BatonNotEnoughValidSemiSyncReplicas
     expr: max by (cluster) (baton_analysis{code="NotEnoughValidSemiSyncReplicas"}) > 0
     for: 30m
@@ -633,9 +643,11 @@ groups:
       code: NotEnoughValidSemiSyncReplicas
       severity: info
     annotations:
-      description: Bring replicas back that acknowledge, or let Baton keep semi-sync.
+      description: >-
+        Bring the semi-sync replicas back online, or set durability.mode to SemiSync so
+        that Baton manages them.
       runbook_url: docs/analyses.md#notenoughvalidsemisyncreplicas
-      summary: "{{ $labels.cluster }}: Semi-sync fell back to asynchronous, because too few replicas acknowledge."
+      summary: "{{ $labels.cluster }}: Semi-sync fell back to asynchronous replication because too few semi-sync replicas are connected."
   - alert: BatonNoLoggingReplicas
     expr: max by (cluster) (baton_analysis{code="NoLoggingReplicas"}) > 0
     for: 30m
@@ -643,9 +655,9 @@ groups:
       code: NoLoggingReplicas
       severity: info
     annotations:
-      description: Set log_bin and log_replica_updates on the replicas, and restart them.
+      description: Enable log_bin and log_replica_updates on the replicas, and restart them.
       runbook_url: docs/analyses.md#nologgingreplicas
-      summary: "{{ $labels.cluster }}: No replica writes replicated transactions to its own binary log, so none can become primary."
+      summary: "{{ $labels.cluster }}: No replica writes replicated transactions to its binary log, so none can be promoted."
   - alert: BatonNoFailoverSupport
     expr: max by (cluster) (baton_analysis{code="NoFailoverSupport"}) > 0
     for: 30m
@@ -653,9 +665,9 @@ groups:
       code: NoFailoverSupport
       severity: info
     annotations:
-      description: Turn GTIDs on everywhere, and replicate with auto-position.
+      description: Enable GTIDs on all servers, and use auto-positioning on all replicas.
       runbook_url: docs/analyses.md#nofailoversupport
-      summary: "{{ $labels.cluster }}: Not all replicas replicate by GTID, so they cannot follow another primary."
+      summary: "{{ $labels.cluster }}: Some replicas do not use GTID auto-positioning, so they cannot be pointed to a new primary."
   - alert: BatonNoBinaryLog
     expr: max by (cluster) (baton_analysis{code="NoBinaryLog"}) > 0
     for: 30m
@@ -663,9 +675,9 @@ groups:
       code: NoBinaryLog
       severity: info
     annotations:
-      description: Set log_bin, on a replica log_replica_updates too, and restart the server.
+      description: Enable log_bin (and log_replica_updates on a replica), then restart the server.
       runbook_url: docs/analyses.md#nobinarylog
-      summary: "{{ $labels.cluster }}: The server cannot be a source: its binary log, or the logging of what it replicates, is off."
+      summary: "{{ $labels.cluster }}: The server cannot be a source, because binary logging or logging of replicated updates is disabled."
   - alert: BatonGtidOff
     expr: max by (cluster) (baton_analysis{code="GtidOff"}) > 0
     for: 30m
@@ -673,9 +685,9 @@ groups:
       code: GtidOff
       severity: info
     annotations:
-      description: Turn GTIDs on, one step of gtid_mode at a time.
+      description: Enable GTIDs by changing gtid_mode one step at a time.
       runbook_url: docs/analyses.md#gtidoff
-      summary: "{{ $labels.cluster }}: The server's transactions have no GTIDs, so it cannot take part in a failover."
+      summary: "{{ $labels.cluster }}: GTIDs are disabled on the server, so it cannot take part in a failover."
   - alert: BatonDifferentGtidModes
     expr: max by (cluster) (baton_analysis{code="DifferentGtidModes"}) > 0
     for: 30m
@@ -683,9 +695,9 @@ groups:
       code: DifferentGtidModes
       severity: info
     annotations:
-      description: Finish the change of gtid_mode on the servers that the message names.
+      description: Finish changing gtid_mode on the servers listed in the analysis message.
       runbook_url: docs/analyses.md#differentgtidmodes
-      summary: "{{ $labels.cluster }}: The server and its replicas differ in their GTID mode."
+      summary: "{{ $labels.cluster }}: The server and its replicas have different GTID modes."
   - alert: BatonRelayLogRecoveryOnAcker
     expr: max by (cluster) (baton_analysis{code="RelayLogRecoveryOnAcker"}) > 0
     for: 30m
@@ -693,9 +705,9 @@ groups:
       code: RelayLogRecoveryOnAcker
       severity: info
     annotations:
-      description: Set relay_log_recovery = OFF on replicas that acknowledge, and restart them.
+      description: Set relay_log_recovery = OFF on the semi-sync replicas, and restart them.
       runbook_url: docs/analyses.md#relaylogrecoveryonacker
-      summary: "{{ $labels.cluster }}: A replica that acknowledges commits would throw away received transactions after a crash."
+      summary: "{{ $labels.cluster }}: A semi-sync replica has relay log recovery enabled, so a crash would discard unapplied transactions."
   - alert: BatonOpenAtStart
     expr: max by (cluster) (baton_analysis{code="OpenAtStart"}) > 0
     for: 30m
@@ -703,9 +715,11 @@ groups:
       code: OpenAtStart
       severity: info
     annotations:
-      description: "Persist the settings that the message names: they take effect with the next start."
+      description: >-
+        Persist the settings listed in the analysis message. They take effect at the
+        next restart.
       runbook_url: docs/analyses.md#openatstart
-      summary: "{{ $labels.cluster }}: After its next start the server would accept writes, or acknowledge them, before Baton has looked at it."
+      summary: "{{ $labels.cluster }}: After a restart, the server would accept writes or send semi-sync ACKs before Baton has probed it."
   - alert: BatonDetectionDefeated
     expr: max by (cluster) (baton_analysis{code="DetectionDefeated"}) > 0
     for: 30m
@@ -713,9 +727,11 @@ groups:
       code: DetectionDefeated
       severity: info
     annotations:
-      description: "Let Baton set them (detection.replicationSettings: Enforce), or change those that the message names."
+      description: >-
+        Set detection.replicationSettings to Enforce, or change the settings listed in
+        the analysis message.
       runbook_url: docs/analyses.md#detectiondefeated
-      summary: "{{ $labels.cluster }}: A replica's settings would hide the death of its source, or keep it from coming back."
+      summary: "{{ $labels.cluster }}: A replica's settings would delay detecting a failed source, or reconnecting to it."
   - alert: BatonNoReplicationAccount
     expr: max by (cluster) (baton_analysis{code="NoReplicationAccount"}) > 0
     for: 30m
@@ -723,9 +739,9 @@ groups:
       code: NoReplicationAccount
       severity: info
     annotations:
-      description: Put replication-username and replication-password into the cluster's Secret.
+      description: Add replication-username and replication-password to the cluster's Secret.
       runbook_url: docs/analyses.md#noreplicationaccount
-      summary: "{{ $labels.cluster }}: The primary could not become a replica: nobody gave it an account to replicate with."
+      summary: "{{ $labels.cluster }}: Baton has no replication account with which the primary could later rejoin as a replica."
   - alert: BatonStatementBinlog
     expr: max by (cluster) (baton_analysis{code="StatementBinlog"}) > 0
     for: 30m
@@ -735,7 +751,7 @@ groups:
     annotations:
       description: Set binlog_format = ROW.
       runbook_url: docs/analyses.md#statementbinlog
-      summary: "{{ $labels.cluster }}: The binary log is written as statements, which may do something else on a replica."
+      summary: "{{ $labels.cluster }}: The server uses statement-based binary logging, which can produce different data on replicas."
   - alert: BatonStatementAndMixedLoggingReplicas
     expr: max by (cluster) (baton_analysis{code="StatementAndMixedLoggingReplicas"}) > 0
     for: 30m
@@ -743,9 +759,9 @@ groups:
       code: StatementAndMixedLoggingReplicas
       severity: info
     annotations:
-      description: Set binlog_format = ROW everywhere.
+      description: Set binlog_format = ROW on all servers.
       runbook_url: docs/analyses.md#statementandmixedloggingreplicas
-      summary: "{{ $labels.cluster }}: Some replicas log statements, others in mixed format."
+      summary: "{{ $labels.cluster }}: Some replicas use the STATEMENT binary log format, and others use MIXED."
   - alert: BatonStatementAndRowLoggingReplicas
     expr: max by (cluster) (baton_analysis{code="StatementAndRowLoggingReplicas"}) > 0
     for: 30m
@@ -753,9 +769,9 @@ groups:
       code: StatementAndRowLoggingReplicas
       severity: info
     annotations:
-      description: Set binlog_format = ROW everywhere.
+      description: Set binlog_format = ROW on all servers.
       runbook_url: docs/analyses.md#statementandrowloggingreplicas
-      summary: "{{ $labels.cluster }}: Some replicas log statements, others rows."
+      summary: "{{ $labels.cluster }}: Some replicas use the STATEMENT binary log format, and others use ROW."
   - alert: BatonMixedAndRowLoggingReplicas
     expr: max by (cluster) (baton_analysis{code="MixedAndRowLoggingReplicas"}) > 0
     for: 30m
@@ -763,9 +779,9 @@ groups:
       code: MixedAndRowLoggingReplicas
       severity: info
     annotations:
-      description: Set binlog_format = ROW everywhere.
+      description: Set binlog_format = ROW on all servers.
       runbook_url: docs/analyses.md#mixedandrowloggingreplicas
-      summary: "{{ $labels.cluster }}: Some replicas log in mixed format, others rows."
+      summary: "{{ $labels.cluster }}: Some replicas use the MIXED binary log format, and others use ROW."
   - alert: BatonMultipleMajorVersionsLoggingReplicas
     expr: >-
       max by (cluster) (baton_analysis{code="MultipleMajorVersionsLoggingReplicas"})
@@ -776,10 +792,10 @@ groups:
       severity: info
     annotations:
       description: >-
-        Finish the upgrade; until then give the newer servers the promotion rule
+        Finish the upgrade. Until then, give the newer servers the promotion rule
         PreferNot.
       runbook_url: docs/analyses.md#multiplemajorversionsloggingreplicas
-      summary: "{{ $labels.cluster }}: Replicas that could become primary are of different release series."
+      summary: "{{ $labels.cluster }}: The replicas that could be promoted run different release series."
 - name: baton-clusters
   rules:
   - alert: BatonClusterNotReady
@@ -790,18 +806,18 @@ groups:
     labels:
       severity: critical
     annotations:
-      description: Read the condition Ready; its reason says what to do.
+      description: Check the reason and message of the Ready condition.
       runbook_url: docs/alerts.md#batonclusternotready
-      summary: "{{ $labels.cluster }}: Clients cannot write to the primary, or nobody knows whether they can."
+      summary: "{{ $labels.cluster }}: Clients cannot write to the primary, or Baton cannot determine whether they can."
   - alert: BatonClusterNotServed
     expr: max by (cluster) (baton_cluster_condition{type="Stalled"}) > 0
     for: 5m
     labels:
       severity: warning
     annotations:
-      description: Read the condition Stalled, and correct the field or the Secret that it names.
+      description: Read the Stalled condition, and correct the field or Secret that it names.
       runbook_url: docs/alerts.md#batonclusternotserved
-      summary: "{{ $labels.cluster }}: The MysqlCluster cannot be served as it is written."
+      summary: "{{ $labels.cluster }}: Baton cannot apply the MysqlCluster as configured."
   - alert: BatonNotFailoverReady
     expr: >-
       max by (cluster) (baton_cluster_condition{type="FailoverReady"}) == 0 and on
@@ -811,54 +827,54 @@ groups:
     labels:
       severity: warning
     annotations:
-      description: Read the condition FailoverReady; it says what is in the way.
+      description: Read the FailoverReady condition to see what blocks a failover.
       runbook_url: docs/alerts.md#batonnotfailoverready
-      summary: "{{ $labels.cluster }}: The primary is well, and would not be replaced if it died now."
+      summary: "{{ $labels.cluster }}: The primary is healthy, but Baton could not fail over if it failed now."
   - alert: BatonReplicaLag
     expr: max by (cluster) (baton_cluster_replica_lag_seconds) > 600
     for: 10m
     labels:
       severity: warning
     annotations:
-      description: Find the replica and what its applier is busy with.
+      description: Find the replica and check what its applier (SQL) thread is executing.
       runbook_url: docs/alerts.md#batonreplicalag
-      summary: "{{ $labels.cluster }}: A replica is more than ten minutes behind: who reads there gets old data."
+      summary: "{{ $labels.cluster }}: A replica is more than 10 minutes behind, so reads from it are stale."
   - alert: BatonRecoveryFailed
     expr: max by (cluster) (increase(baton_recoveries_total{outcome="failed"}[1h])) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
-      description: Read the MysqlFailover record; its message says what is left to do.
+      description: Read the message in the MysqlFailover record for the remaining manual steps.
       runbook_url: docs/alerts.md#batonrecoveryfailed
-      summary: "{{ $labels.cluster }}: A failover, a switchover or another recovery was given up within the last hour."
+      summary: "{{ $labels.cluster }}: A failover, switchover or other recovery failed in the last hour."
   - alert: BatonRecoveryRefused
     expr: max by (cluster) (increase(baton_recoveries_total{outcome="refused"}[1h])) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
-      description: Read the MysqlFailover record; its message says why.
+      description: Read the message in the MysqlFailover record for the reason.
       runbook_url: docs/alerts.md#batonrecoveryrefused
-      summary: "{{ $labels.cluster }}: A failover, a switchover or another recovery was refused within the last hour."
+      summary: "{{ $labels.cluster }}: A failover, switchover or other recovery was refused in the last hour."
   - alert: BatonHooksFail
     expr: sum by (cluster) (increase(baton_hooks_total{outcome="failed"}[1h])) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
-      description: Read the log of its Job, and do by hand what it did not.
+      description: Read the log of the hook's Job, and complete its work manually.
       runbook_url: docs/alerts.md#batonhooksfail
-      summary: "{{ $labels.cluster }}: A hook failed within the last hour: what was to be told or changed may not be."
+      summary: "{{ $labels.cluster }}: A hook failed in the last hour, so its notification or change may be missing."
   - alert: BatonRoutesFail
     expr: sum by (cluster) (increase(baton_routes_total{outcome="failed"}[10m])) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
-      description: Read the condition Stalled; it names the route and what was answered.
+      description: Read the Stalled condition, which names the route and the error.
       runbook_url: docs/alerts.md#batonroutesfail
-      summary: "{{ $labels.cluster }}: A name in DNS, a proxy or a Service could not be led elsewhere: clients may be at the wrong server."
+      summary: "{{ $labels.cluster }}: Baton failed to update a DNS record, proxy or Service, so clients may reach the wrong server."
   - alert: BatonRecovered
     expr: max by (cluster) (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0
     for: 0s
@@ -866,7 +882,7 @@ groups:
       severity: info
     annotations:
       description: >-
-        Read the MysqlFailover record, and acknowledge it, so that the next failover is
-        not held back.
+        Review the MysqlFailover record and acknowledge it, so that its cooldown does
+        not block a failover.
       runbook_url: docs/alerts.md#batonrecovered
-      summary: "{{ $labels.cluster }}: A failover, a switchover or another recovery was done within the last hour."
+      summary: "{{ $labels.cluster }}: A failover, switchover or other recovery succeeded in the last hour."

@@ -157,34 +157,44 @@ metadata:
 spec:
   customresourcedefinitions:
     owned:
-    - description: A MySQL replication cluster that Baton observes and keeps writable.
+    - description: >-
+        A MySQL replication cluster that Baton monitors and keeps writable by failing
+        over when the primary fails.
       displayName: MysqlCluster
       kind: MysqlCluster
       name: mysqlclusters.mysql.baton.dev
       version: v1alpha1
-    - description: "One failover of a MysqlCluster: made by Baton when it acts, or by a person to force one. Also one recovery of an intermediate primary, which Baton alone makes."
+    - description: >-
+        The record of one failover of a MysqlCluster. Baton creates it for an automatic
+        failover, and a user creates it to force one. Baton also creates one for each
+        recovery of an intermediate primary, which users cannot request.
       displayName: MysqlFailover
       kind: MysqlFailover
       name: mysqlfailovers.mysql.baton.dev
       version: v1alpha1
-    - description: "A planned change of the primary of a MysqlCluster: checked before anything is touched, and taken back if it fails."
+    - description: >-
+        A planned change of the primary of a MysqlCluster. Baton checks preconditions
+        before it changes any server, and rolls back if the switchover fails before the
+        new primary's first write.
       displayName: MysqlSwitchover
       kind: MysqlSwitchover
       name: mysqlswitchovers.mysql.baton.dev
       version: v1alpha1
-    - description: "Something that is done once to the replication of a server of a MysqlCluster: moved, stopped, started, repaired."
+    - description: >-
+        A one-time replication operation on a server of a MysqlCluster, such as moving
+        a replica or stopping, starting or repairing replication.
       displayName: MysqlOperation
       kind: MysqlOperation
       name: mysqloperations.mysql.baton.dev
       version: v1alpha1
     - description: >-
-        An inventory of MySQL clusters, for each of which Baton keeps a MysqlCluster in
-        this namespace.
+        An inventory of MySQL clusters. Baton maintains one MysqlCluster in this
+        namespace for each listed cluster.
       displayName: MysqlFleet
       kind: MysqlFleet
       name: mysqlfleets.mysql.baton.dev
       version: v1alpha1
-    - description: "What is registered about the MysqlCluster of the same name: servers that are left alone, promotion rules for a while, tags, pools."
+    - description: "Settings registered at run time for the MysqlCluster of the same name: downtimes, maintenance windows, temporary promotion rules, tags and pools."
       displayName: MysqlRegistration
       kind: MysqlRegistration
       name: mysqlregistrations.mysql.baton.dev

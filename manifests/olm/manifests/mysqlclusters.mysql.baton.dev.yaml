@@ -19,7 +19,7 @@ spec:
     - jsonPath: .status.primary
       name: Primary
       type: string
-    - description: Servers that answer, of all known ones
+    - description: Number of servers that respond to probes, out of all known servers
       jsonPath: .status.answering
       name: Servers
       type: string
@@ -27,8 +27,8 @@ spec:
       name: Ready
       type: string
     - description: >-
-        Whether a failover would succeed now; the condition FailoverReady says how and
-        what would be lost
+        Whether a failover would succeed now; the FailoverReady condition gives
+        details, including possible data loss
       jsonPath: .status.conditions[?(@.type=="FailoverReady")].status
       name: Failover-Ready
       type: string
@@ -48,15 +48,18 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A MySQL replication cluster that Baton observes and keeps writable.
+        description: >-
+          A MySQL replication cluster that Baton monitors and keeps writable by failing
+          over when the primary fails.
         properties:
           spec:
-            description: The desired behaviour of one MySQL replication cluster.
+            description: Configuration of one MySQL replication cluster.
             properties:
               clusterName:
                 description: |-
-                  Name that people and the compatible API use for the cluster. Unique among all clusters the operator serves; of two
-                  clusters with the same name only the older one is served. Defaults to metadata.name.
+                  Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
+                  second MysqlCluster with the same name is not managed and reports DuplicateClusterName. Default: the result of
+                  queries.clusterName, or else metadata.name.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -66,13 +69,13 @@ spec:
                     start and end with a letter or digit
                   rule: self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')
               credentials:
-                description: The MySQL account that Baton uses.
+                description: MySQL accounts for Baton's connections and for replication.
                 properties:
                   secretName:
                     description: |-
-                      Secret in this namespace with the keys username and password, and optionally replication-username and
-                      replication-password for replicas (else replicas keep the account they have). A changed Secret is used within
-                      seconds.
+                      Name of a Secret in this namespace with the keys username and password of Baton's MySQL account. The optional
+                      keys replication-username and replication-password set the account that Baton configures on replicas. Without
+                      them, replicas keep their current account. Changes to the Secret take effect within seconds.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -87,12 +90,13 @@ spec:
                   replicationSettings: Report
                   tier: Standard
                   writeCanary: "Off"
-                description: How quickly silence counts as failure.
+                description: "Failure detection settings: probe intervals, timeouts and replication heartbeats."
                 properties:
                   heartbeatInterval:
                     description: |-
-                      Heartbeat interval of replication, from 100ms to 60s. Defaults to what suits the tier. Set on replicas that have
-                      none of their own, and on all with replicationSettings Enforce.
+                      Replication heartbeat interval (SOURCE_HEARTBEAT_PERIOD), from 100ms to 60s. Baton sets it when it repoints a
+                      replica that has none, and on the primary's replicas if replicationSettings is Enforce. Default by tier: Fast
+                      100ms, Standard 500ms, Relaxed 2s.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -108,16 +112,18 @@ spec:
                   replicationSettings:
                     default: Report
                     description: |-
-                      Report: settings of replicas that hide a failure of their source are reported. Enforce: heartbeat interval, net
-                      timeout and connect retry are set so that it is noticed.
+                      Handling of replica settings that delay the detection of a hung primary. Report (default): Baton reports them as
+                      DetectionDefeated. Enforce: Baton sets SOURCE_HEARTBEAT_PERIOD, SOURCE_CONNECT_RETRY and replica_net_timeout on
+                      the primary's replicas.
                     enum:
                     - Report
                     - Enforce
                     type: string
                   stallAfter:
                     description: |-
-                      How long commits must hang on a primary that answers before it counts as stalled, from 2s to 10m. Defaults to 5s;
-                      where the server does not count its writes (performance_schema off, MariaDB) 30s at least.
+                      Time for which commits must hang on a reachable primary before Baton may fail over (see
+                      failover.stalledPrimary), from 2s to 10m. Baton waits at least 30s on servers that do not count their binary log
+                      writes (MariaDB, or performance_schema off). Default: 5s.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -132,7 +138,9 @@ spec:
                         duration('2s') && duration(self) <= duration('10m')
                   tier:
                     default: Standard
-                    description: "Fast, Standard or Relaxed: how often servers are looked at and how soon silence counts."
+                    description: |-
+                      Preset for probe timing. Fast: probes every 100ms, with a 300ms timeout. Standard (default): probes the primary
+                      every 500ms and replicas every 1s, with a 500ms timeout. Relaxed: probes every 1s, with a 2s timeout.
                     enum:
                     - Fast
                     - Standard
@@ -141,9 +149,9 @@ spec:
                   writeCanary:
                     default: "Off"
                     description: |-
-                      Enabled: Baton commits a row of its own (table baton.canary) on the primary every second, so that a stall is noticed
-                      while no client writes. One such commit is under way at most. On and Off mean the same as Enabled and Disabled, but
-                      need quotes in YAML.
+                      Enabled: Baton commits a row to the table baton.canary on the primary every second, one commit at a time. This
+                      detects hanging commits even when no client writes. Disabled: no canary writes. On and Off are synonyms that
+                      need quotes in YAML. Default: Off.
                     enum:
                     - "Off"
                     - "On"
@@ -156,34 +164,37 @@ spec:
                   addresses: AsReported
                   follow: true
                   from: ProcessList
-                description: How servers beyond the given ones are found.
+                description: Discovery of servers that are not listed in servers or selected by podSelector.
                 properties:
                   addresses:
                     default: AsReported
                     description: |-
-                      AsReported: addresses are used as servers report them. Resolve: host names are resolved to IP addresses (not
-                      served by this version yet).
+                      AsReported (default): Baton uses addresses as the servers report them. Resolve, which would resolve host names
+                      to IP addresses, is not implemented and is rejected.
                     enum:
                     - AsReported
                     - Resolve
                     type: string
                   follow:
                     default: true
-                    description: >-
-                      Follow sources upward and replicas downward from the given servers or the
-                      selected pods.
+                    description: |-
+                      If true (default), Baton recursively adds the sources and replicas of the listed servers or selected pods to the
+                      cluster.
                     type: boolean
                   from:
                     default: ProcessList
                     description: |-
-                      Where a server's replicas are read: ProcessList (its dump threads) or ReplicaHosts (SHOW REPLICAS, which needs
-                      report_host on the replicas).
+                      Method for finding a server's replicas. ProcessList (default): reads the Binlog Dump threads and assumes
+                      spec.port. ReplicaHosts: reads SHOW REPLICAS, which needs report_host on the replicas. Use ReplicaHosts if ports
+                      differ.
                     enum:
                     - ProcessList
                     - ReplicaHosts
                     type: string
                   ignore:
-                    description: Regular expressions on host:port; servers that match one are never followed.
+                    description: >-
+                      Regular expressions matched against host:port. Discovery skips servers that
+                      match one.
                     items:
                       maxLength: 256
                       minLength: 1
@@ -192,9 +203,9 @@ spec:
                     type: array
                   networks:
                     description: |-
-                      Networks in which servers may be discovered, for example 10.20.0.0/16 or 2001:db8::/32. Baton sends its password to no
-                      discovered address outside them; a host name must resolve into them. The given servers and the selected pods may be
-                      anywhere. Defaults to any network.
+                      Networks to which discovery is limited, for example 10.20.0.0/16 or 2001:db8::/32. Baton does not send its
+                      password to a discovered server outside them, and a discovered host name must resolve into them. Listed servers
+                      and selected pods are exempt. Default: no limit.
                     items:
                       maxLength: 64
                       minLength: 1
@@ -203,9 +214,9 @@ spec:
                     type: array
                 type: object
               domain:
-                description: >-
-                  Name by which clients reach the writable server, for hooks and people. Baton
-                  does not resolve it.
+                description: |-
+                  DNS name that applications use to reach the primary, for example shop.db.example. Baton passes it to hooks and
+                  uses it as the default for routing.dns.name, but does not connect to it.
                 maxLength: 253
                 minLength: 1
                 type: string
@@ -216,27 +227,31 @@ spec:
               durability:
                 default:
                   mode: AsFound
-                description: What is guaranteed about acknowledged transactions.
+                description: >-
+                  Semi-synchronous replication settings, which decide whether a confirmed commit
+                  survives the loss of the primary.
                 properties:
                   acks:
-                    description: Replicas that must have a transaction before it is acknowledged. Defaults to 1.
+                    description: |-
+                      Number of replicas that must send a semi-sync ACK before a commit is confirmed to the client. Requires mode
+                      SemiSync. Default: 1.
                     maximum: 64.0
                     minimum: 1.0
                     type: integer
                   mode:
                     default: AsFound
                     description: |-
-                      AsFound: Baton works out what the found settings guarantee and changes none. SemiSync: Baton sets lossless
-                      semi-synchronous replication and keeps it: source side on at the primary alone, replicas that could become
-                      primary acknowledge, one more than needed.
+                      AsFound (default): Baton reports what the servers' semi-sync settings guarantee and does not change them.
+                      SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
+                      the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits.
                     enum:
                     - AsFound
                     - SemiSync
                     type: string
                   zones:
-                    description: >-
-                      Zones, the primary's included, that must have a transaction before it is
-                      acknowledged. Defaults to 1.
+                    description: |-
+                      Number of zones, including the primary's, that must have a transaction before its commit is confirmed to the
+                      client. At most acks + 1. Requires mode SemiSync. Default: 1.
                     maximum: 16.0
                     minimum: 1.0
                     type: integer
@@ -260,13 +275,15 @@ spec:
                   rebuild: Never
                   rebuildTimeout: 1h
                   stalledPrimary: Automatic
-                description: What is done about failures.
+                description: "Failover policy: which failures Baton recovers from automatically, and how it handles the old primary."
                 properties:
                   blockPeriod:
                     default: 1h
                     description: |-
-                      No second automatic failover within this time after one that nobody acknowledged, unless the process of the
-                      primary that it made is gone; even then three at most.
+                      Cooldown from the start of a failover, during which Baton starts no other automatic failover. Acknowledging the
+                      failover (kubectl baton ack) ends it. Exceptions: a new primary that refuses connections is still replaced, up
+                      to three failovers per period, and so is one that stalls after a failover for a dead primary, or the reverse.
+                      Default: 1h.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -277,8 +294,8 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   dataLoss:
                     description: |-
-                      A failover that may lose acknowledged transactions. Without a word about it, one that is known to lose some is refused
-                      where commits wait for replicas, and accepted elsewhere.
+                      Policy for a failover that may lose confirmed commits. If it is unset, Baton refuses only when the primary uses
+                      semi-sync and transactions are known to be missing.
                     enum:
                     - Refuse
                     - Accept
@@ -286,29 +303,32 @@ spec:
                   detachLost:
                     default: true
                     description: |-
-                      Replicas that cannot follow the new primary are detached, which means that their receivers stay stopped, and
-                      listed in the record. This version always does so.
+                      If true (default), replicas that cannot replicate from the new primary keep their receiver threads stopped and
+                      are listed in status.lostReplicas of the MysqlFailover. This version rejects false.
                     type: boolean
                   executor:
                     default: Operator
                     description: |-
-                      Operator: the operator itself makes another server writable; a Job does the rest where the operator is set up to
-                      run Jobs. Job: a Job carries out the whole failover, and clients wait for its pod to start. Where it does not
-                      start within 10 s, or dies, the operator goes on by itself.
+                      Process that executes a failover. Operator (default): the operator promotes the new primary, and a Job does the
+                      remaining steps if Jobs are enabled. Job: a Job executes the whole failover, so the outage includes the start of
+                      its pod. The operator takes over if the Job does not start within 10s or dies.
                     enum:
                     - Operator
                     - Job
                     type: string
                   export:
                     description: |-
-                      Where what only an old primary, or a replica that somebody wrote to, has is saved, as a binary log with a manifest
-                      beside it. Without, it stays on that server, and status.quarantined says how to save it.
+                      Destination for errant transactions found on a former primary or a replica. A Job exports them as a binary log
+                      with a JSON manifest. Set either volumeClaimName or s3. If unset, the transactions stay only on that server, and
+                      status.quarantined lists commands to save them.
                     properties:
                       s3:
-                        description: "Bucket of an object storage with the S3 protocol: AWS, MinIO, Ceph, Garage and others."
+                        description: >-
+                          Bucket to export to, on AWS S3 or compatible storage such as MinIO, Ceph or
+                          Garage.
                         properties:
                           bucket:
-                            description: Name of the bucket. It must exist.
+                            description: Name of an existing bucket.
                             maxLength: 63
                             minLength: 3
                             type: string
@@ -318,8 +338,8 @@ spec:
                                 self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                           endpoint:
                             description: |-
-                              URL of the storage: scheme, host and port, without a path. Defaults to AWS. With the scheme http everybody on the way
-                              can read the transactions.
+                              URL of the S3 service without a path, for example `https://minio:9000`. With http, the transactions are sent
+                              unencrypted. Default: AWS.
                             maxLength: 300
                             minLength: 1
                             type: string
@@ -328,7 +348,7 @@ spec:
                               rule: >-
                                 self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?$')
                           prefix:
-                            description: "What the names of the objects begin with, like a folder: mysql/shop. Defaults to nothing."
+                            description: "Prefix of the object keys, for example mysql/shop. Default: none."
                             maxLength: 512
                             minLength: 1
                             type: string
@@ -339,7 +359,7 @@ spec:
                               rule: self.matches('^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$')
                           region:
                             default: us-east-1
-                            description: Region of the bucket, as the storage names it.
+                            description: "Region of the bucket. Default: us-east-1."
                             maxLength: 63
                             minLength: 1
                             type: string
@@ -348,8 +368,8 @@ spec:
                               rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                           secretName:
                             description: |-
-                              Secret in this namespace with the keys access-key-id and secret-access-key, and optionally session-token, and
-                              ca.crt for a storage whose certificate is from an authority of your own. The Job reads it when it starts.
+                              Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
+                              session-token, and ca.crt for a private CA. The export Job reads the Secret when it starts.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -361,9 +381,9 @@ spec:
                         - secretName
                         type: object
                       volumeClaimName:
-                        description: >-
-                          PersistentVolumeClaim in this namespace. A Job writes to it as user and group
-                          65532, unless the operator is configured otherwise.
+                        description: |-
+                          Name of a PersistentVolumeClaim in this namespace to export to. The export Job writes as user and group 65532,
+                          unless the operator is configured with another security context for Jobs.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -379,23 +399,27 @@ spec:
                   intermediate:
                     default: Automatic
                     description: |-
-                      Automatic: replicas of a dead intermediate primary are given another source. DetectOnly: Baton only says that it
-                      is dead.
+                      Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic (default):
+                      Baton moves its replicas to another source, even if mode is DetectOnly. DetectOnly: Baton only reports the
+                      failure.
                     enum:
                     - Automatic
                     - DetectOnly
                     type: string
                   keepRecords:
                     default: 20
-                    description: >-
-                      Finished MysqlFailover records that are kept, and as many finished switchovers
-                      and operations whose names were generated.
+                    description: |-
+                      Number of finished MysqlFailover objects to keep. The limit applies separately to recoveries of intermediate
+                      primaries, and to MysqlSwitchover and MysqlOperation objects created with generateName. A failover whose
+                      cooldown is still running is never deleted. Default: 20.
                     maximum: 1000.0
                     minimum: 1.0
                     type: integer
                   mode:
                     default: Automatic
-                    description: "Automatic: a dead primary is replaced. DetectOnly: Baton only says what it would do."
+                    description: |-
+                      Automatic (default): Baton promotes a replica when the primary fails. DetectOnly: Baton only reports the
+                      failure. You can still force a failover.
                     enum:
                     - Automatic
                     - DetectOnly
@@ -403,8 +427,9 @@ spec:
                   oldPrimary:
                     default: Rejoin
                     description: |-
-                      Rejoin: the old primary is fenced, and made a replica when it has no transactions of its own. Fence: it is fenced.
-                      Leave: it is left alone.
+                      Handling of the old primary after a failover. Rejoin (default): Baton fences it (offline_mode, super_read_only)
+                      and makes it a replica unless it has errant transactions. Fence: Baton only fences it. Leave: Baton does
+                      neither.
                     enum:
                     - Rejoin
                     - Fence
@@ -413,16 +438,18 @@ spec:
                   priority:
                     default: 0
                     description: |-
-                      Order among the clusters of this namespace when more of them need a failover than the operator runs at once. A
-                      higher priority starts first, and a cluster that has waited for 10 s precedes all priorities. Default: 0.
+                      Priority among the clusters of this namespace when more of them need a failover than the operator runs
+                      concurrently. Higher values start first, but a cluster that has waited for 10s precedes all priorities. Default:
+                      0.
                     maximum: 1000.0
                     minimum: 0.0
                     type: integer
                   readOnlyPrimary:
                     default: DetectOnly
                     description: |-
-                      Automatic: a primary that refuses writes, as after a restart of all servers, is made writable again, once in
-                      blockPeriod, if no other server has anything that it lacks. DetectOnly: a person does it.
+                      Handling of a read-only primary, for example after all servers restarted. Automatic: Baton makes it writable if
+                      no other server has transactions that it lacks, at most once per blockPeriod. Not supported on MariaDB.
+                      DetectOnly (default): Baton only reports it.
                     enum:
                     - Automatic
                     - DetectOnly
@@ -430,18 +457,18 @@ spec:
                   rebuild:
                     default: Never
                     description: |-
-                      Clone: an old primary with transactions of its own, which provably nobody was told are committed and which are saved
-                      (export), is overwritten with the data of another server (CLONE INSTANCE, MySQL 8.0.17 and newer) and becomes a
-                      replica. Never: a person does that.
+                      Handling of an old primary with errant transactions. Never (default): you rebuild it. Clone: Baton overwrites
+                      its data with CLONE INSTANCE (MySQL 8.0.27 or newer) and makes it a replica, but only after the transactions are
+                      exported and proven never to have been confirmed to a client. Clone requires export, and oldPrimary Rejoin.
                     enum:
                     - Never
                     - Clone
                     type: string
                   rebuildTimeout:
                     default: 1h
-                    description: >-
-                      Longest time that such a copy may take, from 1m to 168h. It is ended then, and
-                      the server is left to a person.
+                    description: |-
+                      Time limit for the CLONE INSTANCE of a rebuild, from 1m to 168h. After it, Baton aborts the clone, and you must
+                      rebuild the server manually. Default: 1h.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -457,8 +484,9 @@ spec:
                   stalledPrimary:
                     default: Automatic
                     description: |-
-                      The same for a primary that answers and whose commits hang, because its disk stalls or is full: Automatic or
-                      DetectOnly.
+                      Handling of a reachable primary whose commits hang, for example on a full or stalled disk. Automatic (default):
+                      Baton fails over after detection.stallAfter, provided that mode is Automatic too. DetectOnly: Baton only reports
+                      the stall.
                     enum:
                     - Automatic
                     - DetectOnly
@@ -470,34 +498,42 @@ spec:
                     saved before, and failover.oldPrimary Rejoin
                   rule: self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')
               hooks:
-                description: Programs and requests that run when something happens to the cluster.
+                description: |-
+                  Hooks that run as Kubernetes Jobs before or after a failover or switchover. Requires jobs.enabled in the Helm
+                  chart.
                 items:
-                  description: "One hook: when it runs, and exactly one thing to do."
+                  description: "A hook: the events that trigger it, and exactly one of http, sql, dns, job and podTemplateName."
                   properties:
                     dns:
-                      description: A name in DNS that is made to lead to the new primary.
+                      description: >-
+                        Points a DNS name at the new primary. Only for the events PostPrimaryFailover
+                        and PostSwitchover.
                       properties:
                         rfc2136:
-                          description: Dynamic update of a zone; here its name must be given.
+                          description: Dynamic DNS update (RFC 2136) to send. In a hook, its name field is required.
                           properties:
                             name:
-                              description: Name whose address is set. Defaults to the cluster's domain.
+                              description: |-
+                                DNS name to point at the primary, for example shop.db.example. Required in a hook. In routing.dns, the default
+                                is spec.domain.
                               maxLength: 253
                               minLength: 1
                               type: string
                             server:
-                              description: Name server as host:port; it is asked over TCP.
+                              description: Address of the DNS server, as host:port. Updates are sent over TCP.
                               maxLength: 262
                               minLength: 1
                               type: string
                             tsigSecretName:
-                              description: "Secret in this namespace with the TSIG key: name, algorithm (hmac-sha256, -sha384 or -sha512), secret (Base64)."
+                              description: |-
+                                Name of a Secret in this namespace with the TSIG key that signs updates. Its keys are name, algorithm
+                                (hmac-sha256, hmac-sha384 or hmac-sha512) and secret (Base64).
                               maxLength: 253
                               minLength: 1
                               type: string
                             ttl:
                               default: 5s
-                              description: Time to live.
+                              description: "TTL of the DNS record. Default: 5s."
                               maxLength: 20
                               pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                               type: string
@@ -507,7 +543,7 @@ spec:
                                   24h
                                 rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                             zone:
-                              description: Zone that is updated.
+                              description: DNS zone to update, for example db.example.
                               maxLength: 253
                               minLength: 1
                               type: string
@@ -519,9 +555,14 @@ spec:
                       - rfc2136
                       type: object
                     events:
-                      description: Events that run the hook, for example PostFailover.
+                      description: |-
+                        Events that trigger the hook. OnFailureDetection: Baton detected a failure. PreFailover, PreSwitchover: before
+                        any server is changed. PostPrimaryFailover: clients are routed to the new primary. PostIntermediateFailover: the
+                        replicas of a failed intermediate primary were moved. PostFailover: a failover or switchover completed.
+                        PostSwitchover: a switchover completed. PostUnsuccessfulFailover: a failover or switchover failed, was refused
+                        or was rolled back.
                       items:
-                        description: What a hook is about.
+                        description: An event that triggers hooks.
                         enum:
                         - OnFailureDetection
                         - PreSwitchover
@@ -537,38 +578,44 @@ spec:
                       type: array
                     failurePolicy:
                       default: Ignore
-                      description: "Abort: a failure of a Pre hook refuses the operation. Ignore: a failure is only reported."
+                      description: |-
+                        Abort: Baton waits for the hook on PreFailover and PreSwitchover, and refuses the failover or switchover if the
+                        hook fails. Ignore (default): Baton does not wait, and only reports a failure.
                       enum:
                       - Abort
                       - Ignore
                       type: string
                     http:
-                      description: An HTTP request.
+                      description: Sends an HTTP request. The hook fails unless the response status is 2xx.
                       properties:
                         body:
-                          description: >-
-                            Body; $(NAME) stands for a hook variable. Defaults to all variables as JSON,
-                            with GET to none.
+                          description: |-
+                            Request body. $(NAME) is replaced by the hook variable NAME. Default: all hook variables as JSON, or no body for
+                            GET.
                           maxLength: 16384
                           type: string
                         headers:
                           additionalProperties:
                             type: string
-                          description: Headers.
+                          description: Request headers. $(NAME) in a value is replaced by the hook variable NAME.
                           maxProperties: 32
                           type: object
                         method:
                           default: POST
-                          description: GET, POST, PUT, PATCH or DELETE.
+                          description: "HTTP method: GET, POST (default), PUT, PATCH or DELETE."
                           pattern: ^(GET|POST|PUT|PATCH|DELETE)$
                           type: string
                         secretName:
-                          description: Secret in this namespace whose keys are sent as headers.
+                          description: |-
+                            Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
+                            only CA to trust.
                           maxLength: 253
                           minLength: 1
                           type: string
                         url:
-                          description: Where to.
+                          description: >-
+                            URL of the request. $(NAME) is replaced by the hook variable NAME, for example
+                            $(BATON_CLUSTER).
                           maxLength: 2048
                           minLength: 1
                           pattern: ^https?://
@@ -577,24 +624,26 @@ spec:
                       - url
                       type: object
                     job:
-                      description: A container.
+                      description: >-
+                        Runs a container, with the hook variables in its environment. The hook fails on
+                        a non-zero exit code.
                       properties:
                         args:
-                          description: Arguments.
+                          description: Arguments to the entrypoint.
                           items:
                             maxLength: 4096
                             type: string
                           maxItems: 64
                           type: array
                         command:
-                          description: Command; defaults to the image's.
+                          description: "Entrypoint of the container. Default: the image's entrypoint."
                           items:
                             maxLength: 4096
                             type: string
                           maxItems: 64
                           type: array
                         env:
-                          description: Environment beside the hook variables.
+                          description: Environment variables in addition to the hook variables.
                           items:
                             description: EnvVar represents an environment variable present in a Container.
                             properties:
@@ -710,7 +759,7 @@ spec:
                           maxItems: 64
                           type: array
                         envFrom:
-                          description: Environment from Secrets and ConfigMaps.
+                          description: Secrets and ConfigMaps to read environment variables from.
                           items:
                             description: EnvFromSource represents the source of a set of ConfigMaps or Secrets
                             properties:
@@ -747,12 +796,12 @@ spec:
                           maxItems: 16
                           type: array
                         image:
-                          description: Image.
+                          description: Container image.
                           maxLength: 512
                           minLength: 1
                           type: string
                         serviceAccountName:
-                          description: ServiceAccount of the pod; without one it gets no token.
+                          description: ServiceAccount of the pod. If unset, no API token is mounted.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -760,17 +809,17 @@ spec:
                       - image
                       type: object
                     name:
-                      description: Name, unique in the cluster.
+                      description: Name of the hook, unique in this MysqlCluster.
                       maxLength: 40
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     "on":
-                      description: >-
-                        Another name for events. It needs quotes in YAML ("on"), because kubectl and
-                        Helm read an unquoted on as true.
+                      description: |-
+                        Alias of events. Prefer events: this key needs quotes in YAML ("on"), because kubectl and Helm read an unquoted
+                        on as true.
                       items:
-                        description: What a hook is about.
+                        description: An event that triggers hooks.
                         enum:
                         - OnFailureDetection
                         - PreSwitchover
@@ -785,21 +834,23 @@ spec:
                       minItems: 1
                       type: array
                     podTemplateName:
-                      description: A PodTemplate of this namespace.
+                      description: Name of a PodTemplate in this namespace to run as the hook.
                       maxLength: 253
                       minLength: 1
                       type: string
                     retries:
                       default: 0
-                      description: How often a failed run is tried again.
+                      description: "Number of retries after a failed attempt. Default: 0."
                       maximum: 10.0
                       minimum: 0.0
                       type: integer
                     sql:
-                      description: An SQL statement on another database.
+                      description: Runs one SQL statement on a MySQL or MariaDB server of your choice.
                       properties:
                         params:
-                          description: Names of hook variables, one for each ?.
+                          description: >-
+                            Hook variables to bind to the ? placeholders, in order, for example
+                            BATON_NEW_PRIMARY.
                           items:
                             maxLength: 64
                             minLength: 1
@@ -807,14 +858,14 @@ spec:
                           maxItems: 32
                           type: array
                         secretName:
-                          description: >-
-                            Secret in this namespace with the keys host, port, username, password and
-                            database.
+                          description: |-
+                            Name of a Secret in this namespace with the keys host, port, username, password and database. With the optional
+                            key ca.crt, TLS is required and verified.
                           maxLength: 253
                           minLength: 1
                           type: string
                         statement:
-                          description: The statement, with ? for parameters.
+                          description: SQL statement, with a ? placeholder for each parameter.
                           maxLength: 16384
                           minLength: 1
                           type: string
@@ -824,9 +875,9 @@ spec:
                       type: object
                     timeout:
                       default: 1m
-                      description: >-
-                        A run that takes longer is ended and has failed. Where a failover or switchover
-                        waits for it, the start of its pod counts, too.
+                      description: |-
+                        Time limit for one attempt, after which the attempt fails. If a failover or switchover waits for the hook
+                        (failurePolicy Abort), the limit covers pod startup and all retries too. Default: 1m.
                       maxLength: 20
                       pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                       type: string
@@ -837,7 +888,9 @@ spec:
                         rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                     wait:
                       default: true
-                      description: Whether later hooks of the same event wait for this one.
+                      description: >-
+                        If true (default), later hooks of the same event start only after this one has
+                        finished.
                       type: boolean
                   required:
                   - name
@@ -857,21 +910,25 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               maintenance:
-                description: Servers that Baton must leave alone for a while. Entries expire by themselves.
+                description: |-
+                  Maintenance windows. Baton does not promote, repair or automatically fail over a server under maintenance. An
+                  entry has no effect after its end time.
                 items:
-                  description: Servers under maintenance until a point in time.
+                  description: A maintenance window for one or more servers.
                   properties:
                     owner:
-                      description: Who, for people.
+                      description: Person or team responsible for the maintenance. Free text.
                       maxLength: 128
                       type: string
                     reason:
-                      description: Why, for people.
+                      description: Reason for the maintenance. Free text.
                       maxLength: 256
                       minLength: 1
                       type: string
                     servers:
-                      description: Servers as host:port, or as a host alone, which means every port of it.
+                      description: >-
+                        Servers under maintenance, as host:port. A host without a port means all
+                        servers on that host.
                       items:
                         maxLength: 262
                         minLength: 1
@@ -887,7 +944,7 @@ spec:
                           self.all(s,
                           s.matches('^([A-Za-z0-9][A-Za-z0-9._-]*(:[0-9]{1,5})?|\\[[0-9A-Fa-f:.]+\\](:[0-9]{1,5})?|[0-9A-Fa-f:.]+)$'))
                     until:
-                      description: When the maintenance ends by itself.
+                      description: End time of the maintenance, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -902,12 +959,14 @@ spec:
                 type: array
               paused:
                 default: false
-                description: No automatic action at all for this cluster. Observation goes on.
+                description: |-
+                  If true, Baton keeps monitoring the cluster but starts no automatic action, including failover. A recovery in
+                  progress finishes, and requested switchovers, forced failovers and operations still run. Default: false.
                 type: boolean
               podSelector:
                 description: |-
-                  Instead of servers: pods of this namespace, whoever owns them. Each is one server at its pod IP; zone and region
-                  come from its node.
+                  Selects the MySQL pods in this namespace, as an alternative to servers. Each pod is one server, reached at its
+                  pod IP. Zone and region come from the topology.kubernetes.io labels of its node.
                 properties:
                   matchExpressions:
                     description: >-
@@ -951,9 +1010,9 @@ spec:
                 type: object
               port:
                 default: 3306
-                description: >-
-                  Port of MySQL in the selected pods, of discovered servers that do not tell
-                  theirs, and of the Services.
+                description: |-
+                  MySQL port of the selected pods, of discovered servers that report no port, and of the Services that Baton
+                  creates. Does not apply to entries of servers, which have their own port. Default: 3306.
                 maximum: 65535.0
                 minimum: 1.0
                 type: integer
@@ -961,17 +1020,19 @@ spec:
                 default:
                   relayLog: Wait
                   within: Anywhere
-                description: Who may become primary.
+                description: Rules and limits for choosing a new primary.
                 properties:
                   lagQuery:
-                    description: >-
-                      Query that returns a replica's lag in seconds, for instance from a heartbeat
-                      table.
+                    description: |-
+                      SQL query that returns a replica's lag in seconds, for example from a heartbeat table. Used for maxLag and
+                      routing.maxReplicaLag.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   maxLag:
-                    description: A candidate whose lag is at or above this is refused. Needs lagQuery.
+                    description: |-
+                      Replication lag at or above which a replica is not promoted, for example 30s. Requires lagQuery. Default: no
+                      limit.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -982,21 +1043,29 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   relayLog:
                     default: Wait
-                    description: "What happens when the chosen server has not applied everything it received: Wait until it has, or Refuse."
+                    description: |-
+                      Handling of a candidate with unapplied transactions in its relay log. Wait (default): Baton promotes it after it
+                      has applied them. Refuse: Baton does not promote it.
                     enum:
                     - Wait
                     - Refuse
                     type: string
                   rules:
-                    description: Rules by server; the first that matches wins, none means Neutral.
+                    description: |-
+                      Promotion rules. The first rule that matches a server applies. If none matches, the server gets the result of
+                      queries.promotionRule, or else Neutral.
                     items:
-                      description: One rule.
+                      description: A promotion rule and the servers that it applies to.
                       properties:
                         match:
-                          description: Which servers it is about.
+                          description: >-
+                            Selects the servers that the rule applies to. A server must match all fields
+                            that are set.
                           properties:
                             host:
-                              description: "Host name or IP address as a glob: * stands for any text, ? for one character."
+                              description: |-
+                                Glob that must match the server's whole host name or IP address, for example db-backup-*. The wildcard * matches
+                                any text, and ? matches one character.
                               maxLength: 253
                               minLength: 1
                               type: string
@@ -1007,25 +1076,25 @@ spec:
                                 rule: self.matches('^[A-Za-z0-9._:*?-]+$')
                             hostPattern:
                               description: |-
-                                Regular expression that is searched for, ignoring case, in the server's address, its hostname variable and its
-                                report_host, each with and without the port. For example ^db-(backup|report).
+                                Case-insensitive, unanchored regular expression, for example ^db-(backup|report). Baton tries it on the server's
+                                address, its hostname variable and its report_host, each with and without the port.
                               maxLength: 256
                               minLength: 1
                               type: string
                             labels:
                               additionalProperties:
                                 type: string
-                              description: Labels of the server or pod.
+                              description: Labels that the server's pod, or its entry in spec.servers, must have.
                               maxProperties: 32
                               minProperties: 1
                               type: object
                             region:
-                              description: Region.
+                              description: Region that the server must be in.
                               maxLength: 128
                               minLength: 1
                               type: string
                             serverUuid:
-                              description: The server's UUID.
+                              description: server_uuid that the server must have.
                               maxLength: 36
                               minLength: 36
                               type: string
@@ -1033,7 +1102,7 @@ spec:
                               - message: serverUuid must be a UUID
                                 rule: self.matches('^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$')
                             zone:
-                              description: Failure domain.
+                              description: Zone that the server must be in.
                               maxLength: 128
                               minLength: 1
                               type: string
@@ -1046,7 +1115,9 @@ spec:
                               has(self.host) || has(self.hostPattern) || has(self.zone) || has(self.region)
                               || has(self.labels) || has(self.serverUuid)
                         rule:
-                          description: Must, Prefer, Neutral, PreferNot or MustNot become primary.
+                          description: |-
+                            Preference for promoting these servers, highest first: Must, Prefer, Neutral, PreferNot, MustNot. Only MustNot
+                            excludes a server. Must does not prevent the promotion of another one.
                           enum:
                           - Must
                           - Prefer
@@ -1062,7 +1133,7 @@ spec:
                     type: array
                   within:
                     default: Anywhere
-                    description: "How far from the lost primary a new one may be: Anywhere, Region, Zone."
+                    description: "Allowed location of the new primary: Anywhere (default), or in the same Region or Zone as the old primary."
                     enum:
                     - Anywhere
                     - Region
@@ -1070,53 +1141,55 @@ spec:
                     type: string
                 type: object
               queries:
-                description: >-
-                  Queries that read facts about the cluster from the servers themselves. Each
-                  returns one row with one column.
+                description: |-
+                  SQL queries that read metadata, such as a server's zone, from the servers. Each must return one row with one
+                  column. Values set in the spec take precedence.
                 properties:
                   clusterName:
-                    description: >-
-                      Name of the cluster, asked on the primary. Shown in status.clusterName; not
-                      asked when spec.clusterName is given.
+                    description: |-
+                      Query on the primary that returns the cluster's name, for status.clusterName. Not run if spec.clusterName is
+                      set.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   domain:
                     description: >-
-                      Domain of the cluster, asked on the primary. Shown in status.domain; not asked
-                      when spec.domain is given.
+                      Query on the primary that returns the cluster's DNS name, for status.domain.
+                      Not run if spec.domain is set.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   environment:
-                    description: Environment of the server, for people. Shown in status.servers.
+                    description: >-
+                      Query that returns the server's environment, for example production. Shown in
+                      status.servers.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   promotionRule:
-                    description: "Promotion rule of the server: must, prefer, neutral, prefer_not, must_not."
+                    description: "Query that returns the server's promotion rule: must, prefer, neutral, prefer_not or must_not."
                     maxLength: 4096
                     minLength: 1
                     type: string
                   region:
-                    description: Region of the server.
+                    description: Query that returns the server's region.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   semiSyncPriority:
                     description: |-
-                      Priority of the server as one that acknowledges semi-synchronous transactions, higher first; 0: never; none is 1.
-                      For durability.mode SemiSync.
+                      Query that returns the server's priority for becoming a semi-sync replica under durability.mode SemiSync. Higher
+                      values are chosen first, and 0 means never. A server without a result has priority 1.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   serverAlias:
-                    description: Name of the server for people. Shown in status.servers.
+                    description: Query that returns a display name for the server. Shown in status.servers.
                     maxLength: 4096
                     minLength: 1
                     type: string
                   zone:
-                    description: Failure domain of the server.
+                    description: Query that returns the server's zone (failure domain).
                     maxLength: 4096
                     minLength: 1
                     type: string
@@ -1124,27 +1197,32 @@ spec:
               repair:
                 default:
                   replicas: Report
-                description: What is repaired besides failures.
+                description: Automatic repair of replication problems that need no failover.
                 properties:
                   replicas:
                     default: Report
                     description: |-
-                      Replicas whose threads stopped without an error, or for want of a connection; that replicate from a server which
-                      does not get what the primary writes; or that accept writes. Report: they are shown. Repair: they are started,
-                      moved to the primary if their transactions allow it, set read only. Servers under maintenance are left alone.
+                      Report (default): Baton only reports replica problems. Repair: Baton starts replication threads that stopped
+                      without an error or after a connection failure, and sets super_read_only on writable replicas. It also moves a
+                      replica to the primary if its source does not receive the primary's writes and its GTID set allows the move.
+                      Servers under maintenance are skipped.
                     enum:
                     - Report
                     - Repair
                     type: string
                 type: object
               routing:
-                description: Where clients are sent.
+                description: >-
+                  Services, DNS name, proxies and Consul keys that Baton keeps pointed at the
+                  primary or the replicas.
                 properties:
                   consul:
-                    description: Keys in Consul that tell the writable primary, in orchestrator's shape.
+                    description: >-
+                      Consul keys in which Baton publishes the primary's address, in the layout that
+                      orchestrator uses.
                     properties:
                       datacenters:
-                        description: Datacenters whose keys are kept. Defaults to that of who answers.
+                        description: "Consul datacenters in which to write the keys. Default: the datacenter of the agent at url."
                         items:
                           maxLength: 64
                           pattern: ^[A-Za-z0-9_-]+$
@@ -1152,19 +1230,21 @@ spec:
                         maxItems: 16
                         type: array
                       key:
-                        description: The key. Defaults to mysql/master/ and the name of the MysqlCluster.
+                        description: |-
+                          Key that holds the primary as host:port. Baton also writes its subkeys hostname, port, ipv4 and ipv6. Default:
+                          mysql/master/NAME, where NAME is the name of the MysqlCluster.
                         maxLength: 256
                         pattern: ^[A-Za-z0-9_-][A-Za-z0-9._-]*(/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$
                         type: string
                       secretName:
                         description: >-
-                          Secret in this namespace with an ACL `token`, the authority's certificates as
-                          `ca.crt`, or both.
+                          Name of a Secret in this namespace with the key token (an ACL token), ca.crt
+                          (the CA to trust), or both.
                         maxLength: 253
                         minLength: 1
                         type: string
                       url:
-                        description: Its HTTP API, as http://HOST:PORT.
+                        description: URL of Consul's HTTP API, for example `http://consul:8500`.
                         maxLength: 512
                         pattern: ^https?://[A-Za-z0-9.:\[\]_-]+/?$
                         type: string
@@ -1172,26 +1252,32 @@ spec:
                     - url
                     type: object
                   dns:
-                    description: A name in DNS that leads to the writable primary.
+                    description: >-
+                      DNS name that Baton keeps pointed at the writable primary, by dynamic update
+                      (RFC 2136).
                     properties:
                       name:
-                        description: Name whose address is set. Defaults to the cluster's domain.
+                        description: |-
+                          DNS name to point at the primary, for example shop.db.example. Required in a hook. In routing.dns, the default
+                          is spec.domain.
                         maxLength: 253
                         minLength: 1
                         type: string
                       server:
-                        description: Name server as host:port; it is asked over TCP.
+                        description: Address of the DNS server, as host:port. Updates are sent over TCP.
                         maxLength: 262
                         minLength: 1
                         type: string
                       tsigSecretName:
-                        description: "Secret in this namespace with the TSIG key: name, algorithm (hmac-sha256, -sha384 or -sha512), secret (Base64)."
+                        description: |-
+                          Name of a Secret in this namespace with the TSIG key that signs updates. Its keys are name, algorithm
+                          (hmac-sha256, hmac-sha384 or hmac-sha512) and secret (Base64).
                         maxLength: 253
                         minLength: 1
                         type: string
                       ttl:
                         default: 5s
-                        description: Time to live.
+                        description: "TTL of the DNS record. Default: 5s."
                         maxLength: 20
                         pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                         type: string
@@ -1201,7 +1287,7 @@ spec:
                             24h
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                       zone:
-                        description: Zone that is updated.
+                        description: DNS zone to update, for example db.example.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -1210,9 +1296,9 @@ spec:
                     - zone
                     type: object
                   maxReplicaLag:
-                    description: >-
-                      Replicas that lag more than this get no readers until they lag half as much.
-                      Defaults to any lag.
+                    description: |-
+                      Replication lag above which a replica is removed from read routing, for example 10s. The replica returns when
+                      its lag drops to half this value. Default: no limit.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -1222,37 +1308,40 @@ spec:
                         24h
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   minReadable:
-                    description: >-
-                      When fewer replicas than this would be left, those that lag least stay.
-                      Defaults to 1.
+                    description: |-
+                      Minimum number of replicas to keep in read routing even if they exceed maxReplicaLag. Baton prefers replicas
+                      that already serve reads, then those with the least lag. Default: 1.
                     maximum: 64.0
                     minimum: 0.0
                     type: integer
                   primaryService:
                     description: |-
-                      Name of a Service that Baton makes and keeps pointed at the writable primary, or at nobody while there is none.
-                      A Service of this name that is not Baton's is left alone.
+                      Name of a Service that Baton creates and keeps pointed at the writable primary. It has no endpoints while there
+                      is no such primary. Servers must be pods or have IP addresses. Baton does not modify an existing Service that it
+                      did not create.
                     maxLength: 57
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   proxies:
-                    description: Proxies that are told the writable primary.
+                    description: HAProxy and ProxySQL instances that Baton keeps pointed at the writable primary.
                     items:
-                      description: A proxy that is told the writable primary.
+                      description: A proxy to point at the primary. Set either haproxy or proxysql.
                       properties:
                         haproxy:
-                          description: An HAProxy, by its Runtime API.
+                          description: HAProxy to update through its Runtime API.
                           properties:
                             address:
-                              description: Its "stats socket" with "level admin" as host:port.
+                              description: >-
+                                Address of HAProxy's "stats socket", as host:port. The socket needs "level
+                                admin".
                               maxLength: 262
                               minLength: 1
                               type: string
                             server:
                               description: |-
-                                The server that stands for the primary, as backend/server; its address and port are changed. Default: the name of
-                                the MysqlCluster and "primary".
+                                HAProxy server whose address and port Baton sets to the primary's, as backend/server. Default: NAME/primary,
+                                where NAME is the name of the MysqlCluster.
                               maxLength: 256
                               minLength: 3
                               pattern: ^[A-Za-z0-9_.:-]+/[A-Za-z0-9_.:-]+$
@@ -1261,33 +1350,35 @@ spec:
                           - address
                           type: object
                         name:
-                          description: Name, unique in the cluster.
+                          description: Name of the proxy, unique in this MysqlCluster.
                           maxLength: 63
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
                         proxysql:
-                          description: "Experimental: a ProxySQL, by its admin interface."
+                          description: ProxySQL to update through its admin interface. Experimental.
                           properties:
                             address:
-                              description: Its admin interface as host:port.
+                              description: Address of ProxySQL's admin interface, as host:port.
                               maxLength: 262
                               minLength: 1
                               type: string
                             readerHostgroup:
                               description: >-
-                                The hostgroup that has the replicas for reading, the same as behind
-                                `replicaService`.
+                                Hostgroup in which Baton keeps the replicas for reads, selected as for
+                                replicaService.
                               maximum: 2147483647.0
                               minimum: 0.0
                               type: integer
                             secretName:
-                              description: Secret in this namespace with the admin interface's username and password.
+                              description: >-
+                                Name of a Secret in this namespace with the keys username and password for the
+                                admin interface.
                               maxLength: 253
                               minLength: 1
                               type: string
                             writerHostgroup:
-                              description: The hostgroup that has the writable primary and nobody else.
+                              description: Hostgroup in which Baton keeps only the writable primary.
                               maximum: 2147483647.0
                               minimum: 0.0
                               type: integer
@@ -1312,8 +1403,9 @@ spec:
                     x-kubernetes-list-type: map
                   replicaService:
                     description: |-
-                      Name of a Service for reading, which Baton keeps pointed at the replicas that replicate. Those under maintenance,
-                      in quarantine or delayed on purpose get no readers. A Service of this name that is not Baton's is left alone.
+                      Name of a Service for reads that Baton creates and keeps pointed at the replicating replicas. Replicas that are
+                      under maintenance, quarantined or delayed (SOURCE_DELAY) are excluded. Baton does not modify an existing Service
+                      that it did not create.
                     maxLength: 57
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
@@ -1323,12 +1415,14 @@ spec:
                 - message: primaryService and replicaService must differ
                   rule: "!(has(self.primaryService) && has(self.replicaService)) || self.primaryService != self.replicaService"
               servers:
-                description: "Existing servers by address. One is enough: discovery finds the rest."
+                description: |-
+                  Addresses of existing MySQL servers. One is enough if discovery can find the rest. Set either servers or
+                  podSelector.
                 items:
-                  description: One server by address.
+                  description: An existing MySQL server.
                   properties:
                     host:
-                      description: Host name or IP address, without port and without brackets.
+                      description: Host name or IP address, without a port. Write an IPv6 address without brackets.
                       maxLength: 253
                       minLength: 1
                       type: string
@@ -1344,12 +1438,12 @@ spec:
                       type: object
                     port:
                       default: 3306
-                      description: TCP port.
+                      description: "MySQL port. Default: 3306, regardless of spec.port."
                       maximum: 65535.0
                       minimum: 1.0
                       type: integer
                     promotion:
-                      description: How much a server is wanted as primary.
+                      description: Preference for promoting a server, highest first.
                       enum:
                       - Must
                       - Prefer
@@ -1358,12 +1452,14 @@ spec:
                       - MustNot
                       type: string
                     region:
-                      description: Region the server is in.
+                      description: Region of the server. Used by promotion rules and promotion.within.
                       maxLength: 128
                       minLength: 1
                       type: string
                     zone:
-                      description: Failure domain the server is in.
+                      description: >-
+                        Zone (failure domain) of the server. Used by promotion rules, promotion.within
+                        and durability.zones.
                       maxLength: 128
                       minLength: 1
                       type: string
@@ -1380,12 +1476,14 @@ spec:
               tls:
                 default:
                   mode: Preferred
-                description: TLS of Baton's sessions and of replication.
+                description: >-
+                  TLS settings for Baton's connections to MySQL and for the replication channels
+                  that it creates.
                 properties:
                   caSecretName:
                     description: |-
-                      Secret in this namespace with the key ca.crt. Used only with mode VerifyCA or VerifyIdentity; otherwise the condition
-                      TlsVerified reports that it is not used.
+                      Name of a Secret in this namespace with the CA certificate in the key ca.crt. Required for mode VerifyCA and
+                      VerifyIdentity. With Preferred or Required it is ignored, and the TlsVerified condition reports CaNotUsed.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1393,7 +1491,9 @@ spec:
                     - message: caSecretName must be the name of a Secret in this namespace
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   clientSecretName:
-                    description: "Secret of type kubernetes.io/tls in this namespace with Baton's client certificate: tls.crt and tls.key."
+                    description: >-
+                      Name of a kubernetes.io/tls Secret in this namespace with Baton's client
+                      certificate (tls.crt and tls.key).
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1403,10 +1503,11 @@ spec:
                   mode:
                     default: Preferred
                     description: |-
-                      Disabled, Preferred (falls back to plaintext if the server has no TLS or the handshake fails), Required (accepts any
-                      certificate), VerifyCA (the server's certificate is signed by the CA;
-                      this version asks for the server's name in it, too) or VerifyIdentity (and is made out to the server's name).
-                      Also restated in every change of a replica's source.
+                      Disabled: no TLS. Preferred (default): TLS, or plaintext if the server has no TLS or the handshake fails.
+                      Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.
+                      VerifyIdentity: it must also match the server's name. In this version, Baton's own connections check the name
+                      under VerifyCA too. The mode also applies to a replication channel that Baton creates, unless it can copy the
+                      TLS settings of another replica.
                     enum:
                     - Disabled
                     - Preferred
@@ -1441,24 +1542,24 @@ spec:
             - message: "failover.detachLost false is not served by this version yet: the receivers of replicas that cannot follow the new primary stay stopped"
               rule: self.failover.detachLost
           status:
-            description: What is known of a cluster.
+            description: Observed state of the cluster.
             properties:
               analyses:
-                description: What is wrong now, most urgent first.
+                description: Problems that Baton currently detects, most urgent first; at most 32.
                 items:
-                  description: One thing that is wrong.
+                  description: A problem that Baton has detected.
                   properties:
                     code:
-                      description: Code of the analysis.
+                      description: Problem code, for example DeadPrimary. docs/analyses.md explains each code.
                       type: string
                     message:
-                      description: The reason in words.
+                      description: Description of the problem.
                       type: string
                     server:
-                      description: Address of the server it is about.
+                      description: Address of the affected server.
                       type: string
                     since:
-                      description: Since when.
+                      description: Time when the problem was first reported.
                       format: date-time
                       type: string
                   required:
@@ -1467,7 +1568,9 @@ spec:
                   type: object
                 type: array
               answering:
-                description: Servers that answer, of all known ones, as 3/4.
+                description: >-
+                  Number of servers that respond to probes, out of all known servers, for example
+                  3/4.
                 type: string
               binlogReaders:
                 description: |-
@@ -1477,12 +1580,15 @@ spec:
                   type: string
                 type: array
               clusterName:
-                description: Name by which people and the compatible API know the cluster.
+                description: "Effective cluster name: spec.clusterName, the result of spec.queries.clusterName, or metadata.name."
                 type: string
               conditions:
-                description: >-
-                  Ready, FailoverReady, Replicating, Durable, Writable, Paused, TlsVerified,
-                  Reconciling and Stalled.
+                description: |-
+                  Ready: clients can write to the primary. FailoverReady: a failover would succeed now. Replicating: all replicas
+                  replicate. Durable: semi-sync protects confirmed commits. Writable: the primary accepts writes. Paused:
+                  automatic actions are off. TlsVerified: server certificates are verified. Reconciling: a recovery is in
+                  progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
+                  intended effect.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1533,30 +1639,34 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               domain:
-                description: Name that clients use for writing.
+                description: >-
+                  DNS name that applications use to reach the primary, from spec.domain or
+                  spec.queries.domain.
                 type: string
               epoch:
-                description: Number of the reign; grows with every change of primary.
+                description: |-
+                  Counter that increases with every failover and switchover. A server promoted in a higher epoch supersedes all
+                  earlier primaries.
                 format: int64
                 type: integer
               lastFailover:
-                description: The newest failover or switchover.
+                description: Summary of the most recent failover or switchover.
                 properties:
                   from:
-                    description: The old primary.
+                    description: Address of the old primary.
                     type: string
                   phase:
-                    description: How far it is.
+                    description: Phase of that MysqlFailover, for example Succeeded.
                     type: string
                   record:
-                    description: Name of its record.
+                    description: Name of the MysqlFailover that has the details.
                     type: string
                   time:
-                    description: When it began.
+                    description: Start time.
                     format: date-time
                     type: string
                   to:
-                    description: The new primary.
+                    description: Address of the new primary.
                     type: string
                 required:
                 - phase
@@ -1564,23 +1674,23 @@ spec:
                 - time
                 type: object
               lastSwitchover:
-                description: The newest switchover.
+                description: Summary of the most recent switchover.
                 properties:
                   from:
-                    description: The old primary.
+                    description: Address of the old primary.
                     type: string
                   phase:
-                    description: How far it is.
+                    description: Phase of that MysqlFailover, for example Succeeded.
                     type: string
                   record:
-                    description: Name of its record.
+                    description: Name of the MysqlFailover that has the details.
                     type: string
                   time:
-                    description: When it began.
+                    description: Start time.
                     format: date-time
                     type: string
                   to:
-                    description: The new primary.
+                    description: Address of the new primary.
                     type: string
                 required:
                 - phase
@@ -1588,21 +1698,22 @@ spec:
                 - time
                 type: object
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               primary:
-                description: Address of the primary.
+                description: Address of the current primary, as host:port.
                 type: string
               primaryWorkload:
                 description: |-
-                  Outside feeds and scheduled events that run on the primary. An operator that starts during a failover or switchover reads them
-                  here, and moves them to the new primary.
+                  Replication channels from outside the cluster and scheduled events that run on the primary. Baton moves them to
+                  a new primary. They are persisted here so that an operator that starts during a failover or switchover can still
+                  move them.
                 properties:
                   disabledEvents:
                     description: Events with status DISABLED; at most 500.
                     items:
-                      description: A scheduled event of MySQL.
+                      description: A MySQL scheduled event.
                       properties:
                         name:
                           description: Name of the event.
@@ -1618,7 +1729,7 @@ spec:
                   enabledEvents:
                     description: Events with status ENABLED; at most 500.
                     items:
-                      description: A scheduled event of MySQL.
+                      description: A MySQL scheduled event.
                       properties:
                         name:
                           description: Name of the event.
@@ -1632,16 +1743,16 @@ spec:
                       type: object
                     type: array
                   epoch:
-                    description: >-
-                      Epoch in which they were last seen on a writable primary. While it is below
-                      status.epoch, they are being moved.
+                    description: |-
+                      Epoch in which this workload was last observed on a writable primary. A value below status.epoch means that
+                      Baton is still moving it to the new primary.
                     format: int64
                     type: integer
                   eventScheduler:
                     description: Whether event_scheduler is ON.
                     type: boolean
                   feeds:
-                    description: Sources of the outside feeds, as host:port.
+                    description: Sources outside the cluster that the primary replicates from, as host:port.
                     items:
                       type: string
                     type: array
@@ -1650,34 +1761,37 @@ spec:
                 type: object
               quarantined:
                 description: |-
-                  Servers with transactions that the primary lacks: an old primary that is back, or a replica that somebody wrote
-                  to. They are kept out until a person, or the policy, decides.
+                  Servers with errant transactions (transactions that the primary lacks), such as a returned old primary or a
+                  replica that a client wrote to. Baton does not promote them, rejoin them or route reads to them until you or
+                  spec.failover.rebuild resolve the difference.
                 items:
-                  description: One server with transactions that the primary lacks.
+                  description: A server with errant transactions.
                   properties:
                     acknowledged:
-                      description: "Impossible: nobody was told that they are committed, provably. Possible: somebody may have been."
+                      description: |-
+                        Whether a client may have seen the errant transactions commit. Impossible: it is proven that no commit was
+                        confirmed to a client. Possible: review the transactions before you rebuild the server.
                       enum:
                       - Impossible
                       - Possible
                       type: string
                     address:
-                      description: Address as host:port.
+                      description: Address of the server, as host:port.
                       type: string
                     export:
-                      description: Whether they are saved, where failover.export wishes for it.
+                      description: Progress of exporting the errant transactions, if spec.failover.export is set.
                       properties:
                         job:
-                          description: The Job that does it.
+                          description: Name of the export Job. To retry a failed export, delete the Job.
                           type: string
                         message:
-                          description: Why it failed.
+                          description: Error message of a failed export.
                           type: string
                         place:
-                          description: PersistentVolumeClaim and file, or the object as s3://bucket/name.
+                          description: "Location of the exported binary log: CLAIM/FILE on a PersistentVolumeClaim, or `s3://BUCKET/KEY`."
                           type: string
                         state:
-                          description: Pending, Running, Succeeded or Failed.
+                          description: "State of the export: Pending, Running, Succeeded or Failed."
                           enum:
                           - Pending
                           - Running
@@ -1690,49 +1804,58 @@ spec:
                       - state
                       type: object
                     extra:
-                      description: The transactions. Left out while they may become more.
+                      description: The errant transactions. Absent while their set may still grow.
                       properties:
                         count:
-                          description: "How many they are. MariaDB: at most, for servers of a domain share their numbers."
+                          description: |-
+                            Number of errant transactions. On MariaDB this is an upper bound, because the servers of a GTID domain share one
+                            sequence.
                           format: int64
                           type: integer
                         set:
-                          description: "As a GTID set; MariaDB: domain-server:first-last. Left out when it is very long."
+                          description: |-
+                            GTID set of the errant transactions. On MariaDB the format is domain-server:first-last. Omitted if longer than
+                            4096 bytes.
                           type: string
                       required:
                       - count
                       type: object
                     instructions:
-                      description: What to run, in order.
+                      description: >-
+                        Commands to inspect and save the errant transactions and to rebuild the server
+                        manually, in order.
                       items:
                         type: string
                       type: array
                     reason:
-                      description: Why.
+                      description: Explanation of the value of acknowledged.
                       type: string
                     rebuild:
-                      description: How far overwriting the server is, where failover.rebuild wishes for it.
+                      description: >-
+                        Progress of rebuilding the server with CLONE INSTANCE, if spec.failover.rebuild
+                        is Clone.
                       properties:
                         began:
-                          description: "When it began; none: nothing was done to the server."
+                          description: Start time of the rebuild. If absent, the server has not been changed.
                           format: date-time
                           type: string
                         donor:
-                          description: Address of the server whose data it gets.
+                          description: Address of the server that the data is cloned from.
                           type: string
                         extra:
-                          description: What it had alone when it began, as a GTID set.
+                          description: GTID set of the server's errant transactions when the rebuild began.
                           type: string
                         message:
-                          description: What it waits for, or why it failed.
+                          description: Unmet precondition, or the reason for the failure.
                           type: string
                         serverUuid:
-                          description: server_uuid of the server that is overwritten.
+                          description: server_uuid of the server being rebuilt.
                           type: string
                         state:
-                          description: >-
-                            Waiting, Running or Failed. Running is written before anything is done to the
-                            server.
+                          description: |-
+                            Waiting: a precondition is not met. Running: the clone is in progress; Baton persists this state before it
+                            changes the server. Failed: manual action is needed, and if began is set, the server may have lost its data. To
+                            retry, set spec.failover.rebuild to Never and back to Clone.
                           enum:
                           - Waiting
                           - Running
@@ -1742,7 +1865,9 @@ spec:
                       - state
                       type: object
                     record:
-                      description: "Name of the MysqlFailover that replaced it; none: it was a replica."
+                      description: >-
+                        Name of the MysqlFailover that replaced this server as the primary. Absent if
+                        the server was a replica.
                       type: string
                   required:
                   - acknowledged
@@ -1754,76 +1879,84 @@ spec:
                 - address
                 x-kubernetes-list-type: map
               rebuilt:
-                description: "Name of the MysqlFailover whose old primary was overwritten, or was to be (failover.rebuild): it is done once."
+                description: |-
+                  Name of the latest MysqlFailover whose old primary Baton began to rebuild (spec.failover.rebuild). Prevents a
+                  second rebuild for the same failover.
                 type: string
               semiSync:
-                description: >-
-                  Who may acknowledge transactions, with durability.mode SemiSync. Written before
-                  it takes effect.
+                description: |-
+                  Semi-sync configuration that Baton manages under spec.durability.mode SemiSync. A replica is listed here before
+                  it may send ACKs, so that a failover knows every server that may hold a confirmed commit.
                 properties:
                   ackers:
-                    description: Addresses of the servers that may acknowledge.
+                    description: Addresses of the replicas that may send semi-sync ACKs.
                     items:
                       type: string
                     type: array
                   acks:
-                    description: Acknowledgements that a commit waits for there, at least.
+                    description: Minimum number of semi-sync ACKs that a commit on the primary waits for.
                     minimum: 0.0
                     type: integer
                   source:
-                    description: Address of the primary.
+                    description: Address of the primary that this configuration applies to.
                     type: string
                   uuids:
                     additionalProperties:
                       type: string
-                    description: "server_uuid by address, of those that are pods: one that is made anew has another address."
+                    description: >-
+                      server_uuid by address, for servers that are pods. Identifies a pod that was
+                      recreated with a new IP address.
                     type: object
                 required:
                 - acks
                 - source
                 type: object
               servers:
-                description: All known servers.
+                description: All known servers, including discovered ones.
                 items:
-                  description: One known server.
+                  description: Observed state of one server.
                   properties:
                     address:
-                      description: Address as host:port.
+                      description: Address of the server, as host:port.
                       type: string
                     alias:
-                      description: Name for people.
+                      description: Display name, from spec.queries.serverAlias.
                       type: string
                     discovered:
-                      description: "Found by discovery: neither `servers` nor `serverSelector` names it."
+                      description: |-
+                        True if the server was found by discovery, and is neither listed in spec.servers nor selected by
+                        spec.podSelector.
                       type: boolean
                     environment:
-                      description: Environment.
+                      description: Environment, from spec.queries.environment.
                       type: string
                     problems:
-                      description: What is wrong with it.
+                      description: Descriptions of the server's current problems.
                       items:
                         type: string
                       type: array
                     promotion:
-                      description: Promotion rule in effect.
+                      description: "Effective promotion rule: Must, Prefer, Neutral, PreferNot or MustNot."
                       type: string
                     region:
-                      description: Region it is in.
+                      description: Region of the server.
                       type: string
                     role:
-                      description: Primary, Replica, IntermediatePrimary, CoPrimary, Detached or Unknown.
+                      description: |-
+                        Role in the topology: Primary, Replica, IntermediatePrimary (a replica with replicas of its own), CoPrimary
+                        (replicates to and from the primary), Detached (has no source in this cluster) or Unknown.
                       type: string
                     source:
-                      description: Address of the server it replicates from.
+                      description: Address of the server's replication source.
                       type: string
                     state:
-                      description: Answering, Unreachable or Unknown.
+                      description: "Result of Baton's probes: Answering, Unreachable or Unknown."
                       type: string
                     version:
-                      description: Version of MySQL.
+                      description: MySQL or MariaDB version.
                       type: string
                     zone:
-                      description: Failure domain it is in.
+                      description: Zone (failure domain) of the server.
                       type: string
                   required:
                   - address

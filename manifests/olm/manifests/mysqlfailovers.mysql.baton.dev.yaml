@@ -31,11 +31,13 @@ spec:
     - jsonPath: .status.newPrimary
       name: New-Primary
       type: string
-    - description: Milliseconds from the first sign of the failure until clients could write again
+    - description: >-
+        Time from the first sign of failure until clients could write again, in
+        milliseconds
       jsonPath: .status.timings.writable
       name: Writable-Ms
       type: integer
-    - description: "What is known about lost transactions: None, AtLeast or Unknown"
+    - description: "Known transaction loss: None, AtLeast (some were lost) or Unknown"
       jsonPath: .status.lost.known
       name: Lost
       type: string
@@ -53,34 +55,43 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "One failover of a MysqlCluster: made by Baton when it acts, or by a person to force one. Also one recovery of an intermediate primary, which Baton alone makes."
+        description: >-
+          The record of one failover of a MysqlCluster. Baton creates it for an automatic
+          failover, and a user creates it to force one. Baton also creates one for each
+          recovery of an intermediate primary, which users cannot request.
         properties:
           spec:
-            description: What is to be replaced and why. Immutable.
+            description: Cluster, cause and options of the failover. Immutable.
             properties:
               candidate:
-                description: >-
-                  The server to promote, as host:port, when a person forces a failover. It must
-                  still be able to become primary.
+                description: |-
+                  Server to promote in a forced failover, as host:port. The failover is refused if this server is not eligible.
+                  Default: Baton chooses.
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
               cause:
-                description: Why.
+                description: >-
+                  Cause of the failover. To force a failover, set analysis to Forced and give a
+                  reason.
                 properties:
                   analysis:
-                    description: Code of the analysis, or Forced.
+                    description: |-
+                      Code of the detected problem, for example DeadPrimary, or Switchover for the record of a switchover. In an
+                      object that you create, it must be Forced.
                     maxLength: 64
                     minLength: 1
                     pattern: ^[A-Z][A-Za-z]*$
                     type: string
                   reason:
-                    description: Why, for people.
+                    description: Reason for the failover. Free text, required in a forced failover.
                     maxLength: 256
                     type: string
                   server:
-                    description: "Address of the lost server as host:port. When forced: defaults to the primary there is."
+                    description: >-
+                      Address of the failed server, as host:port. In a forced failover, the default
+                      is the current primary.
                     maxLength: 262
                     minLength: 3
                     pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
@@ -101,9 +112,9 @@ spec:
                 type: string
               goneServers:
                 description: |-
-                  Servers, as host:port, that are gone for good, as you vouch when you force a failover: they will never acknowledge a
-                  transaction again, so nobody waits for them. What they alone had acknowledged is lost. The old primary may be among
-                  them: it counts as dead. If one of them answers, the failover is refused.
+                  Servers that you declare permanently lost in a forced failover, as host:port. Baton assumes that they will never
+                  send a semi-sync ACK again, and does not wait for them. Confirmed commits that only they had are lost. If the
+                  old primary is listed, it counts as dead. The failover is refused if a listed server responds.
                 items:
                   maxLength: 262
                   minLength: 3
@@ -114,15 +125,16 @@ spec:
               role:
                 default: Primary
                 description: |-
-                  What was lost. Primary: another server becomes the primary. IntermediatePrimary: a server that others replicated
-                  from; they are given another source, the primary and the epoch stay.
+                  Role of the failed server. Primary (default): Baton promotes another server. IntermediatePrimary: the server was
+                  a replica with replicas of its own. Baton moves those to another source, and the primary and the epoch do not
+                  change.
                 enum:
                 - Primary
                 - IntermediatePrimary
                 type: string
               skipHooks:
                 default: false
-                description: No hook runs for this failover.
+                description: "If true, no hooks run for this failover. Default: false."
                 type: boolean
             required:
             - cause
@@ -136,55 +148,65 @@ spec:
             - message: "goneServers is for a failover that you force: cause.analysis must be Forced"
               rule: "!has(self.goneServers) || self.cause.analysis == 'Forced'"
           status:
-            description: What has happened and what Baton needs to go on.
+            description: >-
+              Progress and result of the failover. If the executing process dies, the next
+              one resumes from this status.
             properties:
               acknowledged:
                 default: false
-                description: >-
-                  A person has taken note; the next automatic failover is not held back by this
-                  one.
+                description: |-
+                  True once a user has acknowledged the failover (kubectl baton ack), which ends its cooldown
+                  (failover.blockPeriod of the MysqlCluster).
                 type: boolean
               acknowledgement:
-                description: What the old primary waited for before it acknowledged a transaction.
+                description: >-
+                  Semi-sync configuration of the old primary. Determines how many replicas Baton
+                  must stop to fence it.
                 properties:
                   ackers:
-                    description: Servers that could acknowledge.
+                    description: Replicas that could send semi-sync ACKs to the old primary.
                     items:
                       type: string
                     type: array
                   goneAckers:
-                    description: "Servers that could acknowledge and are gone for good, as a person vouches: nobody waits for them."
+                    description: >-
+                      Semi-sync replicas that a user declared permanently lost (goneServers). The
+                      failover does not wait for them.
                     items:
                       type: string
                     type: array
                   lossless:
                     default: false
-                    description: Nothing was acknowledged without them.
+                    description: >-
+                      True if the old primary confirmed no commit to a client without waitCount ACKs
+                      (lossless semi-sync).
                     type: boolean
                   unknownAckers:
                     default: 0
-                    description: Servers that could acknowledge and that Baton does not know.
+                    description: Number of further semi-sync replicas that Baton could not identify.
                     minimum: 0.0
                     type: integer
                   waitCount:
                     default: 0
-                    description: "Acknowledgements that a transaction waited for; 0: none."
+                    description: >-
+                      Number of semi-sync ACKs that each commit waited for. 0 means asynchronous
+                      replication.
                     minimum: 0.0
                     type: integer
                 type: object
               candidates:
-                description: Every replica with the decision about it.
+                description: Replicas considered for promotion, each with Baton's verdict.
                 items:
-                  description: One replica with the decision about it.
+                  description: A replica considered for promotion.
                   properties:
                     reason:
-                      description: Why.
+                      description: Reason for the verdict.
                       type: string
                     server:
-                      description: The server.
+                      description: Address of the replica.
                       type: string
                     verdict:
-                      description: Chosen, Eligible or Excluded.
+                      description: "Chosen: selected as the new primary. Eligible: promotable, but not selected. Excluded: not promotable."
                       enum:
                       - Chosen
                       - Eligible
@@ -197,14 +219,18 @@ spec:
                   type: object
                 type: array
               claim:
-                description: The executor's right to act, while that is the Job.
+                description: |-
+                  Executor lease, present while a Job executes the failover. The operator takes over if this object does not
+                  change for durationSeconds.
                 properties:
                   durationSeconds:
-                    description: How long others wait after the last change that they saw, in seconds.
+                    description: >-
+                      Lease duration in seconds. The operator counts it from the last change that it
+                      observed on this object.
                     minimum: 0.0
                     type: integer
                   renewTime:
-                    description: When it was renewed, by the Job's clock; for people.
+                    description: Time of the last renewal, by the Job's clock. Informational only.
                     format: date-time
                     type: string
                 required:
@@ -212,9 +238,7 @@ spec:
                 - renewTime
                 type: object
               conditions:
-                description: >-
-                  Ready (it succeeded), Reconciling (it is under way) and Stalled (it failed or
-                  was refused).
+                description: Ready (succeeded), Reconciling (in progress) and Stalled (failed or refused).
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -265,25 +289,27 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               epoch:
-                description: >-
-                  Number of the reign that this failover begins, or, for an intermediate primary,
-                  in which it happened.
+                description: |-
+                  Value of the cluster's status.epoch that this failover starts. The recovery of an intermediate primary has the
+                  epoch in which it ran.
                 format: int64
                 type: integer
               evidence:
-                description: What was seen, by whom, and when.
+                description: Observations that led to the failover.
                 items:
-                  description: One thing that was seen.
+                  description: An observation that led to the failover.
                   properties:
                     atMs:
-                      description: "When, in milliseconds since the first sign of the failure; negative: before it."
+                      description: >-
+                        Time of the observation, in milliseconds since the first sign of the failure.
+                        Negative if it was earlier.
                       format: int64
                       type: integer
                     saw:
-                      description: What.
+                      description: Description of the observation, for example "connection refused".
                       type: string
                     server:
-                      description: Server that saw it or showed it.
+                      description: Address of the server on which the observation was made.
                       type: string
                   required:
                   - atMs
@@ -292,28 +318,30 @@ spec:
                   type: object
                 type: array
               executor:
-                description: "Process that carries it out: one of the operator's or of the Job's. None: it is left to the Job."
+                description: |-
+                  Identity of the operator or Job process that executes the failover. Absent while the failover waits for its Job
+                  to take over.
                 type: string
               hooks:
                 description: >-
-                  Runs of hooks that it calls for, in order. Those for events that did not happen
-                  are removed at its end.
+                  Hook runs of this failover, in order. Entries for events that did not occur are
+                  removed when the failover ends.
                 items:
                   description: One run of a hook.
                   properties:
                     job:
-                      description: Its Job, once there is one.
+                      description: Name of the hook's Job, once it is created.
                       type: string
                     message:
-                      description: >-
-                        Why it failed, with the end of what it said; if it succeeded, what it wrote
-                        into its termination message.
+                      description: |-
+                        Output of the run: its termination message, or else the end of its log. For a failed run, also the reason for
+                        the failure.
                       type: string
                     name:
                       description: Name of the hook.
                       type: string
                     "on":
-                      description: The event that it runs for.
+                      description: Event that triggers this run.
                       enum:
                       - OnFailureDetection
                       - PreSwitchover
@@ -325,7 +353,9 @@ spec:
                       - PostSwitchover
                       type: string
                     outcome:
-                      description: Pending, Running, Succeeded or Failed. Written when the failover has ended.
+                      description: |-
+                        State of the run: Pending, Running, Succeeded or Failed. In a MysqlFailover, it is updated only after the
+                        failover has ended.
                       enum:
                       - Pending
                       - Running
@@ -339,15 +369,17 @@ spec:
                   type: object
                 type: array
               identities:
-                description: "The other servers with their server UUIDs, as far as they are known: a pod that is made anew has another address."
+                description: >-
+                  server_uuid of each other server, if known. Identifies a pod that is recreated
+                  with a new IP address.
                 items:
-                  description: A server and how it is known wherever it is.
+                  description: Address and server_uuid of a server.
                   properties:
                     server:
-                      description: Its address.
+                      description: Address of the server, as host:port.
                       type: string
                     uuid:
-                      description: Its server UUID.
+                      description: server_uuid of the server.
                       type: string
                   required:
                   - server
@@ -355,77 +387,75 @@ spec:
                   type: object
                 type: array
               job:
-                description: The Job that carries it out or completes it.
+                description: Job that executes the failover, or completes it after the promotion.
                 properties:
                   message:
-                    description: Why the operator goes on without it.
+                    description: Reason why the operator continued without the Job.
                     type: string
                   name:
-                    description: "Its name in this namespace; empty: there is none."
+                    description: Name of the Job in this namespace. Empty if there is no Job.
                     type: string
                 required:
                 - name
                 type: object
               lost:
-                description: >-
-                  What is known about acknowledged transactions that the new primary does not
-                  have.
+                description: "Data loss assessment: whether the new primary lacks commits that were confirmed to clients."
                 properties:
                   count:
-                    description: How many they are.
+                    description: Number of transactions known to be missing.
                     format: int64
                     type: integer
                   known:
                     description: |-
-                      None: proven that nothing acknowledged is missing. AtLeast: these are missing. Unknown: nothing proves that
-                      nothing is.
+                      None: it is proven that no confirmed commit was lost. AtLeast: the transactions in set are missing, and possibly
+                      more. Unknown: none is known to be missing, but a loss cannot be ruled out, as with asynchronous replication.
                     enum:
                     - None
                     - AtLeast
                     - Unknown
                     type: string
                   set:
-                    description: The missing transactions that are known, as a GTID set.
+                    description: GTID set of the transactions known to be missing.
                     type: string
                 required:
                 - known
                 type: object
               lostReplicas:
-                description: Replicas that cannot follow the new primary, or anybody.
+                description: >-
+                  Replicas that cannot replicate from the new primary, or for which no new source
+                  was found.
                 items:
                   type: string
                 type: array
               message:
-                description: Why it waits, failed or was refused.
+                description: Reason why the failover is waiting, has failed or was refused.
                 type: string
               newPrimary:
-                description: "The primary that was made. For an intermediate primary: the server that most of its replicas follow now."
+                description: "Address of the new primary. For a failed intermediate primary: the source that most of its replicas now use."
                 type: string
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               oldPrimary:
-                description: The primary that was lost, or the intermediate primary.
+                description: Address of the primary being replaced, or of the failed intermediate primary.
                 type: string
               oldPrimaryDead:
-                description: A person forced the failover, and it was dead when Baton began.
+                description: True if the failover was forced and Baton considered the old primary dead.
                 type: boolean
               oldPrimarySet:
-                description: >-
-                  Transactions it had when it was last seen before anything was done, as a GTID
-                  set.
+                description: GTID set of the old primary at its last successful probe before the failover.
                 type: string
               oldPrimaryUuid:
-                description: Its server UUID.
+                description: server_uuid of the old primary.
                 type: string
               pendingReplicas:
-                description: Replicas that are still to follow another server.
+                description: Replicas that have yet to be repointed to a new source.
                 items:
                   type: string
                 type: array
               phase:
-                description: How far a failover is.
+                description: Phase of a failover.
                 enum:
                 - Pending
                 - Fencing
@@ -438,43 +468,47 @@ spec:
                 - Refused
                 type: string
               promotedSet:
-                description: Transactions the new primary had when it was promoted, as a GTID set.
+                description: GTID set of the new primary at its promotion.
                 type: string
               restingReplicas:
-                description: "Replicas under maintenance that had been stopped before Baton began: they stay so."
+                description: |-
+                  Replicas under maintenance whose replication was already stopped before the failover. Baton leaves them stopped
+                  unless the new primary needs their semi-sync ACKs.
                 items:
                   type: string
                 type: array
               startedAt:
-                description: When Baton began.
+                description: Time when Baton started the failover.
                 format: date-time
                 type: string
               steps:
-                description: Steps that were taken, oldest first.
+                description: Steps executed on the servers, oldest first.
                 items:
-                  description: One step that was taken.
+                  description: A step executed on a server.
                   properties:
                     outcome:
-                      description: Done or Failed.
+                      description: "Result of the step: Done or Failed."
                       enum:
                       - Done
                       - Failed
                       type: string
                     reason:
-                      description: Why it failed.
+                      description: Error message of a failed step.
                       type: string
                     server:
-                      description: On which server.
+                      description: Address of the server on which the step ran.
                       type: string
                     startedMs:
-                      description: When it began, in milliseconds since the first sign of the failure.
+                      description: >-
+                        Start of the step, in milliseconds since the first sign of the failure or the
+                        start of the requested operation.
                       format: int64
                       type: integer
                     step:
-                      description: What.
+                      description: Name of the step, for example StopReceiver or Repoint.
                       type: string
                     tookMs:
-                      description: How long it took, in milliseconds.
+                      description: Duration of the step, in milliseconds.
                       format: int64
                       type: integer
                   required:
@@ -486,23 +520,23 @@ spec:
                   type: object
                 type: array
               switchover:
-                description: The MysqlSwitchover that it carries out.
+                description: MysqlSwitchover that this record executes. Absent for a failover.
                 properties:
                   maxWriteBlockMs:
-                    description: Longest time in which nobody can write, in milliseconds.
+                    description: Maximum time for which writes may be blocked, in milliseconds.
                     format: int64
                     type: integer
                   name:
-                    description: Its name in this namespace.
+                    description: Name of the MysqlSwitchover in this namespace.
                     type: string
                   requestedBy:
-                    description: Who asked for it, as far as that is said.
+                    description: Requester named in the MysqlSwitchover, if any.
                     type: string
                   to:
-                    description: The server that is to become the primary.
+                    description: Address of the server to promote.
                     type: string
                   uid:
-                    description: Its UID.
+                    description: UID of the MysqlSwitchover.
                     type: string
                 required:
                 - maxWriteBlockMs
@@ -511,34 +545,36 @@ spec:
                 - uid
                 type: object
               timings:
-                description: When things were reached, in milliseconds since the first sign of the failure.
+                description: >-
+                  Times of the failover's milestones, in milliseconds since the first sign of the
+                  failure.
                 properties:
                   chosen:
-                    description: The new primary was chosen.
+                    description: Milliseconds until the new primary was chosen.
                     format: int64
                     type: integer
                   completed:
-                    description: Everything was done.
+                    description: Milliseconds until the failover was complete.
                     format: int64
                     type: integer
                   detected:
-                    description: The failure was certain enough to act.
+                    description: Milliseconds until Baton had confirmed the failure and decided to act.
                     format: int64
                     type: integer
                   fenced:
-                    description: The old primary could acknowledge nothing any more.
+                    description: Milliseconds until the old primary could no longer confirm commits.
                     format: int64
                     type: integer
                   recorded:
-                    description: This record was written.
+                    description: Milliseconds until this record was persisted.
                     format: int64
                     type: integer
                   routed:
-                    description: Clients were sent to the new primary.
+                    description: Milliseconds until clients were routed to the new primary.
                     format: int64
                     type: integer
                   writable:
-                    description: Clients could write again.
+                    description: Milliseconds until the new primary accepted writes.
                     format: int64
                     type: integer
                 type: object

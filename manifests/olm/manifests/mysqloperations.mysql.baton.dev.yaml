@@ -37,13 +37,32 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "Something that is done once to the replication of a server of a MysqlCluster: moved, stopped, started, repaired."
+        description: >-
+          A one-time replication operation on a server of a MysqlCluster, such as moving
+          a replica or stopping, starting or repairing replication.
         properties:
           spec:
-            description: What is done, and to which server. Immutable.
+            description: The requested operation and its target server. Immutable.
             properties:
               action:
-                description: What is to be done.
+                description: |-
+                  Operation to run on server.
+                  Relocate: repoint it to source.
+                  RelocateReplicas: repoint all its replicas to source.
+                  Regroup: make its most advanced replica the source of its other replicas.
+                  MakeCoPrimary: make the primary replicate from it too; it stays read-only.
+                  Detach: apply its relay log, then stop replication and remove its source.
+                  StartReplica, StopReplica, RestartReplica: start, stop or restart replication.
+                  SetReadOnly: make it read-only.
+                  SetWritable: make a read-only primary writable, if no other server can have transactions that it lacks.
+                  EnableSemiSyncSource, DisableSemiSyncSource: set whether commits on the primary wait for semi-sync ACKs.
+                  EnableSemiSyncReplica, DisableSemiSyncReplica: set whether it sends semi-sync ACKs.
+                  SkipTransaction: skip the transaction at which its applier stopped.
+                  InjectEmpty: commit an empty transaction on the primary for each of its errant GTIDs.
+                  ResetErrant: remove its errant GTIDs and all its binary logs; the rows remain.
+                  PurgeBinaryLogs: delete its binary logs before binaryLog.
+                  FlushBinaryLogs: rotate its binary log.
+                  DelayReplication: set its SOURCE_DELAY to delay.
                 enum:
                 - Relocate
                 - RelocateReplicas
@@ -67,9 +86,9 @@ spec:
                 - DelayReplication
                 type: string
               binaryLog:
-                description: >-
-                  The oldest binary log that stays, or the one to go on to; by default that is
-                  the next.
+                description: |-
+                  Name of a binary log, for example binlog.000042. For PurgeBinaryLogs (required): the oldest file to keep. For
+                  FlushBinaryLogs: the file to rotate to, by default the next one.
                 maxLength: 255
                 minLength: 1
                 pattern: ^[A-Za-z0-9._-]+\.[0-9]+$
@@ -81,7 +100,9 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
               delay:
-                description: "How far it is to lag behind, in whole seconds; 0s: not on purpose."
+                description: >-
+                  Replication delay for DelayReplication, for example 1h. Rounded up to whole
+                  seconds. 0s removes the delay.
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -91,21 +112,21 @@ spec:
                     24h
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
               reason:
-                description: Why, for people.
+                description: Reason for the operation. Free text.
                 maxLength: 256
                 type: string
               requestedBy:
-                description: Name of the requester. Free text, which the audit marks as unverified.
+                description: Name of the requester. Free text, which the audit log marks as unverified.
                 maxLength: 256
                 type: string
               server:
-                description: The server that it is done to, as host:port.
+                description: Server to operate on, as host:port.
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                 type: string
               source:
-                description: "The server to replicate from, as host:port. Default: the primary."
+                description: "New replication source for Relocate and RelocateReplicas, as host:port. Default: the primary."
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
@@ -127,12 +148,10 @@ spec:
             - message: a server cannot replicate from itself
               rule: "!has(self.source) || self.source != self.server"
           status:
-            description: How far it is.
+            description: Progress and result of the operation.
             properties:
               conditions:
-                description: >-
-                  Ready (it succeeded), Reconciling (it is under way) and Stalled (it came to
-                  nothing).
+                description: Ready (succeeded), Reconciling (in progress) and Stalled (failed or refused).
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -183,27 +202,31 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               kept:
-                description: "For `ResetErrant`: what the server keeps, written down before it forgets all."
+                description: |-
+                  For ResetErrant: the GTIDs that the server must keep. They are persisted before RESET BINARY LOGS AND GTIDS, so
+                  that gtid_purged can be restored if the operation is interrupted.
                 properties:
                   gtids:
-                    description: Its `gtid_purged`.
+                    description: GTID set to restore as gtid_purged after the reset.
                     type: string
                   serverUuid:
-                    description: Its `server_uuid`.
+                    description: server_uuid of the server that is reset.
                     type: string
                 required:
                 - gtids
                 - serverUuid
                 type: object
               message:
-                description: Why it is not as it was asked for.
+                description: >-
+                  Reason why the operation failed, was refused, or did not do everything that was
+                  requested.
                 type: string
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               phase:
-                description: How far an operation is.
+                description: Phase of an operation.
                 enum:
                 - Running
                 - Succeeded
@@ -211,31 +234,35 @@ spec:
                 - Refused
                 type: string
               steps:
-                description: Steps that were taken, oldest first; times count from its beginning.
+                description: >-
+                  Steps executed on the servers, oldest first. Times are relative to the start of
+                  the operation.
                 items:
-                  description: One step that was taken.
+                  description: A step executed on a server.
                   properties:
                     outcome:
-                      description: Done or Failed.
+                      description: "Result of the step: Done or Failed."
                       enum:
                       - Done
                       - Failed
                       type: string
                     reason:
-                      description: Why it failed.
+                      description: Error message of a failed step.
                       type: string
                     server:
-                      description: On which server.
+                      description: Address of the server on which the step ran.
                       type: string
                     startedMs:
-                      description: When it began, in milliseconds since the first sign of the failure.
+                      description: >-
+                        Start of the step, in milliseconds since the first sign of the failure or the
+                        start of the requested operation.
                       format: int64
                       type: integer
                     step:
-                      description: What.
+                      description: Name of the step, for example StopReceiver or Repoint.
                       type: string
                     tookMs:
-                      description: How long it took, in milliseconds.
+                      description: Duration of the step, in milliseconds.
                       format: int64
                       type: integer
                   required:

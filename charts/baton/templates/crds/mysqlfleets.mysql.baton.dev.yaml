@@ -21,11 +21,11 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: Clusters that the inventory lists
+    - description: Number of clusters in the inventory
       jsonPath: .status.clusters
       name: Clusters
       type: integer
-    - description: Objects whose cluster it does not list
+    - description: Number of this fleet's MysqlClusters that are no longer in the inventory
       jsonPath: .status.missing
       name: Missing
       type: integer
@@ -42,15 +42,17 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          An inventory of MySQL clusters, for each of which Baton keeps a MysqlCluster in
-          this namespace.
+          An inventory of MySQL clusters. Baton maintains one MysqlCluster in this
+          namespace for each listed cluster.
         properties:
           spec:
-            description: Where the inventory is, and what becomes of its clusters.
+            description: >-
+              Source of the inventory, and the template for the MysqlCluster objects created
+              from it.
             properties:
               interval:
                 default: 1m
-                description: Time between two looks at it; 10s at least.
+                description: "Time between two reads of the inventory. Values below 10s count as 10s. Default: 1m."
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -63,10 +65,14 @@ spec:
                 default:
                   keepWhenDown: false
                   maxShare: 10
-                description: When objects go whose cluster is not listed any more.
+                description: |-
+                  Policy for deleting MysqlCluster objects whose cluster is no longer in the inventory. Nothing is deleted while
+                  the inventory is empty, partial or unreadable, or has errors.
                 properties:
                   after:
-                    description: "So long after it vanished. Default: never."
+                    description: |-
+                      Time for which a cluster must be missing from the inventory before its MysqlCluster is deleted, for example 24h.
+                      Default: never delete.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -77,38 +83,45 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   keepWhenDown:
                     default: false
-                    description: Keep those whose cluster is not Ready.
+                    description: "If true, a MysqlCluster that is not Ready is not deleted. Default: false."
                     type: boolean
                   maxShare:
                     default: 10
-                    description: None goes while more than this part of all is missing, in percent.
+                    description: |-
+                      Safety limit in percent. Nothing is deleted while more than this share of the fleet's MysqlCluster objects is
+                      missing from the inventory. Default: 10.
                     maximum: 100.0
                     minimum: 0.0
                     type: integer
                 type: object
               source:
-                description: Where the clusters are listed.
+                description: |-
+                  Source of the inventory: exactly one of sql, http and seeds. Each row is one server, with the columns name (of
+                  its cluster) and host. Optional columns are port and domain, and for sql and http also zone, region and
+                  promotion, as in spec.servers of a MysqlCluster.
                 properties:
                   http:
-                    description: JSON that a web server answers with.
+                    description: Reads the rows from an HTTP endpoint, as a JSON array of objects.
                     properties:
                       pointer:
-                        description: "Where the array of lines is in the answer, as a JSON pointer like /data/servers. Default: the answer itself."
+                        description: "JSON pointer to the array of rows in the response, for example /data/servers. Default: the whole response."
                         maxLength: 256
                         pattern: ^(/[^/]*)+$
                         type: string
                       secretName:
-                        description: "Secret in this namespace whose keys are sent as headers; ca.crt: the only authority that is trusted."
+                        description: |-
+                          Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
+                          only CA to trust.
                         maxLength: 253
                         minLength: 1
                         type: string
                       singlePage:
                         description: |-
-                          Reads only this URL and takes it for the complete inventory, even if the response announces further pages or rows. By default
-                          Baton follows links to the next page within the same scheme, host and port.
+                          If true, Baton reads only this URL and treats it as the complete inventory, even if the response announces more
+                          pages or rows. By default, Baton follows next-page links with the same scheme, host and port.
                         type: boolean
                       url:
-                        description: What is asked for, with GET.
+                        description: URL to fetch with GET.
                         maxLength: 2048
                         minLength: 1
                         pattern: ^https?://
@@ -117,12 +130,12 @@ spec:
                     - url
                     type: object
                   seeds:
-                    description: The lines themselves.
+                    description: Lists the rows inline.
                     items:
-                      description: One server of one cluster.
+                      description: "An inventory row: one server of one cluster."
                       properties:
                         domain:
-                          description: Domain of the cluster.
+                          description: DNS name that applications use to reach the cluster's primary.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -132,13 +145,13 @@ spec:
                           minLength: 1
                           type: string
                         name:
-                          description: Name of the cluster.
+                          description: Name of the cluster. Rows with the same name form one cluster.
                           maxLength: 63
                           minLength: 1
                           type: string
                         port:
                           default: 3306
-                          description: Its port.
+                          description: "MySQL port. Default: 3306."
                           maximum: 65535.0
                           minimum: 1.0
                           type: integer
@@ -150,17 +163,19 @@ spec:
                     minItems: 1
                     type: array
                   sql:
-                    description: A query on a database that speaks MySQL's protocol.
+                    description: Reads the rows with an SQL query from a MySQL-compatible database.
                     properties:
                       query:
-                        description: The query; its columns have the names of the values.
+                        description: >-
+                          SQL query that returns one row per server, for example SELECT cluster AS name,
+                          ip AS host FROM servers.
                         maxLength: 16384
                         minLength: 1
                         type: string
                       secretName:
-                        description: >-
-                          Secret in this namespace with the keys host, port, username, password and
-                          database; ca.crt to check the server.
+                        description: |-
+                          Name of a Secret in this namespace with the keys host, port, username, password and database. With the optional
+                          key ca.crt, TLS is required and verified.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -174,8 +189,8 @@ spec:
                   rule: "[has(self.sql), has(self.http), has(self.seeds)].filter(x, x).size() == 1"
               template:
                 description: >-
-                  Spec of each MysqlCluster, but for clusterName, domain and servers, which the
-                  inventory tells.
+                  Spec of each MysqlCluster. Omit clusterName, domain and servers, which come
+                  from the inventory.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             required:
@@ -183,16 +198,16 @@ spec:
             - template
             type: object
           status:
-            description: How the inventory and the objects compare.
+            description: Result of synchronizing the MysqlCluster objects with the inventory.
             properties:
               clusters:
-                description: Clusters that the inventory lists.
+                description: Number of clusters in the inventory.
                 format: int64
                 type: integer
               conditions:
                 description: |-
-                  Ready (every cluster of the inventory has its object), Reconciling (the inventory is still to be read) and Stalled (something
-                  has to be corrected, see the message).
+                  Ready (every cluster in the inventory has its MysqlCluster), Reconciling (the inventory has yet to be read) and
+                  Stalled (an error needs your attention; see the message).
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -243,17 +258,19 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               missing:
-                description: Objects whose cluster it does not list.
+                description: >-
+                  Number of this fleet's MysqlCluster objects whose cluster is not in the
+                  inventory.
                 format: int64
                 type: integer
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               problems:
                 description: >-
-                  Errors in the inventory, and MysqlClusters that could not be made to match it;
-                  at most 20 entries.
+                  Errors in the inventory, and MysqlCluster objects that could not be created or
+                  updated; at most 20 entries.
                 items:
                   type: string
                 type: array

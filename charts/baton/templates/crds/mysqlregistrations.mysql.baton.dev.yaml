@@ -27,26 +27,28 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "What is registered about the MysqlCluster of the same name: servers that are left alone, promotion rules for a while, tags, pools."
+        description: "Settings registered at run time for the MysqlCluster of the same name: downtimes, maintenance windows, temporary promotion rules, tags and pools."
         properties:
           spec:
             description: |-
-              What is registered about a cluster and its servers. Entries whose time is over do not count, and go when the operator next
-              writes.
+              Runtime settings for the MysqlCluster of the same name, set by hand or through the orchestrator-compatible API.
+              Expired entries have no effect, and are removed when Baton next updates this object.
             properties:
               alias:
-                description: Another name of the cluster in orchestrator's API.
+                description: Additional name of the cluster in the orchestrator-compatible API.
                 maxLength: 128
                 minLength: 1
                 pattern: ^[^/\s]+$
                 type: string
               candidates:
-                description: Promotion rules of single servers. They win over all others but MustNot.
+                description: |-
+                  Temporary promotion rules for individual servers (orchestrator's register-candidate). They override all other
+                  rules, except a MustNot in the servers or promotion.rules of the MysqlCluster.
                 items:
-                  description: How much a server is wanted as primary for a while.
+                  description: A temporary promotion rule for one server.
                   properties:
                     rule:
-                      description: Must, Prefer, Neutral, PreferNot or MustNot become primary.
+                      description: "Preference for promoting the server, highest first: Must, Prefer, Neutral, PreferNot, MustNot (never)."
                       enum:
                       - Must
                       - Prefer
@@ -55,13 +57,13 @@ spec:
                       - MustNot
                       type: string
                     server:
-                      description: The server, as host:port.
+                      description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
                     until:
-                      description: When it ends by itself.
+                      description: Expiry time, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -75,31 +77,37 @@ spec:
                 - server
                 x-kubernetes-list-type: map
               changes:
-                description: >-
-                  What people and programs had Baton change about the cluster, newest last. Baton
-                  writes it down, and keeps the newest 100.
+                description: |-
+                  Audit log of the changes that users and scripts made to this cluster through Baton, oldest first. Baton writes
+                  it and keeps the latest 100 entries.
                 items:
-                  description: Something that somebody had done.
+                  description: An audit log entry.
                   properties:
                     at:
-                      description: When.
+                      description: Time of the change.
                       format: date-time
                       type: string
                     by:
-                      description: "Author and client address. Not verified: any editor can write this field. The operator's log has the authenticated callers."
+                      description: |-
+                        User and client address. Not verified, because anyone who can edit this object can write this field. The
+                        operator's log has the authenticated callers.
                       maxLength: 256
                       type: string
                     said:
-                      description: What else there is to say.
+                      description: Details of the change, for example the owner, reason and end of a downtime.
                       maxLength: 256
                       type: string
                     server:
-                      description: To which server, as host:port. Without one to the whole cluster.
+                      description: >-
+                        Affected server, as host:port. Absent if the change applies to the whole
+                        cluster.
                       maxLength: 262
                       minLength: 3
                       type: string
                     what:
-                      description: "What, by the name that orchestrator's audit has for it: begin-downtime."
+                      description: >-
+                        Type of the change, named as in orchestrator's audit log, for example
+                        begin-downtime.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -111,34 +119,34 @@ spec:
                 maxItems: 100
                 type: array
               downtimes:
-                description: >-
-                  Servers that Baton leaves alone, as those in spec.maintenance of the
-                  MysqlCluster.
+                description: |-
+                  Server downtimes (orchestrator's begin-downtime). They have the same effect as spec.maintenance of the
+                  MysqlCluster: Baton does not promote, repair or automatically fail over these servers.
                 items:
-                  description: A server that is left alone for a while.
+                  description: A downtime or maintenance window of one server.
                   properties:
                     owner:
-                      description: Who, for people.
+                      description: Person or tool responsible. Free text.
                       maxLength: 128
                       minLength: 1
                       type: string
                     reason:
-                      description: Why, for people.
+                      description: Reason for the downtime or maintenance. Free text.
                       maxLength: 256
                       minLength: 1
                       type: string
                     server:
-                      description: The server, as host:port.
+                      description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
                     since:
-                      description: Since when.
+                      description: "Start time, in RFC 3339 format. Informational: a future time does not delay the effect."
                       format: date-time
                       type: string
                     until:
-                      description: When it ends by itself.
+                      description: Expiry time, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -154,32 +162,34 @@ spec:
                 - server
                 x-kubernetes-list-type: map
               maintenance:
-                description: "The same, for servers that somebody works on: one owner at a time."
+                description: |-
+                  Servers under maintenance (orchestrator's begin-maintenance), each with one owner at a time. The effect is the
+                  same as for downtimes.
                 items:
-                  description: A server that is left alone for a while.
+                  description: A downtime or maintenance window of one server.
                   properties:
                     owner:
-                      description: Who, for people.
+                      description: Person or tool responsible. Free text.
                       maxLength: 128
                       minLength: 1
                       type: string
                     reason:
-                      description: Why, for people.
+                      description: Reason for the downtime or maintenance. Free text.
                       maxLength: 256
                       minLength: 1
                       type: string
                     server:
-                      description: The server, as host:port.
+                      description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
                     since:
-                      description: Since when.
+                      description: "Start time, in RFC 3339 format. Informational: a future time does not delay the effect."
                       format: date-time
                       type: string
                     until:
-                      description: When it ends by itself.
+                      description: Expiry time, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -195,17 +205,19 @@ spec:
                 - server
                 x-kubernetes-list-type: map
               pools:
-                description: Servers in use for something.
+                description: >-
+                  Named groups of servers, for use through the orchestrator-compatible API. They
+                  do not affect failover.
                 items:
-                  description: Servers that somebody uses for something.
+                  description: A named group of servers.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the pool.
                       maxLength: 128
                       minLength: 1
                       type: string
                     servers:
-                      description: Its servers in this cluster, as host:port.
+                      description: Members of the pool that belong to this cluster, as host:port.
                       items:
                         maxLength: 262
                         minLength: 3
@@ -213,7 +225,7 @@ spec:
                       maxItems: 128
                       type: array
                     until:
-                      description: When it ends by itself.
+                      description: Expiry time, in RFC 3339 format.
                       format: date-time
                       type: string
                   required:
@@ -227,25 +239,27 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               tags:
-                description: Words about servers, for people and their programs.
+                description: >-
+                  Name-value tags on servers, for use through the orchestrator-compatible API.
+                  They do not affect failover.
                 items:
-                  description: A word about a server.
+                  description: A tag on one server.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the tag.
                       maxLength: 128
                       minLength: 1
                       pattern: ^[^~=,\s][^=,]*$
                       type: string
                     server:
-                      description: The server, as host:port.
+                      description: Address of the server, as host:port.
                       maxLength: 262
                       minLength: 3
                       pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                       type: string
                     value:
                       default: ""
-                      description: Its value; may be empty.
+                      description: Value of the tag. May be empty.
                       maxLength: 256
                       type: string
                   required:

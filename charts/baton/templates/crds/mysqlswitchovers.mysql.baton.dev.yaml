@@ -33,7 +33,7 @@ spec:
     - jsonPath: .status.to
       name: To
       type: string
-    - description: Milliseconds in which nobody could write
+    - description: Time for which writes were blocked, in milliseconds
       jsonPath: .status.writeBlockMs
       name: Write-Block-Ms
       type: integer
@@ -51,10 +51,13 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A planned change of the primary of a MysqlCluster: checked before anything is touched, and taken back if it fails."
+        description: >-
+          A planned change of the primary of a MysqlCluster. Baton checks preconditions
+          before it changes any server, and rolls back if the switchover fails before the
+          new primary's first write.
         properties:
           spec:
-            description: Which cluster hands over, to whom, and under which conditions. Immutable.
+            description: Cluster, target and limits of the switchover. Immutable.
             properties:
               clusterName:
                 description: Name of the MysqlCluster in this namespace.
@@ -63,18 +66,20 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
               deadline:
-                description: "Checks that fail are repeated until this time; then it is refused. Default: a few seconds."
+                description: |-
+                  Time until which failed checks are retried, in RFC 3339 format. After it, the switchover is refused. Default:
+                  checks are retried for 3s.
                 format: date-time
                 type: string
               dryRun:
                 default: false
-                description: Only check whether it could be done now.
+                description: "If true, Baton only runs the checks and changes nothing. Default: false."
                 type: boolean
               maxWriteBlock:
                 default: 3s
-                description: >-
-                  Longest time in which nobody can write. When it is over before the new primary
-                  is ready, the old one goes on.
+                description: |-
+                  Maximum time for which writes may be blocked. If the new primary is not ready by then, Baton rolls back and
+                  makes the old primary writable again. Default: 3s.
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -84,19 +89,19 @@ spec:
                     24h
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
               notBefore:
-                description: Not begun before this time.
+                description: "Earliest start time, in RFC 3339 format. Default: immediately."
                 format: date-time
                 type: string
               reason:
-                description: Why, for people.
+                description: Reason for the switchover. Free text.
                 maxLength: 256
                 type: string
               requestedBy:
-                description: Name of the requester. Free text, which the audit marks as unverified.
+                description: Name of the requester. Free text, which the audit log marks as unverified.
                 maxLength: 256
                 type: string
               to:
-                description: "The server to promote, as host:port. Default: the one that a failover would promote."
+                description: "Server to promote, as host:port. Default: the replica that a failover would promote."
                 maxLength: 262
                 minLength: 3
                 pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
@@ -114,21 +119,21 @@ spec:
                 (!has(self.notBefore) || self.notBefore < timestamp('9999-01-01T00:00:00Z')) &&
                 (!has(self.deadline) || self.deadline < timestamp('9999-01-01T00:00:00Z'))
           status:
-            description: How far it is.
+            description: Progress and result of the switchover.
             properties:
               checks:
-                description: Everything that was checked before anything was touched.
+                description: Results of the checks that run before the switchover starts.
                 items:
-                  description: One thing that was checked.
+                  description: Result of one check before a switchover.
                   properties:
                     detail:
-                      description: What was found.
+                      description: Description of what the check found.
                       type: string
                     name:
-                      description: What.
+                      description: Name of the check, for example TargetCaughtUp.
                       type: string
                     passed:
-                      description: Whether it holds.
+                      description: Whether the check passed.
                       type: boolean
                   required:
                   - detail
@@ -138,8 +143,8 @@ spec:
                 type: array
               conditions:
                 description: >-
-                  Ready (it succeeded), Reconciling (it is under way) and Stalled (it came to
-                  nothing).
+                  Ready (succeeded), Reconciling (in progress) and Stalled (refused, rolled back
+                  or failed).
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -190,34 +195,32 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               expectedWriteBlockMs:
-                description: |-
-                  Of a dry run: longest time in which nobody could write in the last five switchovers of the cluster, in
-                  milliseconds.
+                description: "For a dry run: the highest writeBlockMs among the cluster's last five switchovers, in milliseconds."
                 format: int64
                 type: integer
               from:
-                description: The primary that hands over.
+                description: Address of the old primary.
                 type: string
               hooks:
-                description: >-
-                  The hooks that ran for it before it began, or when it was refused, and how each
-                  ended. The others are in the record.
+                description: |-
+                  Hooks that ran before the switchover started or after it was refused. All other hook runs are listed in the
+                  MysqlFailover named in record.
                 items:
                   description: One run of a hook.
                   properties:
                     job:
-                      description: Its Job, once there is one.
+                      description: Name of the hook's Job, once it is created.
                       type: string
                     message:
-                      description: >-
-                        Why it failed, with the end of what it said; if it succeeded, what it wrote
-                        into its termination message.
+                      description: |-
+                        Output of the run: its termination message, or else the end of its log. For a failed run, also the reason for
+                        the failure.
                       type: string
                     name:
                       description: Name of the hook.
                       type: string
                     "on":
-                      description: The event that it runs for.
+                      description: Event that triggers this run.
                       enum:
                       - OnFailureDetection
                       - PreSwitchover
@@ -229,7 +232,9 @@ spec:
                       - PostSwitchover
                       type: string
                     outcome:
-                      description: Pending, Running, Succeeded or Failed. Written when the failover has ended.
+                      description: |-
+                        State of the run: Pending, Running, Succeeded or Failed. In a MysqlFailover, it is updated only after the
+                        failover has ended.
                       enum:
                       - Pending
                       - Running
@@ -243,14 +248,16 @@ spec:
                   type: object
                 type: array
               message:
-                description: Why it is not as it was asked for.
+                description: >-
+                  Reason why the switchover is waiting, was refused, failed or differs from the
+                  request.
                 type: string
               observedGeneration:
-                description: The generation of the object that this status is about.
+                description: Value of metadata.generation that this status reflects.
                 format: int64
                 type: integer
               phase:
-                description: How far a switchover is.
+                description: Phase of a switchover.
                 enum:
                 - Pending
                 - Prepared
@@ -264,10 +271,10 @@ spec:
                 description: Name of the MysqlFailover that records each step.
                 type: string
               to:
-                description: The server that takes over, or would.
+                description: Address of the new primary. In a dry run, the server that would be promoted.
                 type: string
               writeBlockMs:
-                description: How long nobody could write, in milliseconds.
+                description: Time for which writes were blocked, in milliseconds.
                 format: int64
                 type: integer
             type: object
