@@ -34,6 +34,7 @@ export BATON_TEST_RUN
 results=() failed=0
 declare -A background=()
 
+# shellcheck disable=SC2317  # called by the trap
 clean_up() {
   local pid
   for pid in "${background[@]}"; do kill -- "-$pid" || true; done
