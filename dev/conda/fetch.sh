@@ -36,6 +36,8 @@ destination="$BATON_CACHE/$name/$version"
 # create FOLDER: all calls share one root prefix, so that the channel's index is downloaded and parsed once.
 create() {
   local root="$BATON_CACHE/micromamba"
+  # micromamba does not create it if the user has configured another package cache.
+  mkdir -p "$root"
   micromamba create --yes --root-prefix "$root" --prefix "$1/env" --relocate-prefix "$destination/env" \
     --override-channels -c conda-forge "${packages[@]}"
   find "$root" -mindepth 2 -maxdepth 2 -path "$root/pkgs/*" -not -name cache -exec rm -rf {} +
