@@ -10,5 +10,5 @@ targets=()
 [ -n "${BATON_BINARY:-}" ] || targets+=(--bin baton)
 [ -n "${BATON_WRITERS_BINARY:-}" ] || targets+=(--bin baton-writers)
 [ "${#targets[@]}" -gt 0 ] || exit 0
-step "compiling Baton (the first build takes 8 to 25 min on 2 cores)" "$BATON_RUN/demo/build.log" \
+step "compiling Baton (the first build takes about 15 min on 2 cores)" "$BATON_RUN/demo/build.log" \
   cargo build --release --locked --features writers "${targets[@]}"
