@@ -7,6 +7,10 @@ set -euo pipefail
 . "$(dirname "$0")/cluster.sh"
 
 etcd="$("$kube/build.sh" etcd)"
+# The daemons inherit this priority. At the normal one, a few busy tests delay the API server by more than the operator's
+# request timeouts, and the operator loses its Lease.
+renice --priority -15 --pid $$ >/dev/null || say "- cannot raise the priority of the control plane"
+
 mkdir -p "$state/etcd"
 # In memory: loading a large image keeps a small machine's disk busy, and the API must
 # not have to wait for it. Like every mount of this cluster it ends with the holder.
