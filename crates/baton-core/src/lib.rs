@@ -38,6 +38,7 @@ pub mod quarantine;
 pub mod query;
 pub mod readers;
 pub mod readiness;
+pub mod reason;
 pub mod rebuild;
 pub mod recovery;
 #[doc(hidden)]

@@ -4,6 +4,7 @@
 //! runs the state machine: the leader or a Job. Any executor can resume a recovery from the record and fresh probes.
 
 mod acking;
+mod blocked;
 mod broken_off;
 mod catching_up;
 mod completing;
@@ -18,6 +19,7 @@ mod gone;
 mod handing_over;
 mod hanging;
 mod intent;
+mod kind;
 pub mod leave;
 mod leaving;
 pub mod machine;
@@ -34,6 +36,9 @@ mod stage;
 mod stored;
 mod timings;
 
+use blocked::blocked_message;
+pub use blocked::blocked_reason;
+pub use kind::RecoveryKind;
 pub use stored::Stored;
 pub use timings::Timings;
 
@@ -42,7 +47,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    analysis::code::Code,
     durability::Durability,
     gtid::GtidSet,
     hook::wanted::Run,
@@ -116,30 +120,36 @@ pub struct Cause {
 }
 
 impl Cause {
+    /// Returns the kind of the recovery.
+    #[must_use]
+    pub fn kind(&self) -> RecoveryKind {
+        RecoveryKind::of(&self.analysis)
+    }
+
     /// Checks whether the user forced the failover.
     #[must_use]
     pub fn is_forced(&self) -> bool {
-        self.analysis == FORCED
+        self.kind() == RecoveryKind::Forced
     }
 
     /// Checks whether this is a switchover. The old primary is healthy, and remains the primary if the switchover is
     /// aborted.
     #[must_use]
     pub fn hands_over(&self) -> bool {
-        self.analysis == SWITCHOVER
+        self.kind() == RecoveryKind::Switchover
     }
 
     /// Checks whether the recovery makes a read-only primary writable again, without choosing another server.
     #[must_use]
     pub fn reopens(&self) -> bool {
-        self.analysis == Code::NoWritablePrimary.name()
+        self.kind() == RecoveryKind::Reopen
     }
 
     /// Checks whether the old primary may be alive (forced failover, switchover or stalled commits), so that it must be
     /// fenced first.
     #[must_use]
     pub fn spares_the_living(&self) -> bool {
-        self.is_forced() || self.hands_over() || self.analysis == Code::StalledPrimary.name()
+        matches!(self.kind(), RecoveryKind::Forced | RecoveryKind::Switchover | RecoveryKind::Stalled)
     }
 }
 

@@ -33,7 +33,8 @@ impl Machine {
         if !self.untouched() && holds(Rule::OpenedStays) {
             let members = &self.members;
             self.rejected.retain(|addr, _| members.get(addr).is_none_or(|member| !member.stopped));
-            let reason = format!("blocked: {reason}; a server that was chosen before may have been written to");
+            let reason =
+                super::blocked_message(&format!("{reason}; a server that was chosen before may have been written to"));
             if self.record.message != reason {
                 self.record.message = reason;
                 effects.push(Effect::Save);
