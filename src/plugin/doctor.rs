@@ -13,7 +13,7 @@ use crate::{
         MysqlCluster,
         mysql_cluster::{AnalysisStatus, TlsMode},
     },
-    core::{analysis::Code, network::Network},
+    core::{analysis::Code, network::Network, reason::Reason},
     words::{cluster::condition, times},
 };
 
@@ -70,7 +70,8 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     let unlimited = discovery.follow && (discovery.networks.is_empty() || discovery.networks.iter().any(everything));
     let verified = matches!(tls.mode, TlsMode::VerifyCA | TlsMode::VerifyIdentity);
     let open = (unlimited && !verified).then(|| ("UnlimitedDiscovery", UNLIMITED_DISCOVERY.to_owned()));
-    let weak = condition(cluster, "TlsVerified").filter(|it| ["Plaintext", "CaNotUsed"].contains(&it.reason.as_str()));
+    let weak = condition(cluster, "TlsVerified");
+    let weak = weak.filter(|tls| Reason::Plaintext.is(&tls.reason) || Reason::CaNotUsed.is(&tls.reason));
     let conditions = weak.into_iter().chain(condition(cluster, "SpecWarning"));
     open.into_iter().chain(conditions.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
 }
@@ -98,7 +99,7 @@ fn broken(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
     // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
     // reports that it is off.
     let promises = PROMISES.into_iter().filter_map(move |kind| condition(cluster, kind));
-    promises.filter(|promise| promise.status != "True" && promise.reason != "Asynchronous")
+    promises.filter(|promise| promise.status != "True" && !Reason::Asynchronous.is(&promise.reason))
 }
 
 /// Formats the analyses of one code, followed by the fix from the runbook.

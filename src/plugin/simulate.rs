@@ -7,6 +7,7 @@ use crate::{
     api::MysqlCluster,
     core::{
         prognosis::{Called, Deed, Prognosis, Told},
+        reason::Reason,
         recovery::CandidateRecord,
         status::Role,
     },
@@ -68,7 +69,7 @@ fn verdict(found: &Prognosis) -> String {
         (Deed::FailsOver, _) => "Baton would fail over".to_owned(),
         (Deed::MovesReplicas, _) => "Baton would move its replicas".to_owned(),
         (Deed::Nothing, Role::Primary) => format!("Baton would make nobody the primary by itself ({reason})"),
-        (Deed::Nothing, _) if reason == "NothingToDo" => "Baton would have nothing to do".to_owned(),
+        (Deed::Nothing, _) if Reason::NothingToDo.is(reason) => "Baton would have nothing to do".to_owned(),
         (Deed::Nothing, _) => format!("Baton would leave its replicas where they are ({reason})"),
     };
     format!("If {server} ({:?}) died now, {would}:", found.role)

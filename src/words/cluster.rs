@@ -3,6 +3,10 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
+use serde::{
+    Deserialize,
+    de::value::{Error, StrDeserializer},
+};
 
 use super::times;
 use crate::{
@@ -10,7 +14,11 @@ use crate::{
         MysqlCluster, MysqlClusterStatus, MysqlFailover,
         mysql_cluster::{AcknowledgedStatus, AnalysisStatus, Maintenance, Mode, QuarantineStatus, ServerStatus},
     },
-    core::analysis::code::{Act, Code},
+    core::{
+        analysis::code::{Act, Code},
+        reason::Reason,
+        status::Role,
+    },
     k8s::records::history::history,
 };
 
@@ -18,6 +26,11 @@ use crate::{
 #[must_use]
 pub fn condition<'a>(cluster: &'a MysqlCluster, kind: &str) -> Option<&'a Condition> {
     cluster.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == kind)
+}
+
+/// Parses a server's role. A role that this version does not know is `Unknown`.
+pub(crate) fn role(server: &ServerStatus) -> Role {
+    Role::deserialize(StrDeserializer::<Error>::new(&server.role)).unwrap_or(Role::Unknown)
 }
 
 /// Returns the code of the most urgent analysis and the number of further ones, for example `DeadPrimary +2`.
@@ -100,13 +113,27 @@ pub fn verdict(cluster: &MysqlCluster) -> Option<Verdict> {
 /// clusters and how to resume them.
 #[must_use]
 pub fn switched_off(cluster: &MysqlCluster) -> Option<String> {
-    condition(cluster, "Paused").filter(|found| found.reason == "AllPaused").map(|found| found.message.clone())
+    condition(cluster, "Paused").filter(|found| Reason::AllPaused.is(&found.reason)).map(|found| found.message.clone())
 }
 
-/// Lists the pauses, `DetectOnly` settings, maintenance windows and cooldowns that block automatic failover. Pauses and
+/// A setting, maintenance window or cooldown that limits automatic failover.
+#[derive(Debug)]
+pub(crate) struct Restriction {
+    /// Description in one line. For a pause or a cooldown, it includes the command that clears it.
+    pub(crate) text: String,
+    /// For a cooldown, the name of the `MysqlFailover` to acknowledge.
+    pub(crate) record: Option<String>,
+}
+
+/// Lists the pauses, `DetectOnly` settings, maintenance windows and cooldowns that limit automatic failover. Pauses and
 /// cooldowns come with the command that clears them.
 #[must_use]
 pub fn holds(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<String> {
+    restrictions(cluster, records, now).into_iter().map(|restriction| restriction.text).collect()
+}
+
+/// Lists the same restrictions as [`holds`], each cooldown with its record.
+pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<Restriction> {
     let (name, spec) = (cluster.name_any(), &cluster.spec);
     let mut lines: Vec<_> = switched_off(cluster).into_iter().collect();
     if spec.paused {
@@ -119,18 +146,20 @@ pub fn holds(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) 
         lines.push("failover.stalledPrimary is DetectOnly: a primary whose commits hang is not replaced".to_owned());
     }
     lines.extend(spec.maintenance.iter().filter(|entry| entry.until.0 > now).map(|entry| rest(entry, now)));
-    let block_ms = spec.failover.block_period.as_ms();
+    let mut restrictions: Vec<_> = lines.into_iter().map(|text| Restriction { text, record: None }).collect();
+    let period = spec.failover.block_period;
     for past in history(records, &name, now).past {
-        let left_ms = block_ms.saturating_sub(past.age_ms);
+        let left_ms = period.as_ms().saturating_sub(past.age_ms);
         if !past.phase.promoted() || past.reopened || past.acknowledged || left_ms == 0 {
             continue;
         }
-        let (record, left) = (&past.name, times::span(left_ms / 1000));
-        lines.push(format!(
+        let (record, left) = (past.name, times::span(left_ms / 1000));
+        let text = format!(
             "{record} holds the next automatic failover back for {left} more: `kubectl baton ack {record}` lifts that"
-        ));
+        );
+        restrictions.push(Restriction { text, record: Some(record) });
     }
-    lines
+    restrictions
 }
 
 fn rest(entry: &Maintenance, now: Timestamp) -> String {

@@ -155,19 +155,19 @@ pub fn moments(found: &MysqlFailover) -> Vec<Moment> {
 
 fn reached(timings: &TimingsStatus, role: LostRole) -> Vec<Moment> {
     let completed = record::doing(FailoverPhase::Succeeded);
+    // The recovery of an intermediate primary does not change the primary, so it lacks those milestones.
+    let if_primary = |at_ms: Option<i64>| at_ms.filter(|_| role == LostRole::Primary);
     let milestones = [
         (timings.detected, "certain enough to act"),
         (timings.recorded, "written down in this record"),
-        (timings.fenced, "the old primary can acknowledge nothing any more"),
-        (timings.chosen, "the new primary is chosen"),
+        (if_primary(timings.fenced), "the old primary can acknowledge nothing any more"),
+        (if_primary(timings.chosen), "the new primary is chosen"),
         (timings.writable, "clients can write again"),
-        (timings.routed, "clients are led to the new primary"),
+        (if_primary(timings.routed), "clients are led to the new primary"),
         (timings.completed, completed),
     ];
-    let of_primary = |what: &str| role == LostRole::Primary || !what.contains("primary");
-    let milestones = milestones.into_iter().filter(|(_, what)| of_primary(what));
     let moment = |(at_ms, what): (Option<i64>, &str)| {
         Some(Moment { at_ms: at_ms?, took_ms: 0, kind: Kind::Reached, what: what.to_owned() })
     };
-    milestones.filter_map(moment).collect()
+    milestones.into_iter().filter_map(moment).collect()
 }

@@ -8,13 +8,13 @@ use crate::{
     api::{
         ANNOTATION_ACKNOWLEDGED_COMMENT, MysqlFailover, MysqlFailoverStatus, MysqlSwitchover,
         mysql_failover::{
-            FORCED, LostRole,
+            LostRole,
             status::{CandidateStatus, CandidateVerdict, FailoverPhase, HookStatus, LossKind, StepOutcome, StepStatus},
         },
         mysql_switchover::SwitchoverPhase,
     },
     core::{
-        recovery::{CandidateRecord, SWITCHOVER, Verdict},
+        recovery::{CandidateRecord, RecoveryKind, Verdict},
         switchover::write_block_ms,
     },
     k8s::records::translate::recovery_of,
@@ -46,10 +46,14 @@ pub fn phase(record: &MysqlFailover) -> Option<FailoverPhase> {
     record.status.as_ref()?.phase
 }
 
+fn kind(record: &MysqlFailover) -> RecoveryKind {
+    RecoveryKind::of(&record.spec.cause.analysis)
+}
+
 /// Checks whether the record belongs to a switchover.
 #[must_use]
 pub fn hands_over(record: &MysqlFailover) -> bool {
-    record.spec.cause.analysis == SWITCHOVER
+    kind(record) == RecoveryKind::Switchover
 }
 
 /// Returns the time for which clients could not write, in milliseconds. For a failover, it is measured from the first
@@ -91,7 +95,7 @@ pub fn cause(record: &MysqlFailover) -> String {
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     let old = record.status.as_ref().and_then(|status| status.old_primary.as_ref());
     let of = cause.server.as_ref().or(old).map(|server| format!(" of {server}")).unwrap_or_default();
-    let what = if cause.analysis == FORCED { "Forced failover" } else { &cause.analysis };
+    let what = if kind(record) == RecoveryKind::Forced { "Forced failover" } else { &cause.analysis };
     format!("{what}{of}{reason}")
 }
 

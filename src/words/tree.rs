@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::cluster;
-use crate::api::{MysqlClusterStatus, mysql_cluster::ServerStatus};
+use crate::{
+    api::{MysqlClusterStatus, mysql_cluster::ServerStatus},
+    core::status::Role,
+};
 
 /// A server and its position in the tree.
 #[derive(Debug)]
@@ -40,7 +43,7 @@ pub fn nodes(status: &MysqlClusterStatus) -> Vec<Node<'_>> {
 /// Returns the notes for a server: its source unless the tree shows it, its quarantine, and its problems.
 #[must_use]
 pub fn notes(status: &MysqlClusterStatus, node: &Node<'_>) -> String {
-    let alone = node.server.source.is_none() && node.server.role != "Primary";
+    let alone = node.server.source.is_none() && cluster::role(node.server) != Role::Primary;
     let from = match node.also {
         Some(source) => Some(format!("replicates from {source}")),
         None => (alone && node.branch.is_empty()).then(|| "replicates from nobody".to_owned()),

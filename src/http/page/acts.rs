@@ -20,7 +20,7 @@ use super::{
     Change, Cluster, Rest, World,
     asked::{Act, Asked},
     cluster::holds,
-    plan::{Plan, Reason, begins, check, choices, forced, operates},
+    plan::{Plan, Reason, Selection, begins, check, choices, forced, operates},
     text::said,
 };
 use crate::{
@@ -142,7 +142,7 @@ async fn planned<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -> P
                 _ => vec![operates(world, cluster, &operation(cluster, asked, OperationAction::Relocate)).await],
             };
             let moved = plan(format!("Move {server}"), &says, "Move it");
-            Plan { choose: "below", choices: choices.unwrap_or_default(), checks, ..moved }
+            Plan { selection: Selection::Source, choices: choices.unwrap_or_default(), checks, ..moved }
         }
         Act::Maintain => {
             let says = [format!("{server} is neither replaced nor promoted meanwhile, whatever happens to it.")];
@@ -160,7 +160,7 @@ async fn planned<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -> P
         Act::Resume => {
             let left = holds(cluster, false, Timestamp::now());
             let acts = if left.is_empty() { "Baton acts again." } else { "This still holds Baton back:" };
-            let says: Vec<_> = [acts.to_owned()].into_iter().chain(left).collect();
+            let says: Vec<_> = [acts.to_owned()].into_iter().chain(left.into_iter().map(|one| one.text)).collect();
             plan(format!("Resume {name}"), &says, "Resume")
         }
         Act::Acknowledge => {
@@ -189,7 +189,7 @@ async fn switchover<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -
     let primary = cluster.object.status.as_ref().and_then(|status| status.primary.as_deref());
     let choices = cluster.object.status.as_ref().map(|status| choices(status, primary, &asked.server));
     let plan = Plan::new(asked, title, &[says, taken_back], "Switch over");
-    Plan { choose: "to", choices: choices.unwrap_or_default(), checks, ..plan }
+    Plan { selection: Selection::Primary, choices: choices.unwrap_or_default(), checks, ..plan }
 }
 
 /// Trims a form value, and returns `None` if it is empty.

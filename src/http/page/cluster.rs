@@ -17,7 +17,7 @@ use crate::{
     },
     core::{id::ServerAddr, recovery::CandidateRecord},
     words::{
-        cluster::{self, Verdict},
+        cluster::{self, Restriction, Verdict},
         history::{self, Entry},
         times, tree,
     },
@@ -65,16 +65,16 @@ struct Kept<'a> {
 #[template(path = "verdict.html")]
 struct Failover<'a> {
     verdict: Option<Verdict>,
-    holds: Vec<Hold<'a>>,
+    holds: Vec<Hold>,
     candidates: &'a [CandidateRecord],
 }
 
 /// A condition that blocks automatic actions.
-struct Hold<'a> {
+struct Hold {
     /// One sentence, as HTML. It includes the command that clears the condition, because buttons need JavaScript.
     line: String,
     /// Recovery to acknowledge, if that clears the condition.
-    record: Option<&'a str>,
+    record: Option<String>,
 }
 
 /// A server and its position in the topology tree.
@@ -221,23 +221,19 @@ fn wrongs(status: &MysqlClusterStatus, now: Timestamp) -> Wrongs<'_> {
 
 /// Lists what would block automatic actions if `spec.paused` were `paused`. Includes the downtimes and maintenance in
 /// the `MysqlRegistration`.
-pub(super) fn holds(found: &Cluster, paused: bool, now: Timestamp) -> Vec<String> {
+pub(super) fn holds(found: &Cluster, paused: bool, now: Timestamp) -> Vec<Restriction> {
     let mut object = MysqlCluster::clone(&found.object);
     object.spec.paused = paused;
     object.spec.maintenance.extend(found.registered.rests());
-    cluster::holds(&object, &found.records, now)
+    cluster::restrictions(&object, &found.records, now)
 }
 
 fn failover(found: &Cluster, now: Timestamp) -> Failover<'_> {
     let view = found.picture.as_ref().and_then(|picture| picture.view.as_ref());
-    let hold = |line: &String| {
-        let mut records = found.records.iter().filter_map(|record| record.metadata.name.as_deref());
-        let record = records.find(|name| line.contains(&format!("`kubectl baton ack {name}`")));
-        Hold { line: said(line), record }
-    };
+    let hold = |Restriction { text, record }| Hold { line: said(&text), record };
     Failover {
         verdict: cluster::verdict(&found.object),
-        holds: holds(found, found.object.spec.paused, now).iter().map(hold).collect(),
+        holds: holds(found, found.object.spec.paused, now).into_iter().map(hold).collect(),
         candidates: view.map_or(&[], |view| &view.readiness.candidates),
     }
 }
@@ -250,7 +246,7 @@ fn servers<'a>(found: &'a Cluster, status: &'a MysqlClusterStatus) -> Servers<'a
     let offered = |server: &ServerStatus| {
         let addr = server.address.parse::<ServerAddr>().ok();
         let state = found.picture.as_ref().zip(addr).and_then(|(picture, addr)| picture.snapshot.servers.get(&addr));
-        state.map(|state| offers(&server.role, state)).unwrap_or_default()
+        state.map(|state| offers(cluster::role(server), state)).unwrap_or_default()
     };
     let server = |node: tree::Node<'a>| Server {
         numbers: found.picture.as_ref().map(|picture| Numbers::of(picture, &node.server.address)).unwrap_or_default(),

@@ -7,6 +7,7 @@ use crate::{
     core::{
         observation::{Channel, Receiver},
         snapshot::ServerState,
+        status::Role,
     },
 };
 
@@ -68,16 +69,16 @@ impl Offer {
     }
 
     /// Checks whether the operation applies to a server, according to the last probe.
-    fn fits(&self, role: &str, state: &ServerState) -> bool {
+    fn fits(&self, role: Role, state: &ServerState) -> bool {
         let Some(seen) = state.answering() else { return false };
-        let (channels, writable, primary) = (&seen.channels, seen.settings.writable(), role == "Primary");
+        let (channels, writable, primary) = (&seen.channels, seen.settings.writable(), role == Role::Primary);
         let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped || !channel.applier_running;
         match self.action {
             Action::StartReplica => channels.iter().any(stopped),
             Action::StopReplica => channels.iter().any(|channel| !stopped(channel)),
             Action::Relocate => channels.is_empty() && !primary,
             Action::Detach => !channels.is_empty(),
-            Action::Regroup => primary || role == "IntermediatePrimary",
+            Action::Regroup => primary || role == Role::IntermediatePrimary,
             Action::SetReadOnly => writable,
             Action::SetWritable => primary && !writable,
             Action::SkipTransaction => {
@@ -90,7 +91,7 @@ impl Offer {
 }
 
 /// Returns the operations for a server's menu.
-pub(super) fn offers(role: &str, state: &ServerState) -> Vec<&'static Offer> {
+pub(super) fn offers(role: Role, state: &ServerState) -> Vec<&'static Offer> {
     OFFERS.iter().filter(|offer| offer.fits(role, state)).collect()
 }
 

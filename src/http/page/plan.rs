@@ -44,6 +44,16 @@ pub(super) enum Reason {
     Unasked,
 }
 
+/// The server that the dialog lets the user select.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Selection {
+    None,
+    /// A new primary.
+    Primary,
+    /// A new replication source.
+    Source,
+}
+
 /// A server in a selection list.
 pub(super) struct Choice<'a> {
     pub(super) server: &'a str,
@@ -59,8 +69,7 @@ pub(super) struct Plan<'a> {
     /// Explanatory sentences, as HTML.
     pub(super) says: Vec<String>,
     pub(super) checks: Vec<CheckStatus>,
-    /// Purpose of the server selection: `to` for a new primary, `below` for a new source, or empty for no selection.
-    pub(super) choose: &'static str,
+    pub(super) selection: Selection,
     pub(super) choices: Vec<Choice<'a>>,
     pub(super) reason: Reason,
     pub(super) minutes: bool,
@@ -76,7 +85,7 @@ impl<'a> Plan<'a> {
             title,
             says: says.iter().map(|line| said(line)).collect(),
             checks: Vec::new(),
-            choose: "",
+            selection: Selection::None,
             choices: Vec::new(),
             reason: Reason::Wished,
             minutes: false,

@@ -5,7 +5,10 @@ use jiff::Timestamp;
 use super::Cluster;
 use crate::{
     api::{MysqlFailover, mysql_cluster::AnalysisStatus, mysql_failover::LostRole},
-    core::analysis::code::{Act, Code, Severity},
+    core::{
+        analysis::code::{Act, Code, Severity},
+        reason::Reason,
+    },
     words::{
         cluster::{condition, verdict, worst},
         record,
@@ -98,13 +101,12 @@ impl State {
             return Self { level, what, since, doing: doing(cluster, first) };
         }
         let off = |kind| condition(&cluster.object, kind).filter(|found| found.status != "True");
-        let held = |reason: &str| matches!(reason, "Paused" | "DetectOnly" | "Maintenance");
         let found = [(Level::Major, "Ready"), (Level::Warning, "Replicating"), (Level::Warning, "FailoverReady")];
         let found = found.into_iter().find_map(|(level, kind)| Some((level, off(kind)?)));
         match found {
             Some((level, found)) => Self {
                 level: match found.status.as_str() {
-                    "False" if held(&found.reason) => Level::Held,
+                    "False" if Reason::disables_failover(&found.reason) => Level::Held,
                     "False" => level,
                     _ => Level::Unknown,
                 },

@@ -58,7 +58,7 @@ function follow() {
   stream = new EventSource(`${web}events?${asked}`);
   stream.onopen = () => {
     soon();
-    tell("live");
+    tell(true);
   };
   stream.onmessage = (event) => {
     main.dataset.sum = event.lastEventId;
@@ -67,7 +67,7 @@ function follow() {
   };
   stream.onerror = () => {
     // Each connection ends after a minute, and the next one follows.
-    late ??= setTimeout(() => tell("not live"), 2000);
+    late ??= setTimeout(() => tell(false), 2000);
     if (stream.readyState === EventSource.CLOSED) again = setTimeout(follow, 5000);
   };
 }
@@ -78,10 +78,10 @@ function soon() {
   late = undefined;
 }
 
-/** @param {"live" | "not live"} state */
-function tell(state) {
-  live.textContent = state;
-  live.className = state === "live" ? "on" : "off";
+/** @param {boolean} connected */
+function tell(connected) {
+  live.textContent = connected ? "live" : "not live";
+  live.className = connected ? "on" : "off";
 }
 
 /** @param {Update} update */
