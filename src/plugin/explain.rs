@@ -55,8 +55,7 @@ fn explain(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> S
 /// loss.
 fn verdict(found: &MysqlCluster) -> String {
     let Some(verdict) = cluster::verdict(found) else { return String::new() };
-    let stale = if verdict.stale { "(The operator has not seen the newest version of the object yet.)\n" } else { "" };
-    format!("{}\n{}{stale}", verdict.would, indented(&verdict.reasons.join("\n")))
+    format!("{}\n{}", verdict.would, indented(&verdict.reasons.join("\n")))
 }
 
 /// Formats the settings and cooldowns that block automatic failover, with the commands that clear them.

@@ -49,7 +49,8 @@ pub async fn kill(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
 
 fn foretold(found: &Prognosis) -> String {
     let analyses = found.analyses.iter().map(|it| format!("{} of {}: {}", it.code, it.server, it.message));
-    let judged = |one: &CandidateRecord| format!("{} {}: {}", one.server, record::foretold(one), one.reason);
+    let blocked = found.does == Deed::Nothing;
+    let judged = |one: &CandidateRecord| format!("{} {}: {}", one.server, record::predicted(one, blocked), one.reason);
     let parts = [
         ("What would be wrong", analyses.collect()),
         ("Candidates", found.candidates.iter().map(judged).collect()),

@@ -91,22 +91,99 @@ pub struct Verdict {
     pub stale: bool,
 }
 
+/// Reasons of a false `FailoverReady` condition with which a failover starts, and then waits before it promotes.
+const WAITS: [&str; 2] = [Reason::TooFewAckers.name(), "Locked"];
+/// Further reasons with which a failover starts. It may then fail or leave a replica behind.
+const RISKS: [&str; 3] = ["MissingRights", "ReplicaCannotFollow", "Checking"];
+/// Reason of the `Reconciling` condition while a recovery is running.
+const RECOVERING: &str = "Recovering";
+const STALL_IGNORED: &str = "failover.stalledPrimary is DetectOnly: a primary whose commits hang is not replaced";
+
+/// The cases of a [`Verdict`].
+#[derive(Debug, Clone, Copy)]
+enum Case<'a> {
+    /// A recovery is running, so no other can start. Holds the `Reconciling` condition.
+    Running(&'a Condition),
+    /// The spec has changed since the prediction, and may now contradict it.
+    Stale,
+    /// The primary's commits hang, and the spec forbids a failover for that cause only.
+    StallIgnored,
+    Ready,
+    /// A failover starts, but may not finish.
+    Risky,
+    /// The primary is up, and the cooldown would block a failover for some kinds of failure.
+    Cooldown,
+    Blocked,
+    Unknown,
+}
+
+/// Checks whether the analysis `code` can trigger a failover.
+pub(crate) fn triggers_failover(code: &str) -> bool {
+    Code::ALL.iter().any(|known| known.name() == code && known.row().act == Act::Failover)
+}
+
+/// Returns the code of the most urgent analysis that can trigger a failover.
+fn primary_failure(cluster: &MysqlCluster) -> Option<&str> {
+    cluster.status.as_ref()?.analyses.iter().map(|one| one.code.as_str()).find(|code| triggers_failover(code))
+}
+
+fn is_stale(cluster: &MysqlCluster, ready: &Condition) -> bool {
+    ready.observed_generation < cluster.metadata.generation
+}
+
+/// Classifies the `FailoverReady` condition `ready` by the rules with which the engine starts a failover.
+fn classify<'a>(cluster: &'a MysqlCluster, ready: &Condition) -> Case<'a> {
+    if let Some(running) = condition(cluster, "Reconciling").filter(|found| found.reason == RECOVERING) {
+        return Case::Running(running);
+    }
+    let (failure, reason) = (primary_failure(cluster), ready.reason.as_str());
+    let stalled = failure == Some(Code::StalledPrimary.name());
+    match ready.status.as_str() {
+        _ if is_stale(cluster, ready) => Case::Stale,
+        _ if stalled && cluster.spec.failover.stalled_primary == Mode::DetectOnly => Case::StallIgnored,
+        "True" => Case::Ready,
+        // A stalled primary still responds, and is not fenced for a failover that would have to wait.
+        "False" if RISKS.contains(&reason) || (WAITS.contains(&reason) && !stalled) => Case::Risky,
+        "False" if Reason::Blocked.is(reason) && failure.is_none() => Case::Cooldown,
+        "False" => Case::Blocked,
+        _ => Case::Unknown,
+    }
+}
+
+/// Checks whether something prevents an automatic failover from starting.
+pub(crate) fn is_blocked(cluster: &MysqlCluster) -> bool {
+    let case = condition(cluster, "FailoverReady").map(|ready| classify(cluster, ready));
+    matches!(case, Some(Case::StallIgnored | Case::Cooldown | Case::Blocked))
+}
+
 /// Derives the prediction from the `FailoverReady` condition. Returns `None` if the operator has not set that condition
 /// yet.
 #[must_use]
 pub fn verdict(cluster: &MysqlCluster) -> Option<Verdict> {
     let ready = condition(cluster, "FailoverReady")?;
-    let analyses = cluster.status.iter().flat_map(|status| &status.analyses);
-    let acts = |code: &str| Code::ALL.iter().any(|known| known.name() == code && known.row().act == Act::Failover);
-    let would = match (analyses.map(|one| &one.code).find(|code| acts(code)), ready.status.as_str()) {
-        (Some(code), "True") => format!("{code}: Baton fails over:"),
-        (Some(code), _) => format!("{code}, and Baton does not fail over by itself ({}):", ready.reason),
-        (None, "True") => "If the primary died now, Baton would fail over:".to_owned(),
-        (None, "False") => format!("If the primary died now, Baton would not fail over by itself ({}):", ready.reason),
-        (None, _) => format!("Whether Baton would fail over now is not known ({}):", ready.reason),
+    let (case, reason) = (classify(cluster, ready), &ready.reason);
+    let (subject, will) = match primary_failure(cluster) {
+        Some(code) => (format!("{code}: Baton"), "will"),
+        None => ("If the primary died now, Baton".to_owned(), "would"),
     };
-    let reasons = ready.message.split("; ").map(str::to_owned).collect();
-    Some(Verdict { would, reasons, stale: ready.observed_generation < cluster.metadata.generation })
+    let would = match case {
+        Case::Running(_) => "A failover or switchover is in progress, and no other starts until it ends:".to_owned(),
+        Case::Stale => format!("The operator has not observed the latest spec yet. For the previous spec ({reason}):"),
+        Case::StallIgnored => format!("{subject} {will} not fail over automatically (DetectOnly):"),
+        Case::Ready => format!("{subject} {will} fail over:"),
+        Case::Risky => {
+            format!("{subject} {will} start a failover, but it might wait, fail or skip a replica ({reason}):")
+        }
+        Case::Cooldown => format!("A cooldown limits automatic failover ({reason}):"),
+        Case::Blocked => format!("{subject} {will} not fail over automatically ({reason}):"),
+        Case::Unknown => format!("Failover readiness is unknown ({reason}):"),
+    };
+    let details = match case {
+        Case::Running(running) => running.message.as_str(),
+        Case::StallIgnored => STALL_IGNORED,
+        _ => ready.message.as_str(),
+    };
+    Some(Verdict { would, reasons: details.split("; ").map(str::to_owned).collect(), stale: is_stale(cluster, ready) })
 }
 
 /// Returns the message of the `Paused` condition if the operator-wide pause is active. The message says who paused all
@@ -143,7 +220,7 @@ pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], no
         lines.push("failover.mode is DetectOnly: Baton only says what it would do".to_owned());
     }
     if spec.failover.stalled_primary == Mode::DetectOnly {
-        lines.push("failover.stalledPrimary is DetectOnly: a primary whose commits hang is not replaced".to_owned());
+        lines.push(STALL_IGNORED.to_owned());
     }
     lines.extend(spec.maintenance.iter().filter(|entry| entry.until.0 > now).map(|entry| rest(entry, now)));
     let mut restrictions: Vec<_> = lines.into_iter().map(|text| Restriction { text, record: None }).collect();

@@ -200,6 +200,14 @@ pub fn foretold(candidate: &CandidateRecord) -> &'static str {
     }
 }
 
+/// Describes a predicted verdict like [`foretold`]. If the failover is `blocked`, no candidate would be chosen now.
+pub(crate) fn predicted(candidate: &CandidateRecord, blocked: bool) -> &'static str {
+    match candidate.verdict {
+        Verdict::Chosen if blocked => "would be chosen once the block is lifted",
+        _ => foretold(candidate),
+    }
+}
+
 /// Describes a hook run: name, event, outcome, Job and message.
 #[must_use]
 pub fn hook(hook: &HookStatus) -> String {

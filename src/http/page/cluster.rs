@@ -19,7 +19,7 @@ use crate::{
     words::{
         cluster::{self, Restriction, Verdict},
         history::{self, Entry},
-        times, tree,
+        record, times, tree,
     },
 };
 
@@ -67,6 +67,14 @@ struct Failover<'a> {
     verdict: Option<Verdict>,
     holds: Vec<Hold>,
     candidates: &'a [CandidateRecord],
+    /// Whether something prevents an automatic failover from starting.
+    blocked: bool,
+}
+
+impl Failover<'_> {
+    fn predicted(&self, candidate: &CandidateRecord) -> &'static str {
+        record::predicted(candidate, self.blocked)
+    }
 }
 
 /// A condition that blocks automatic actions.
@@ -235,6 +243,7 @@ fn failover(found: &Cluster, now: Timestamp) -> Failover<'_> {
         verdict: cluster::verdict(&found.object),
         holds: holds(found, found.object.spec.paused, now).into_iter().map(hold).collect(),
         candidates: view.map_or(&[], |view| &view.readiness.candidates),
+        blocked: cluster::is_blocked(&found.object),
     }
 }
 

@@ -6,11 +6,11 @@ use super::Cluster;
 use crate::{
     api::{MysqlFailover, mysql_cluster::AnalysisStatus, mysql_failover::LostRole},
     core::{
-        analysis::code::{Act, Code, Severity},
+        analysis::code::{Code, Severity},
         reason::Reason,
     },
     words::{
-        cluster::{condition, verdict, worst},
+        cluster::{condition, triggers_failover, verdict, worst},
         record,
     },
 };
@@ -138,8 +138,7 @@ impl State {
 /// Describes whether Baton would fail over, if the analysis calls for a failover. Otherwise returns the analysis's
 /// server and message.
 fn doing(cluster: &Cluster, first: &AnalysisStatus) -> String {
-    let replaces = Code::ALL.iter().any(|code| code.name() == first.code && code.row().act == Act::Failover);
-    let verdict = verdict(&cluster.object).filter(|_| replaces);
+    let verdict = verdict(&cluster.object).filter(|_| triggers_failover(&first.code));
     let would = verdict.map(|verdict| format!("{} {}", verdict.would, verdict.reasons.join("; ")));
     would.unwrap_or_else(|| match &first.server {
         Some(server) if first.message.is_empty() => server.clone(),

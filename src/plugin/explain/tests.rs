@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::core::readiness::Readiness;
 use crate::plugin::tests::{
     after_failover, cluster, degraded, failing_over, handed_over, healthy, now, paused, record, refused, session, set,
     succeeded, with,
@@ -21,6 +22,7 @@ fn each_state_is_explained() {
     insta::assert_snapshot!("after_failover", explained(after_failover(), &[handed_over(), succeeded()]));
     let mut nobody = failing_over();
     set(&mut nobody, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");
+    set(&mut nobody, "Reconciling", "False", "Idle", "");
     insta::assert_snapshot!("refused", explained(nobody, &[refused()]));
     let mut under_way = refused();
     under_way["status"]["phase"] = json!("Choosing");
@@ -69,7 +71,8 @@ fn status_of_an_older_generation_is_marked_as_stale() {
     newer["metadata"]["generation"] = json!(3);
     newer["spec"]["failover"] = json!({ "mode": "DetectOnly" });
     let text = explained(newer, &[]);
-    assert!(text.contains("not seen the newest version") && text.contains("failover.mode is DetectOnly"), "{text}");
+    assert!(text.contains("not observed the latest spec") && text.contains("failover.mode is DetectOnly"), "{text}");
+    assert!(!text.contains("would fail over"), "{text}");
 }
 
 #[test]
@@ -79,4 +82,67 @@ fn global_pause_is_listed_before_the_cluster_pause() {
     let text = explained(both, &[]);
     let held = "What holds Baton back:\n  all clusters are paused by ann\n  the cluster is paused: `kubectl";
     assert!(text.contains(held), "{text}");
+}
+
+/// Returns the reasons of a false `FailoverReady` condition, from the tables in its section of the manual.
+fn documented_reasons() -> Vec<&'static str> {
+    let (_, section) = include_str!("../../../docs/conditions.md").split_once("\n## FailoverReady\n").unwrap();
+    let rows = section.split("\n## ").next().unwrap().lines().filter(|line| line.starts_with("| `"));
+    rows.flat_map(|row| row.split('|').nth(1).unwrap().split('`').skip(1).step_by(2)).collect()
+}
+
+/// Returns a cluster with this `FailoverReady` condition, whose primary has the analysis `failure`.
+fn with_readiness(status: &str, reason: &str, message: &str, failure: Option<&str>) -> Value {
+    let mut object = healthy();
+    set(&mut object, "FailoverReady", status, reason, message);
+    let analysis =
+        |code| json!({ "code": code, "server": "db-1:3306", "since": "2026-12-20T10:17:58Z", "message": "x" });
+    object["status"]["analyses"] = failure.into_iter().map(analysis).collect();
+    object
+}
+
+#[test]
+fn verdict_agrees_with_the_engine_for_every_readiness_reason() {
+    let reasons = documented_reasons();
+    assert!(reasons.len() >= 16, "{reasons:?}");
+    for reason in reasons {
+        let engine =
+            Readiness { ready: false, reason, message: String::new(), would_promote: None, candidates: Vec::new() };
+        for failure in [None, Some("DeadPrimary"), Some("StalledPrimary")] {
+            let starts = engine.begins() && !(engine.waits() && failure == Some("StalledPrimary"));
+            let limited = reason == "Blocked" && failure.is_none();
+            let object = with_readiness("False", reason, "details", failure);
+            assert_eq!(crate::words::cluster::is_blocked(&cluster(object.clone())), !starts, "{reason} {failure:?}");
+            let text = explained(object, &[]);
+            let claims = ["start a failover", "cooldown limits", "not fail over automatically", " fail over:"];
+            assert_eq!(
+                claims.map(|claim| text.contains(claim)),
+                [starts, limited, !starts && !limited, false],
+                "{text}"
+            );
+        }
+    }
+}
+
+#[test]
+fn no_promotion_is_predicted_for_a_stall_that_is_only_detected() {
+    let mut object = with_readiness("True", "Ready", "db-2:3306 would be promoted", Some("StalledPrimary"));
+    assert!(explained(object.clone(), &[]).contains("Baton will fail over:\n  db-2:3306 would be promoted"));
+    object["spec"]["failover"] = json!({ "stalledPrimary": "DetectOnly" });
+    let text = explained(object, &[]);
+    assert!(text.contains("will not fail over automatically") && !text.contains("would be promoted"), "{text}");
+}
+
+#[test]
+fn running_failover_replaces_the_prediction() {
+    let mut object = failing_over();
+    set(&mut object, "FailoverReady", "False", "Paused", "the cluster is paused");
+    let text = explained(object, &[]);
+    assert!(text.contains("switchover is in progress") && !text.contains("not fail over automatically"), "{text}");
+}
+
+#[test]
+fn unknown_readiness_predicts_nothing() {
+    let text = explained(with_readiness("Unknown", "Starting", "details", None), &[]);
+    assert!(text.contains("readiness is unknown (Starting)") && !text.contains("fail over"), "{text}");
 }

@@ -54,6 +54,14 @@ fn prediction_is_printed_for_each_server_role() {
     insta::assert_snapshot!("kept", told(&kept, "r2"));
 }
 
+#[test]
+fn blocked_failover_chooses_no_candidate() {
+    let text = |picture: Picture| foretold(&foresee::kill(&picture, &addr("p")).unwrap());
+    assert!(text(picture(|_| {})).contains("r1:3306 would be chosen: "));
+    let paused = text(picture(|policy| policy.paused = true));
+    assert!(paused.contains("r1:3306 would be chosen once the block is lifted: "), "{paused}");
+}
+
 #[tokio::test]
 async fn json_output_is_the_prediction_from_the_operator() {
     let server = with(&healthy());
