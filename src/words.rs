@@ -5,6 +5,7 @@ pub mod cluster;
 pub mod gitops;
 pub mod history;
 pub mod operation;
+pub(crate) mod pods;
 pub mod record;
 pub mod times;
 pub mod tree;

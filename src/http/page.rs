@@ -44,6 +44,7 @@ use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlRegistrationSpec, MysqlSwitchover, MysqlSwitchoverSpec},
     core::id::ClusterKey,
     engine::picture::Picture,
+    words::pods::PodNames,
 };
 
 /// Minimum response size for compression, in bytes. Smaller responses fit in one packet anyway.
@@ -85,6 +86,15 @@ pub struct Cluster {
     pub registered: Arc<MysqlRegistrationSpec>,
     /// Cached cluster state, or `None` if this operator replica is not probing the cluster.
     pub picture: Option<Arc<Picture>>,
+}
+
+impl Cluster {
+    fn pod_names(&self) -> PodNames {
+        self.picture
+            .as_ref()
+            .map(|picture| PodNames::from_cache(&picture.policy, &picture.snapshot))
+            .unwrap_or_default()
+    }
 }
 
 /// A user's change to an existing resource.

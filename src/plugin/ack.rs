@@ -40,10 +40,11 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
         Named::Record(record) => vec![*record],
         Named::Cluster(name) => open(session.access.records(&name).await?),
     };
-    if records.is_empty() {
+    let Some(first) = records.first() else {
         session.note(&format!("{} has no failover that nobody took note of", asked.target))?;
         return Ok(Ended::Done);
-    }
+    };
+    let pods = session.access.pod_names_of(&first.spec.cluster_name).await;
     let (user, aside) = (session.user().await, !asked.output.is_text());
     let patch = Patch::Merge(changes::acknowledgement(&user, asked.comment.as_deref()));
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
@@ -51,7 +52,8 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     for found in records {
         let name = found.name_any();
         noted.push(ask("annotate the MysqlFailover", session.access.api().patch(&name, &params, &patch)).await?);
-        tell(session, aside, &format!("{name} acknowledged: {}", record::cause(&found)))?;
+        let cause = pods.for_record(&found).in_text(record::cause(&found));
+        tell(session, aside, &format!("{name} acknowledged: {cause}"))?;
     }
     let mut ended = Ended::Done;
     if asked.wait.wait {

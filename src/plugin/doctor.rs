@@ -14,7 +14,7 @@ use crate::{
         mysql_cluster::{AnalysisStatus, TlsMode},
     },
     core::{analysis::Code, network::Network, reason::Reason},
-    words::{cluster::condition, times},
+    words::{cluster::condition, pods::PodNames, times},
 };
 
 /// The runbook, with one section per analysis code.
@@ -35,7 +35,8 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
         None => session.access.reader(output).all().await?,
     };
     let now = session.now();
-    let found: Vec<_> = clusters.iter().map(|cluster| examine(cluster, now)).collect();
+    let pods = session.access.pod_names_of_each(&clusters).await;
+    let found: Vec<_> = clusters.iter().zip(&pods).map(|(cluster, pods)| examine(cluster, pods, now)).collect();
     let text = match output {
         Output::Json | Output::Yaml => output::text(&clusters.iter().map(told).collect(), output)?,
         // The result is not a resource, so `-o name` prints text too.
@@ -48,14 +49,21 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
 }
 
 /// Returns the text report for one cluster, and `true` if the cluster has no problems.
-fn examine(cluster: &MysqlCluster, now: Timestamp) -> (String, bool) {
-    let found = by_code(cluster).map(|of_one| finding(of_one, now));
+fn examine(cluster: &MysqlCluster, pods: &PodNames, now: Timestamp) -> (String, bool) {
+    let found = by_code(cluster).map(|of_one| finding(of_one, pods, now));
     let promises = broken(cluster).map(|promise| {
-        format!("{} is {} ({}):\n{}", promise.type_, promise.status, promise.reason, indented(&promise.message))
+        format!(
+            "{} is {} ({}):\n{}",
+            promise.type_,
+            promise.status,
+            promise.reason,
+            indented(&pods.in_text(&promise.message))
+        )
     });
     let found: Vec<String> = promises.chain(found).map(|one| indented(&one)).collect();
     let name = cluster.name_any();
-    let warning = |(code, message): &(&str, String)| indented(&format!("warning {code}:\n{}", indented(message)));
+    let warning =
+        |(code, message): &(&str, String)| indented(&format!("warning {code}:\n{}", indented(&pods.in_text(message))));
     let warnings: Vec<String> = warnings(cluster).iter().map(warning).collect();
     if found.is_empty() {
         return (format!("{name}: nothing to mend\n{}", warnings.join("\n")), true);
@@ -103,12 +111,12 @@ fn broken(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
 }
 
 /// Formats the analyses of one code, followed by the fix from the runbook.
-fn finding(analyses: &[AnalysisStatus], now: Timestamp) -> String {
+fn finding(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
     let code = analyses.first().map(|one| one.code.as_str()).unwrap_or_default();
     let about = Code::ALL.iter().find(|known| known.name() == code).map(|known| known.description());
     let seen = |one: &AnalysisStatus| {
-        let server = one.server.as_deref().unwrap_or("the cluster");
-        format!("{server}, for {}: {}\n", times::age(one.since.0, now), one.message)
+        let server = pods.label(one.server.as_deref().unwrap_or("the cluster"));
+        format!("{server}, for {}: {}\n", times::age(one.since.0, now), pods.in_text(&one.message))
     };
     let servers: String = analyses.iter().map(seen).collect();
     let todo = remedy(code).unwrap_or_else(|| "see docs/analyses.md of the operator's version\n".to_owned());
@@ -162,13 +170,16 @@ mod tests {
             object["spec"]["discovery"] = json!({ "follow": false });
             cluster(object)
         };
-        let (text, well) = examine(&cluster(degraded()), now());
+        let (text, well) = examine(&cluster(degraded()), &PodNames::default(), now());
         assert!(!well);
         insta::assert_snapshot!(text);
-        assert_eq!(examine(&cluster(healthy()), now()), ("shop: nothing to mend\n".to_owned(), true));
+        assert_eq!(
+            examine(&cluster(healthy()), &PodNames::default(), now()),
+            ("shop: nothing to mend\n".to_owned(), true)
+        );
         let mut blocked = healthy();
         set(&mut blocked, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");
-        let (text, _) = examine(&cluster(blocked), now());
+        let (text, _) = examine(&cluster(blocked), &PodNames::default(), now());
         assert_eq!(text, "shop:\n  FailoverReady is False (NoCandidate):\n    no replica can become the primary\n");
     }
 
@@ -184,7 +195,7 @@ mod tests {
         ] {
             let mut object = healthy();
             object["spec"][field] = value;
-            let (text, well) = examine(&cluster(object.clone()), now());
+            let (text, well) = examine(&cluster(object.clone()), &PodNames::default(), now());
             assert_eq!(
                 (text.contains("  warning UnlimitedDiscovery:\n    Baton logs in"), well),
                 (warns, true),
@@ -200,7 +211,7 @@ mod tests {
         let warning = json!({ "type": "SpecWarning", "status": "True", "reason": "PortNotApplied",
             "message": "spec.port is 3307", "lastTransitionTime": "2026-01-01T00:00:00Z" });
         object["status"]["conditions"].as_array_mut().unwrap().push(warning);
-        let (text, well) = examine(&cluster(object), now());
+        let (text, well) = examine(&cluster(object), &PodNames::default(), now());
         assert!(well && text.contains("  warning PortNotApplied:\n    spec.port is 3307"), "{text}");
     }
 

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover, mysql_failover::LostRole},
-    words::{cluster, record, times},
+    words::{cluster, pods::PodNames, record, times},
 };
 
 /// Maximum age of a record that `explain` shows, measured from its start.
@@ -27,7 +27,9 @@ pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<En
     let text = match output {
         Output::Json | Output::Yaml => output::text(&told(&cluster, &records, session.now())?, output)?,
         // The result is not a resource, so `-o name` prints text too.
-        Output::Text | Output::Wide | Output::Name => explain(&cluster, &records, session.now()),
+        Output::Text | Output::Wide | Output::Name => {
+            explain(&cluster, &records, &session.access.pod_names(&cluster).await, session.now())
+        }
     };
     session.say(&text)?;
     Ok(Ended::Done)
@@ -44,10 +46,12 @@ fn told(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Resu
     }))
 }
 
-fn explain(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> String {
-    let analyses = found.status.as_ref().map(|status| wrong(&status.analyses, now)).unwrap_or_default();
-    let last = newest(records, now).map(|record| story(record, now)).unwrap_or_default();
-    let parts = [headline(found), verdict(found), holds(found, records, now), analyses, last];
+fn explain(found: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
+    let analyses = found.status.as_ref().map(|status| wrong(&status.analyses, pods, now)).unwrap_or_default();
+    let last =
+        newest(records, now).map(|record| pods.for_record(record).in_text(story(record, now))).unwrap_or_default();
+    let parts =
+        [headline(found, pods), pods.in_text(verdict(found)), pods.in_text(holds(found, records, now)), analyses, last];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
 }
 

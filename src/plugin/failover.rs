@@ -17,7 +17,7 @@ use crate::{
             status::{FailoverPhase, StepStatus},
         },
     },
-    words::{cluster::condition, record, times},
+    words::{cluster::condition, pods::PodNames, record, times},
 };
 
 /// Arguments of `failover`.
@@ -48,10 +48,11 @@ pub struct Ask {
 /// exist anyway.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
-    let candidate = asked.candidate.as_ref().map(|wanted| named::server(&cluster, wanted)).transpose()?;
-    let gone: Vec<_> = asked.gone.iter().map(|gone| named::server(&cluster, gone)).collect::<Result<_, _>>()?;
+    let pods = session.access.pod_names(&cluster).await;
+    let candidate = asked.candidate.as_ref().map(|wanted| named::server(&cluster, &pods, wanted)).transpose()?;
+    let gone: Vec<_> = asked.gone.iter().map(|gone| named::server(&cluster, &pods, gone)).collect::<Result<_, _>>()?;
     if !asked.yes {
-        match (session.terminal.confirm)(&question(&cluster, candidate.as_deref(), &gone)) {
+        match (session.terminal.confirm)(&question(&cluster, &pods, candidate.as_deref(), &gone)) {
             Some(true) => {}
             Some(false) => {
                 session.note("nothing was done")?;
@@ -66,12 +67,12 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let name = made.name_any();
     let goes_on = format!("the failover goes on: kubectl baton history {name} -n {}", session.access.namespace);
     let (access, now) = (session.access.clone(), session.terminal.now);
-    accompany(session, &made, (asked.wait, asked.output), &goes_on, || look(&access, &name, now)).await
+    accompany(session, &made, (asked.wait, asked.output), &goes_on, || look(&access, &name, &pods, now)).await
 }
 
 /// Builds the confirmation prompt. It suggests a switchover if the primary is writable, and warns about data loss for
 /// `gone` servers.
-fn question(cluster: &MysqlCluster, candidate: Option<&str>, gone: &[String]) -> String {
+fn question(cluster: &MysqlCluster, pods: &PodNames, candidate: Option<&str>, gone: &[String]) -> String {
     let primary = cluster.status.as_ref().and_then(|status| status.primary.as_deref()).unwrap_or("the primary");
     let writable = condition(cluster, "Writable").is_some_and(|found| found.status == "True");
     let to = candidate.unwrap_or("the best candidate");
@@ -86,7 +87,8 @@ fn question(cluster: &MysqlCluster, candidate: Option<&str>, gone: &[String]) ->
         [] => String::new(),
         gone => format!("\nwhat {} alone had acknowledged is lost", gone.join(" or ")),
     };
-    format!("{state}{lost}\nReplace {primary} of {name} by {to}?")
+    let warning = pods.in_text(state + &lost);
+    format!("{warning}\nReplace {} of {name} by {}?", pods.label(primary), pods.label(to))
 }
 
 fn object(asked: &Ask, candidate: Option<String>, gone_servers: Vec<String>, user: &str) -> MysqlFailover {
@@ -105,8 +107,8 @@ fn object(asked: &Ask, candidate: Option<String>, gone_servers: Vec<String>, use
     object
 }
 
-async fn look(access: &Access, name: &str, now: fn() -> Timestamp) -> Result<Sight, Fault> {
-    Ok(sight(&access.get(name).await?, now()))
+async fn look(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Sight, Fault> {
+    Ok(sight(&access.get(name).await?, now()).named(pods))
 }
 
 /// Returns the failover's progress lines so far, and its outcome once it has finished.

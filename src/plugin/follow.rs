@@ -9,6 +9,7 @@ use kube::ResourceExt;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Ended, Fault, Output, Session, Wait, output, session::Kind};
+use crate::words::pods::PodNames;
 
 /// Polling interval.
 const PACE: Duration = Duration::from_millis(300);
@@ -23,6 +24,13 @@ pub(super) struct Sight {
     pub lines: Vec<String>,
     /// The outcome, or `None` while the request is in progress.
     pub ended: Option<Ended>,
+}
+
+impl Sight {
+    /// Replaces the addresses of pods with their names.
+    pub(super) fn named(self, pods: &PodNames) -> Self {
+        Self { lines: self.lines.iter().map(|line| pods.in_text(line)).collect(), ..self }
+    }
 }
 
 /// Options for following a request.

@@ -13,6 +13,7 @@ use crate::{
     api::{MysqlFailover, MysqlSwitchover},
     words::{
         history::{self, Entry, Kind, Moment},
+        pods::PodNames,
         record, times,
     },
 };
@@ -28,7 +29,10 @@ pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<
             let found: MysqlFailover = session.access.reader(output).get(&found.name_any()).await?;
             output::object(&found, output)?.unwrap_or_default()
         }
-        Named::Record(found) => time_line(&found, now),
+        Named::Record(found) => {
+            let pods = session.access.pod_names_of(&found.spec.cluster_name).await;
+            pods.for_record(&found).in_text(time_line(&found, now))
+        }
         Named::Cluster(name) => {
             let mut records = session.access.reader(output).records(&name).await?;
             records.sort_by_key(|one| std::cmp::Reverse(one.began()));
@@ -37,7 +41,8 @@ pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<
                 None => {
                     let mut asked: Vec<MysqlSwitchover> = session.access.all().await?;
                     asked.retain(|asked| asked.spec.cluster_name == name);
-                    list(&records, &asked, now, output == Output::Wide)
+                    let pods = session.access.pod_names_of(&name).await;
+                    list(&records, &asked, &pods, now, output == Output::Wide)
                 }
             }
         }
@@ -47,8 +52,8 @@ pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<
 }
 
 /// Formats a table with one row per failover or switchover, newest first.
-fn list(records: &[MysqlFailover], asked: &[MysqlSwitchover], now: Timestamp, wide: bool) -> String {
-    let entries = history::entries(records, asked);
+fn list(records: &[MysqlFailover], asked: &[MysqlSwitchover], pods: &PodNames, now: Timestamp, wide: bool) -> String {
+    let entries = history::named_entries(records, asked, pods);
     if entries.is_empty() {
         return "nothing yet: no failover and no switchover".to_owned();
     }

@@ -3,6 +3,8 @@
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
+use crate::words::pods::PodNames;
+
 /// One line of a pod's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Line {
@@ -50,45 +52,49 @@ pub(super) fn lines(pod: &str, log: &str) -> Vec<Line> {
     log.lines().filter_map(line).collect()
 }
 
-/// Converts one of the operator's JSON log lines to its text log format. Returns any other line unchanged.
-pub(super) fn readable(text: &str) -> String {
+/// Formats one of the operator's JSON log lines as time, level, message and `key=value` fields. Omits the `target` field,
+/// and the `cluster` field if it is `cluster`. Returns any other line unchanged.
+pub(super) fn readable(text: &str, cluster: &str, pods: &PodNames) -> String {
     let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(text) else { return text.to_owned() };
     let mut take = |name: &str| fields.remove(name).as_ref().and_then(Value::as_str).map(str::to_owned);
     let (Some(time), Some(level), Some(message)) = (take("timestamp"), take("level"), take("message")) else {
         return text.to_owned();
     };
-    let target = take("target").map(|target| format!("{target}: ")).unwrap_or_default();
-    let rest: String = fields.iter().map(|(name, value)| format!(" {name}={}", plain(value))).collect();
-    format!("{time} {level:>5} {target}{message}{rest}")
+    fields.retain(|name, value| name != "target" && !(name == "cluster" && value.as_str() == Some(cluster)));
+    let field = |(name, value): (String, Value)| match value {
+        Value::String(text) => format!(" {name}={}", plain(pods.in_text(text))),
+        other => format!(" {name}={other}"),
+    };
+    let fields: String = fields.into_iter().map(field).collect();
+    format!("{time} {level:>5} {}{fields}", pods.in_text(message))
 }
 
-/// Formats a field value. Strings are quoted only if they are empty or contain whitespace.
-fn plain(value: &Value) -> String {
-    match value {
-        Value::String(text) if !text.is_empty() && !text.contains(char::is_whitespace) => text.clone(),
-        other => other.to_string(),
-    }
+/// Quotes a field value if it is empty or contains whitespace.
+fn plain(text: String) -> String {
+    if text.is_empty() || text.contains(char::is_whitespace) { Value::String(text).to_string() } else { text }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const JSON: &str = r#"{"timestamp":"2026-12-20T10:00:00.123456Z","level":"INFO","message":"prod/shop: db-2:3306 is writable","cluster":"prod/shop","epoch":8,"recovery":"shop-8","reason":"two words","target":"baton::telemetry"}"#;
+    const JSON: &str = r#"{"timestamp":"2026-12-20T10:00:00.123456Z","level":"INFO","message":"the primary is writable","server":"db-2:3306","cluster":"prod/shop","epoch":8,"recovery":"shop-8","reason":"two words","target":"baton::telemetry"}"#;
 
     fn about(record: Option<&str>) -> About {
         About { cluster: "prod/shop".to_owned(), record: record.map(str::to_owned) }
     }
 
     #[test]
-    fn json_log_line_is_converted_to_the_text_format() {
+    fn json_log_line_is_printed_with_its_fields() {
+        let pods = PodNames::default();
         assert_eq!(
-            readable(JSON),
-            "2026-12-20T10:00:00.123456Z  INFO baton::telemetry: prod/shop: db-2:3306 is writable cluster=prod/shop \
-             epoch=8 reason=\"two words\" recovery=shop-8"
+            readable(JSON, "prod/shop", &pods),
+            "2026-12-20T10:00:00.123456Z  INFO the primary is writable epoch=8 reason=\"two words\" recovery=shop-8 \
+             server=db-2:3306"
         );
+        assert!(readable(JSON, "prod/crm", &pods).contains(" cluster=prod/shop "));
         for other in ["+ ./move-vip.sh", r#"{"level": 3}"#, "[1]"] {
-            assert_eq!(readable(other), other);
+            assert_eq!(readable(other, "prod/shop", &pods), other);
         }
     }
 

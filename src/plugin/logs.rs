@@ -25,6 +25,7 @@ use crate::{
     api::{LABEL_CLUSTER, LABEL_RECORD},
     core::printable,
     k8s::{deadline::CallError, jobs::label},
+    words::pods::PodNames,
 };
 
 /// Polling interval for `--follow`.
@@ -86,8 +87,11 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
         // already printed.
         let new = |line: &&Line| last.get(&line.pod).is_none_or(|last| line.at > *last);
         let new: Vec<_> = found.lines.iter().filter(new).collect();
+        // Read the pods again for each batch, because an address can move to another pod during `--follow`.
+        let pods = if new.is_empty() { PodNames::default() } else { session.access.pod_names_of(&name).await };
         for line in &new {
-            session.say(&printable::line(&format!("{} {}", line.pod, readable(&line.text))))?;
+            let text = readable(&line.text, &about.cluster, &pods.at(Some(line.at)));
+            session.say(&printable::line(&format!("{} {text}", line.pod)))?;
         }
         last.extend(new.iter().map(|line| (line.pod.clone(), line.at)));
         if !asked.follow {

@@ -11,6 +11,7 @@ use crate::{
     api::{MysqlCluster, MysqlRegistrationSpec, common::Duration},
     core::id::ClusterKey,
     k8s::{changes, registrations},
+    words::pods::PodNames,
 };
 
 /// Arguments of `maintenance`.
@@ -18,7 +19,7 @@ use crate::{
 pub struct Ask {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// Server as `host:port`, or a host for all servers on it.
+    /// Server as a pod name or `host:port`, or a host for all servers on it.
     pub server: String,
     /// Duration and reason of the maintenance. `None` ends the maintenance.
     pub rest: Option<(Duration, String)>,
@@ -35,26 +36,28 @@ pub struct Ask {
 /// [`Fault`] if the server is unknown, or an API request or the output fails.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let (now, user) = (session.now(), session.user().await);
+    let pods = session.access.pod_names_of(&asked.cluster).await;
+    let (server, cluster) = (pods.resolve(&asked.server), &asked.cluster);
     let entry = asked.rest.as_ref().map(|(length, reason)| {
         let length = SignedDuration::from_millis(i64::try_from(length.as_ms()).unwrap_or(i64::MAX));
         let until = now.checked_add(length).unwrap_or(Timestamp::MAX);
-        changes::rest(&asked.server, until, reason.clone(), user.clone())
+        changes::rest(server, until, reason.clone(), user.clone())
     });
-    let (server, cluster) = (&asked.server, &asked.cluster);
     if entry.is_none() {
-        end_registered(&session.access, cluster, server, &user).await?;
+        end_registered(&session.access, cluster, &pods, server, &user).await?;
     }
+    let label = pods.label(server);
     let done = match &entry {
         Some(entry) => {
-            format!("{server} is under maintenance until {:.0}: it is neither replaced nor promoted", entry.until.0)
+            format!("{label} is under maintenance until {:.0}: it is neither replaced nor promoted", entry.until.0)
         }
-        None => format!("maintenance of {server} has ended"),
+        None => format!("maintenance of {label} has ended"),
     };
     let wish =
         Change { cluster, field: "maintenance", pause: None, done: &done, wait: asked.wait, output: asked.output };
     change(session, wish, |cluster| {
         // Reject an unknown server. With a typo, the intended server would silently not be under maintenance.
-        named::servers(cluster, server)?;
+        named::servers(cluster, &pods, server)?;
         Ok(json!(changes::maintenance(&cluster.spec.maintenance, server, entry.clone(), now)))
     })
     .await
@@ -62,9 +65,9 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
 
 /// Removes the server's downtime and maintenance from the `MysqlRegistration`. Either would keep the server under
 /// maintenance.
-async fn end_registered(access: &Access, cluster: &str, server: &str, who: &str) -> Result<(), Fault> {
+async fn end_registered(access: &Access, cluster: &str, pods: &PodNames, server: &str, who: &str) -> Result<(), Fault> {
     let object: MysqlCluster = access.get(cluster).await?;
-    let servers = named::servers(&object, server)?;
+    let servers = named::servers(&object, pods, server)?;
     // For a user who may not read the registration, this returns an empty one, so the command still updates
     // `spec.maintenance`.
     let before = registrations::registered(&access.client, &access.namespace, cluster).await?;

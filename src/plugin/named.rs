@@ -3,7 +3,10 @@
 use kube::ResourceExt;
 
 use super::{Access, Fault};
-use crate::api::{MysqlCluster, MysqlFailover};
+use crate::{
+    api::{MysqlCluster, MysqlFailover},
+    words::pods::PodNames,
+};
 
 /// The object that a `CLUSTER|RECORD` argument refers to.
 #[derive(Debug)]
@@ -37,20 +40,21 @@ pub(super) async fn find(access: &Access, text: &str) -> Result<Named, Fault> {
     }
 }
 
-/// Returns the addresses in `status.servers` that match `text`, which is `host:port` or a host. If the status lists no
-/// servers yet, returns `text` unchecked.
-pub(super) fn servers(cluster: &MysqlCluster, text: &str) -> Result<Vec<String>, Fault> {
+/// Returns the addresses in `status.servers` that match `text`, which is a pod name, `host:port` or a host. If the
+/// status lists no servers yet, `text` is not checked.
+pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<Vec<String>, Fault> {
+    let wanted = pods.resolve(text);
     let known = cluster.status.as_ref().map_or(&[][..], |status| &status.servers);
     let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
     let meant = |address: &str| {
-        address.eq_ignore_ascii_case(text) || host(address).is_some_and(|host| host.eq_ignore_ascii_case(text))
+        address.eq_ignore_ascii_case(wanted) || host(address).is_some_and(|host| host.eq_ignore_ascii_case(wanted))
     };
     let found: Vec<_> = known.iter().map(|server| server.address.clone()).filter(|address| meant(address)).collect();
     if known.is_empty() {
-        return Ok(vec![text.to_owned()]);
+        return Ok(vec![wanted.to_owned()]);
     }
     if found.is_empty() {
-        let all: Vec<_> = known.iter().map(|server| server.address.as_str()).collect();
+        let all: Vec<_> = known.iter().map(|server| pods.label(&server.address)).collect();
         return Err(Fault::Usage(format!(
             "{text} is no server of {}, which has {}",
             cluster.name_any(),
@@ -61,8 +65,8 @@ pub(super) fn servers(cluster: &MysqlCluster, text: &str) -> Result<Vec<String>,
 }
 
 /// Resolves `text` to exactly one server. Fails if it matches none or several.
-pub(super) fn server(cluster: &MysqlCluster, text: &str) -> Result<String, Fault> {
-    match servers(cluster, text)?.as_slice() {
+pub(super) fn server(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<String, Fault> {
+    match servers(cluster, pods, text)?.as_slice() {
         [one] => Ok(one.clone()),
         several => Err(Fault::Usage(format!("{text} may be any of {}: say which", several.join(", ")))),
     }

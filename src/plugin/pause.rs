@@ -47,8 +47,11 @@ async fn resumed(session: &Session, name: &str) -> Result<String, Fault> {
     // A user who may not read the records still gets the other reasons.
     let records = session.access.records(name).await.unwrap_or_default();
     let left = holds(&cluster, &records, session.now());
+    let pods = session.access.pod_names(&cluster).await;
     Ok(match left.is_empty() {
         true => format!("{name} is resumed: Baton acts again"),
-        false => format!("{name} is resumed. What still holds Baton back:\n{}", indented(&left.join("\n"))),
+        false => {
+            format!("{name} is resumed. What still holds Baton back:\n{}", indented(&pods.in_text(left.join("\n"))))
+        }
     })
 }

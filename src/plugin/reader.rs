@@ -1,7 +1,9 @@
 //! Reads resources from the API server. By default every string in them is escaped for the terminal as it is read, so that no
 //! command can print a value that starts a line of its own.
 
-use kube::{Api, ResourceExt, api::ListParams};
+use futures::{StreamExt, stream};
+use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, ResourceExt, api::ListParams, core::Selector};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
@@ -12,7 +14,11 @@ use super::{
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlRegistration},
     core::printable,
+    words::pods::PodNames,
 };
+
+/// Maximum number of concurrent requests for the pods of several clusters.
+const POD_LISTS_MAX: usize = 16;
 
 /// Reads the resources of one namespace.
 #[derive(Debug, Clone, Copy)]
@@ -48,6 +54,32 @@ impl Access {
 
     pub(super) async fn records(&self, cluster: &str) -> Result<Vec<MysqlFailover>, Fault> {
         self.reader(Output::Text).records(cluster).await
+    }
+
+    /// Lists the pods of a cluster that has a `podSelector`. Names are only a convenience, so a failed request returns
+    /// none, and servers are shown by address.
+    pub(super) async fn pod_names(&self, cluster: &MysqlCluster) -> PodNames {
+        let Some(Ok(selector)) = cluster.spec.pod_selector.clone().map(Selector::try_from) else {
+            return PodNames::default();
+        };
+        let namespace = cluster.metadata.namespace.as_deref().unwrap_or(&self.namespace);
+        let api = Api::<Pod>::namespaced(self.client.clone(), namespace);
+        let params = ListParams::default().labels_from(&selector);
+        let pods = ask("list the MySQL pods", api.list(&params)).await;
+        pods.map(|pods| PodNames::from_pods(&pods.items, cluster.spec.port)).unwrap_or_default()
+    }
+
+    /// Returns the pod names of the cluster `name`, or none if it cannot be read.
+    pub(super) async fn pod_names_of(&self, name: &str) -> PodNames {
+        match self.get(name).await {
+            Ok(cluster) => self.pod_names(&cluster).await,
+            Err(_) => PodNames::default(),
+        }
+    }
+
+    /// Returns the pod names of each cluster, in the same order.
+    pub(super) async fn pod_names_of_each(&self, clusters: &[MysqlCluster]) -> Vec<PodNames> {
+        stream::iter(clusters).map(|cluster| self.pod_names(cluster)).buffered(POD_LISTS_MAX).collect().await
     }
 }
 

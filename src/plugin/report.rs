@@ -17,7 +17,7 @@ use super::{
     Ended, Fault, Session,
     anonymous::Anonymous,
     live,
-    log_line::{About, readable},
+    log_line::{About, Line, readable},
     logs::{self, Operator},
     output,
     redact::{self, Redactor},
@@ -27,6 +27,7 @@ use super::{
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover},
     core::printable,
+    words::pods::PodNames,
 };
 
 /// Arguments of `report`.
@@ -115,8 +116,9 @@ async fn gather(session: &Session, asked: &Ask) -> Result<(Vec<Found>, Vec<File>
         file("log.txt", "the operator's log about this cluster, and the logs of its Jobs", {
             let found = logs::read(access, &asked.operator, name, &about, since).await;
             found.map_or_else(missing, |found| {
-                let lines =
-                    found.lines.iter().map(|line| format!("{} {}\n", line.pod, flattened(&readable(&line.text))));
+                // Keep addresses, so that the log matches the resources in the bundle.
+                let text = |line: &Line| flattened(&readable(&line.text, &about.cluster, &PodNames::default()));
+                let lines = found.lines.iter().map(|line| format!("{} {}\n", line.pod, text(line)));
                 let problems = found.problems.iter().map(|problem| format!("not here: {}\n", flattened(problem)));
                 problems.chain(lines).collect()
             })

@@ -11,7 +11,7 @@ use crate::{
         recovery::CandidateRecord,
         status::Role,
     },
-    words::record,
+    words::{pods::PodNames, record},
 };
 
 /// Arguments of `simulate kill`.
@@ -19,7 +19,7 @@ use crate::{
 pub struct Ask {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
-    /// Server whose failure to simulate, as `host:port`, or as a host that has only one server.
+    /// Server whose failure to simulate, as a pod name, `host:port`, or a host that has only one server.
     pub server: String,
     /// Location of the operator's pods.
     pub operator: Operator,
@@ -33,7 +33,8 @@ pub struct Ask {
 /// [`Fault`] if the cluster or server is unknown, the operator cannot be queried, or the output cannot be written.
 pub async fn kill(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
-    let server = named::server(&cluster, &asked.server)?;
+    let pods = session.access.pod_names(&cluster).await;
+    let server = named::server(&cluster, &pods, &asked.server)?;
     let uid = cluster.metadata.uid.clone().unwrap_or_default();
     let told: Told<Prognosis> =
         live::ask(&session.access, &asked.operator, &cluster, &format!("kill/{uid}/{server}")).await?;
@@ -41,13 +42,13 @@ pub async fn kill(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let text = match asked.output {
         Output::Json | Output::Yaml => output::text(&json!(told), asked.output)?,
         // The result is not a resource, so `-o name` prints text too.
-        Output::Text | Output::Wide | Output::Name => foretold(&told.what),
+        Output::Text | Output::Wide | Output::Name => foretold(&told.what, &pods),
     };
     session.say(&text)?;
     Ok(Ended::Done)
 }
 
-fn foretold(found: &Prognosis) -> String {
+fn foretold(found: &Prognosis, pods: &PodNames) -> String {
     let analyses = found.analyses.iter().map(|it| format!("{} of {}: {}", it.code, it.server, it.message));
     let blocked = found.does == Deed::Nothing;
     let judged = |one: &CandidateRecord| format!("{} {}: {}", one.server, record::predicted(one, blocked), one.reason);
@@ -61,10 +62,11 @@ fn foretold(found: &Prognosis) -> String {
     ];
     let part = |(head, lines): &(&str, Vec<String>)| format!("\n{head}:\n{}", indented(&lines.join("\n")));
     let parts: String = parts.iter().filter(|(_, lines)| !lines.is_empty()).map(part).collect();
-    format!("{}\n{}{parts}", verdict(found), indented(&found.message.replace("; ", "\n")))
+    let details = indented(&found.message.replace("; ", "\n")) + &parts;
+    format!("{}\n{}", verdict(found, pods), pods.in_text(details))
 }
 
-fn verdict(found: &Prognosis) -> String {
+fn verdict(found: &Prognosis, pods: &PodNames) -> String {
     let Prognosis { server, reason, .. } = found;
     let would = match (found.does, found.role) {
         (Deed::FailsOver, _) => "Baton would fail over".to_owned(),
@@ -73,7 +75,7 @@ fn verdict(found: &Prognosis) -> String {
         (Deed::Nothing, _) if Reason::NothingToDo.is(reason) => "Baton would have nothing to do".to_owned(),
         (Deed::Nothing, _) => format!("Baton would leave its replicas where they are ({reason})"),
     };
-    format!("If {server} ({:?}) died now, {would}:", found.role)
+    format!("If {:?} {} died now, {would}:", found.role, pods.label(server))
 }
 
 fn called(hook: &Called) -> String {

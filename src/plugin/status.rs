@@ -16,6 +16,7 @@ use crate::{
     },
     words::{
         cluster::{advice, condition, kept_out, problems, worst},
+        pods::PodNames,
         record, times,
     },
 };
@@ -42,7 +43,10 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
             let cluster: MysqlCluster = reader.get(name).await?;
             match output::object(&cluster, asked.output)? {
                 Some(text) => text,
-                None => detail(&cluster, &reader.records(name).await?, session.now()),
+                None => {
+                    let pods = session.access.pod_names(&cluster).await;
+                    detail(&cluster, &reader.records(name).await?, &pods, session.now())
+                }
             }
         }
         None => {
@@ -53,7 +57,7 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
                     session.note("there is no MysqlCluster here; -A looks in all namespaces")?;
                     return Ok(Ended::Done);
                 }
-                None => list(&clusters, asked, session.now()),
+                None => list(&clusters, &session.access.pod_names_of_each(&clusters).await, asked, session.now()),
             }
         }
     };
@@ -61,8 +65,8 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     Ok(Ended::Done)
 }
 
-/// Formats a table with one row per cluster.
-fn list(clusters: &[MysqlCluster], asked: &Ask, now: Timestamp) -> String {
+/// Formats a table with one row per cluster. `pods` has one entry per cluster.
+fn list(clusters: &[MysqlCluster], pods: &[PodNames], asked: &Ask, now: Timestamp) -> String {
     let wide = asked.output == Output::Wide;
     let mut heads = vec!["NAME", "PRIMARY", "SERVERS", "READY", "FAILOVER-READY", "EPOCH", "WRONG", "LAST-FAILOVER"];
     if asked.everywhere {
@@ -71,7 +75,7 @@ fn list(clusters: &[MysqlCluster], asked: &Ask, now: Timestamp) -> String {
     if wide {
         heads.extend(["DOMAIN", "READY-MESSAGE", "FAILOVER-MESSAGE"]);
     }
-    let row = |cluster: &MysqlCluster| {
+    let row = |(cluster, pods): (&MysqlCluster, &PodNames)| {
         let status = cluster.status.clone().unwrap_or_default();
         let truth = |kind| {
             condition(cluster, kind).map(|found| match found.status.as_str() {
@@ -79,11 +83,11 @@ fn list(clusters: &[MysqlCluster], asked: &Ask, now: Timestamp) -> String {
                 other => format!("{other} ({})", found.reason),
             })
         };
-        let message = |kind| condition(cluster, kind).map(|found| found.message.clone()).unwrap_or_default();
+        let message = |kind| condition(cluster, kind).map(|found| pods.in_text(&found.message)).unwrap_or_default();
         let last = status.last_failover.as_ref().map(|last| times::age(last.time.0, now));
         let mut row = vec![
             cluster.name_any(),
-            status.primary.clone().unwrap_or_default(),
+            pods.label(status.primary.as_deref().unwrap_or_default()),
             status.answering.clone().unwrap_or_default(),
             truth("Ready").unwrap_or_default(),
             truth("FailoverReady").unwrap_or_default(),
@@ -99,18 +103,20 @@ fn list(clusters: &[MysqlCluster], asked: &Ask, now: Timestamp) -> String {
         }
         row
     };
-    table(&heads, &clusters.iter().map(row).collect::<Vec<_>>())
+    table(&heads, &clusters.iter().zip(pods).map(row).collect::<Vec<_>>())
 }
 
 /// Formats a line with the cluster's name, primary, epoch and domain. For a paused cluster, the pause annotation
 /// follows.
-pub(super) fn headline(cluster: &MysqlCluster) -> String {
+pub(super) fn headline(cluster: &MysqlCluster, pods: &PodNames) -> String {
     let name = format!("{} in {}", cluster.name_any(), cluster.namespace().unwrap_or_default());
     let Some(status) = &cluster.status else {
         return format!("{name}: no operator has looked at it yet; does one serve this namespace?\n");
     };
-    let primary =
-        status.primary.as_deref().map_or("no primary is known".to_owned(), |primary| format!("primary {primary}"));
+    let primary = status
+        .primary
+        .as_deref()
+        .map_or("no primary is known".to_owned(), |primary| format!("primary {}", pods.label(primary)));
     let epoch = status.epoch.map(|epoch| format!(", epoch {epoch}")).unwrap_or_default();
     let domain = status.domain.as_ref().map(|domain| format!(", clients write to {domain}")).unwrap_or_default();
     let pause = cluster.annotations().get(ANNOTATION_PAUSE).filter(|_| cluster.spec.paused);
@@ -119,23 +125,23 @@ pub(super) fn headline(cluster: &MysqlCluster) -> String {
 }
 
 /// Formats one cluster's conditions, servers, problems, quarantined servers, and latest failover and switchover.
-fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> String {
+fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     let status = cluster.status.clone().unwrap_or_default();
     let parts = [
-        headline(cluster),
-        conditions(&status, now),
-        servers(&status),
-        wrong(&status.analyses, now),
-        quarantined(&status.quarantined),
-        last(records, now),
+        headline(cluster, pods),
+        conditions(&status, pods, now),
+        servers(&status, pods),
+        wrong(&status.analyses, pods, now),
+        quarantined(&status.quarantined, pods),
+        last(records, pods, now),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
-fn conditions(status: &MysqlClusterStatus, now: Timestamp) -> String {
+fn conditions(status: &MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> String {
     let row = |found: &Condition| {
         let since = times::age(found.last_transition_time.0, now);
-        vec![found.type_.clone(), found.status.clone(), found.reason.clone(), since, found.message.clone()]
+        vec![found.type_.clone(), found.status.clone(), found.reason.clone(), since, pods.in_text(&found.message)]
     };
     match status.conditions.is_empty() {
         true => String::new(),
@@ -146,20 +152,21 @@ fn conditions(status: &MysqlClusterStatus, now: Timestamp) -> String {
     }
 }
 
-fn servers(status: &MysqlClusterStatus) -> String {
+fn servers(status: &MysqlClusterStatus, pods: &PodNames) -> String {
     let rows = status.servers.iter().map(|server| {
         let version = server.version.clone().unwrap_or_default();
-        vec![server.address.clone(), server.role.clone(), version, server.state.clone(), problems(status, server)]
+        let problems = pods.in_text(problems(status, server));
+        vec![pods.label(&server.address), server.role.clone(), version, server.state.clone(), problems]
     });
     let rows: Vec<_> = rows.collect();
     if rows.is_empty() { String::new() } else { table(&["SERVER", "ROLE", "VERSION", "STATE", "PROBLEMS"], &rows) }
 }
 
 /// Formats the analyses with advice. Consecutive analyses with the same code share one line of advice.
-pub(super) fn wrong(analyses: &[AnalysisStatus], now: Timestamp) -> String {
+pub(super) fn wrong(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
     let entry = |(index, one): (usize, &AnalysisStatus)| {
-        let of = one.server.as_ref().map(|server| format!(" of {server}")).unwrap_or_default();
-        let message = if one.message.is_empty() { String::new() } else { format!(": {}", one.message) };
+        let of = one.server.as_ref().map(|server| format!(" of {}", pods.label(server))).unwrap_or_default();
+        let message = if one.message.is_empty() { String::new() } else { format!(": {}", pods.in_text(&one.message)) };
         let what = format!("{}{of}, for {}{message}\n", one.code, times::age(one.since.0, now));
         if analyses.get(index + 1).is_some_and(|next| next.code == one.code) {
             return what;
@@ -171,7 +178,7 @@ pub(super) fn wrong(analyses: &[AnalysisStatus], now: Timestamp) -> String {
     if entries.is_empty() { entries } else { format!("Wrong now:\n{}", indented(&entries)) }
 }
 
-fn quarantined(servers: &[QuarantineStatus]) -> String {
+fn quarantined(servers: &[QuarantineStatus], pods: &PodNames) -> String {
     let entry = |one: &QuarantineStatus| {
         let saved = one.export.as_ref().map(|export| format!("  saving them: {:?}, {}\n", export.state, export.place));
         let rebuild = one.rebuild.as_ref().map(|rebuild| {
@@ -181,21 +188,22 @@ fn quarantined(servers: &[QuarantineStatus]) -> String {
         let todo: String = one.instructions.iter().map(|line| format!("    {line}\n")).collect();
         let todo = if todo.is_empty() { todo } else { format!("  what to run:\n{todo}") };
         let (saved, rebuild) = (saved.unwrap_or_default(), rebuild.unwrap_or_default());
-        format!("{}\n{saved}{rebuild}{todo}", kept_out(one))
+        format!("{}\n{saved}{}{todo}", pods.in_text(kept_out(one)), pods.in_text(rebuild))
     };
     let entries: String = servers.iter().map(entry).collect();
     if entries.is_empty() { entries } else { format!("Kept out:\n{}", indented(&entries)) }
 }
 
 /// Formats one line each for the latest failover and the latest switchover.
-fn last(records: &[MysqlFailover], now: Timestamp) -> String {
+fn last(records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     let newest = |switchover: bool| {
         let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary;
         let own = records.iter().filter(of_primary).filter(|record| record::hands_over(record) == switchover);
         own.max_by_key(|record| record.began())
     };
     let line = |what: &str, found: Option<&MysqlFailover>| {
-        found.map(|found| format!("{what}: {}\n", record::brief(found, now))).unwrap_or_default()
+        let summary = found.map(|found| pods.for_record(found).in_text(record::brief(found, now)));
+        summary.map(|summary| format!("{what}: {summary}\n")).unwrap_or_default()
     };
     line("Last failover", newest(false)) + &line("Last switchover", newest(true))
 }

@@ -16,7 +16,7 @@ use crate::{
         common::Duration,
         mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
     },
-    words::{record, times},
+    words::{pods::PodNames, record, times},
 };
 
 /// Arguments of `switchover`.
@@ -47,14 +47,15 @@ pub struct Ask {
 /// exist anyway.
 pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
-    let to = asked.to.as_ref().map(|to| named::server(&cluster, to)).transpose()?;
+    let pods = session.access.pod_names(&cluster).await;
+    let to = asked.to.as_ref().map(|to| named::server(&cluster, &pods, to)).transpose()?;
     let wanted = object(asked, to, session.user().await);
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
     let made = ask("create the MysqlSwitchover", session.access.api().create(&params, &wanted)).await?;
     let name = made.name_any();
     let goes_on = format!("the switchover goes on: kubectl get mys {name} -n {}", session.access.namespace);
     let (access, now) = (session.access.clone(), session.terminal.now);
-    accompany(session, &made, (asked.wait, asked.output), &goes_on, || look(&access, &name, now)).await
+    accompany(session, &made, (asked.wait, asked.output), &goes_on, || look(&access, &name, &pods, now)).await
 }
 
 fn object(asked: &Ask, to: Option<String>, user: String) -> MysqlSwitchover {
@@ -74,14 +75,14 @@ fn object(asked: &Ask, to: Option<String>, user: String) -> MysqlSwitchover {
     object
 }
 
-async fn look(access: &Access, name: &str, now: fn() -> Timestamp) -> Result<Sight, Fault> {
+async fn look(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Sight, Fault> {
     let switchover: MysqlSwitchover = access.get(name).await?;
     let record = switchover.status.as_ref().and_then(|status| status.record.as_deref());
     let record = match record {
         Some(record) => access.find(record).await?,
         None => None,
     };
-    Ok(sight(&switchover, record.as_ref(), now()))
+    Ok(sight(&switchover, record.as_ref(), now()).named(pods))
 }
 
 /// Returns the switchover's progress lines so far, and its outcome once it has finished.

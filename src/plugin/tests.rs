@@ -9,10 +9,10 @@ use futures::FutureExt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Access, Session, Terminal};
+use super::{Access, Output, Session, Terminal, Wait, maintenance, status};
 use crate::{
     api::{MysqlCluster, MysqlFailover},
-    testing::api_server::ApiServer,
+    testing::api_server::{self, ApiServer},
 };
 
 /// Returns the fixed current time for rendering these fixtures.
@@ -270,4 +270,64 @@ pub(super) fn with(cluster: &Value) -> ApiServer {
     let server = ApiServer::new();
     server.put("mysqlclusters", cluster);
     server
+}
+
+/// Returns a fake API server with a cluster of the pods `shop-1` to `shop-3`, at `10.0.0.1` to `10.0.0.3`, and a
+/// failover record. `shop-1` was created after the failover.
+fn with_pods() -> ApiServer {
+    let by_ip =
+        |object: Value| serde_json::from_str::<Value>(&object.to_string().replace("\"db-", "\"10.0.0.")).unwrap();
+    let mut cluster = by_ip(healthy());
+    cluster["spec"] =
+        json!({ "credentials": { "secretName": "shop" }, "podSelector": { "matchLabels": { "app": "shop" } } });
+    let server = with(&cluster);
+    server.put("mysqlfailovers", &by_ip(succeeded()));
+    for (number, started) in [(1, "2026-12-20T10:05:00Z"), (2, "2026-12-01T00:00:00Z"), (3, "2026-12-01T00:00:00Z")] {
+        let pod = json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [] },
+            "metadata": { "name": format!("shop-{number}"), "namespace": "prod", "labels": { "app": "shop" } },
+            "status": { "podIP": format!("10.0.0.{number}"), "phase": "Running", "startTime": started } });
+        server.put("pods", &pod);
+    }
+    server
+}
+
+async fn status_text(server: &ApiServer, output: Output) -> String {
+    let (mut session, screen) = session(server);
+    let asked = status::Ask { cluster: Some("shop".to_owned()), everywhere: false, output };
+    status::run(&mut session, &asked).await.unwrap();
+    screen.text()
+}
+
+#[tokio::test]
+async fn text_shows_pod_names_and_json_keeps_addresses() {
+    let server = with_pods();
+    let text = status_text(&server, Output::Text).await;
+    for wanted in ["primary shop-1 (10.0.0.1:3306),", "\nshop-3 (10.0.0.3:3306) ", " shop-2 would be promoted"] {
+        assert!(text.contains(wanted), "{wanted}: {text}");
+    }
+    let last = text.lines().last().unwrap();
+    assert!(last.contains(" 10.0.0.1:3306") && last.contains(" shop-2 "), "only older pods are named: {last}");
+    assert!(!status_text(&server, Output::Json).await.contains("shop-2"));
+}
+
+#[tokio::test]
+async fn servers_are_shown_by_address_if_pods_cannot_be_listed() {
+    let server = with_pods();
+    server.set_faults(|call| (call.resource == "pods").then_some(api_server::Fault::Refuse(403)));
+    assert!(status_text(&server, Output::Text).await.starts_with("shop in prod: primary 10.0.0.1:3306,"));
+}
+
+#[tokio::test]
+async fn pod_name_argument_is_stored_as_an_address() {
+    let server = with_pods();
+    let asked = maintenance::Ask {
+        cluster: "shop".to_owned(),
+        server: "shop-2".to_owned(),
+        rest: Some(("2h".parse().unwrap(), "new disk".to_owned())),
+        wait: Wait { wait: false, timeout: None },
+        output: Output::Text,
+    };
+    maintenance::run(&mut session(&server).0, &asked).await.unwrap();
+    let stored = server.object("mysqlclusters", "prod", "shop").unwrap();
+    assert_eq!(stored["spec"]["maintenance"][0]["servers"], json!(["10.0.0.2:3306"]));
 }

@@ -4,7 +4,10 @@ use super::{Ended, Fault, Output, Session, live, logs::Operator, output, status:
 use crate::{
     api::MysqlCluster,
     core::live::{Live, Servers},
-    words::tree::{self, Node},
+    words::{
+        pods::PodNames,
+        tree::{self, Node},
+    },
 };
 
 /// Arguments of `topology`.
@@ -33,17 +36,18 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
     let told = live::ask::<Servers>(&session.access, &asked.operator, &cluster, &about).await;
     let told = told.and_then(|told| session.access.reader(asked.output).prepare(told));
     let live = told.as_ref().ok().map(|told| &told.what);
-    session.say(&draw(&cluster, live, asked.output == Output::Wide))?;
+    let pods = session.access.pod_names(&cluster).await;
+    session.say(&draw(&cluster, &pods, live, asked.output == Output::Wide))?;
     if let Err(error) = told {
         session.note(&format!("as the status has it, without lag and transactions: {error}"))?;
     }
     Ok(Ended::Done)
 }
 
-fn draw(cluster: &MysqlCluster, live: Option<&Servers>, wide: bool) -> String {
+fn draw(cluster: &MysqlCluster, pods: &PodNames, live: Option<&Servers>, wide: bool) -> String {
     let status = cluster.status.clone().unwrap_or_default();
     if status.servers.is_empty() {
-        return headline(cluster);
+        return headline(cluster, pods);
     }
     let mut heads = vec!["SERVER", "ROLE", "VERSION", "ZONE", "PROMOTION", "STATE"];
     if live.is_some() {
@@ -57,7 +61,7 @@ fn draw(cluster: &MysqlCluster, live: Option<&Servers>, wide: bool) -> String {
         let server = node.server;
         let text = |text: &Option<String>| text.clone().unwrap_or_default();
         let mut row = vec![
-            format!("{}{}", node.branch, server.address),
+            format!("{}{}", node.branch, pods.label(&server.address)),
             server.role.clone(),
             text(&server.version),
             text(&server.zone),
@@ -70,11 +74,11 @@ fn draw(cluster: &MysqlCluster, live: Option<&Servers>, wide: bool) -> String {
         if wide {
             row.extend([text(&server.region), text(&server.alias), text(&server.environment)]);
         }
-        row.push(tree::notes(&status, node));
+        row.push(pods.in_text(tree::notes(&status, node)));
         row
     };
     let rows: Vec<_> = tree::nodes(&status).iter().map(row).collect();
-    format!("{}\n{}", headline(cluster), table(&heads, &rows))
+    format!("{}\n{}", headline(cluster, pods), table(&heads, &rows))
 }
 
 /// Returns a server's LAG, MISSING, ERRANT and SEMI-SYNC cells. A cell is empty if its value is unknown.

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::record;
+use super::{pods::PodNames, record};
 use crate::{
     api::{
         MysqlFailover, MysqlSwitchover,
@@ -45,6 +45,12 @@ pub struct Entry {
     pub message: String,
 }
 
+impl Entry {
+    fn named(self, pods: &PodNames) -> Self {
+        Self { from: pods.label(&self.from), to: pods.label(&self.to), message: pods.in_text(&self.message), ..self }
+    }
+}
+
 /// Returns the switchovers that have no `MysqlFailover` in `records`, because it was never created or has been deleted.
 /// Skips dry runs.
 pub fn unrecorded<'a>(
@@ -61,8 +67,17 @@ pub fn unrecorded<'a>(
 /// `MysqlSwitchover`.
 #[must_use]
 pub fn entries(records: &[MysqlFailover], asked: &[MysqlSwitchover]) -> Vec<Entry> {
-    let of_switchovers = unrecorded(records, asked).map(of_switchover);
-    let mut all: Vec<_> = records.iter().map(of_record).chain(of_switchovers).collect();
+    named_entries(records, asked, &PodNames::default())
+}
+
+/// Returns the same entries as [`entries`], with pods shown by name.
+pub(crate) fn named_entries(records: &[MysqlFailover], asked: &[MysqlSwitchover], pods: &PodNames) -> Vec<Entry> {
+    let of_records = records.iter().map(|record| of_record(record).named(&pods.for_record(record)));
+    let of_switchovers = unrecorded(records, asked).map(of_switchover).map(|entry| {
+        let pods = pods.at(entry.began);
+        entry.named(&pods)
+    });
+    let mut all: Vec<_> = of_records.chain(of_switchovers).collect();
     all.sort_by_key(|entry| std::cmp::Reverse(entry.began));
     all
 }

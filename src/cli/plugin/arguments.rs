@@ -164,7 +164,7 @@ impl From<Status> for status::Ask {
 pub(super) struct Switchover {
     /// Name of the MysqlCluster.
     cluster: String,
-    /// Server to promote, as host or host:port. Default: the replica that a failover would promote.
+    /// Server to promote, as a pod name, host or host:port. Default: the replica that a failover would promote.
     #[arg(long, value_name = "SERVER")]
     to: Option<String>,
     /// Only run the checks, without changing any server.
@@ -207,7 +207,7 @@ pub(super) struct Failover {
     /// Reason to record for the failover.
     #[arg(long)]
     reason: String,
-    /// Server to promote, as host or host:port. Default: Baton chooses.
+    /// Server to promote, as a pod name, host or host:port. Default: Baton chooses.
     #[arg(long, value_name = "SERVER")]
     candidate: Option<String>,
     /// Declare a server permanently lost, so that the failover does not wait for it. Confirmed commits that only this
@@ -265,7 +265,8 @@ impl Pause {
 pub(super) struct Maintenance {
     /// Name of the MysqlCluster.
     cluster: String,
-    /// Server as host:port. A host without a port means all servers on that host.
+    /// Server as a pod name or host:port. A host without a port means all servers on that host. A pod name stands for
+    /// the pod's current address.
     server: String,
     /// Duration of the maintenance, for example 2h. Requires --reason.
     #[arg(long = "for", value_name = "DURATION", required_unless_present = "end", requires = "reason")]

@@ -21,7 +21,6 @@ use super::{
     asked::{Act, Asked},
     cluster::holds,
     plan::{Plan, Reason, Selection, begins, check, choices, forced, operates},
-    text::said,
 };
 use crate::{
     api::{
@@ -108,9 +107,9 @@ async fn plan(
     let key = ClusterKey { namespace, name };
     match world.source.one(key).await {
         Some(cluster) => {
-            let mut plan = planned(&world, &cluster, &asked).await;
+            let mut plan = Plan { pods: cluster.pod_names(), ..planned(&world, &cluster, &asked).await };
             let hint = asked.act.field().and_then(|field| gitops::hint(&cluster.object, field));
-            plan.says.extend(hint.map(|hint| said(&hint)));
+            plan.says.extend(hint);
             answer(&plan)
         }
         None => answer(&Outcome { done: false, what: "there is no such cluster".to_owned() }),
@@ -119,6 +118,7 @@ async fn plan(
 
 async fn planned<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -> Plan<'a> {
     let (name, server) = (&cluster.key.name, &asked.server);
+    let label = cluster.pod_names().label(server);
     let plan = |title: String, says: &[String], button| Plan::new(asked, title, says, button);
     match asked.act {
         Act::Switchover => switchover(world, cluster, asked).await,
@@ -141,17 +141,17 @@ async fn planned<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -> P
                 "" => Vec::new(),
                 _ => vec![operates(world, cluster, &operation(cluster, asked, OperationAction::Relocate)).await],
             };
-            let moved = plan(format!("Move {server}"), &says, "Move it");
+            let moved = plan(format!("Move {label}"), &says, "Move it");
             Plan { selection: Selection::Source, choices: choices.unwrap_or_default(), checks, ..moved }
         }
         Act::Maintain => {
             let says = [format!("{server} is neither replaced nor promoted meanwhile, whatever happens to it.")];
-            let rests = plan(format!("Maintenance of {server}"), &says, "Begin maintenance");
+            let rests = plan(format!("Maintenance of {label}"), &says, "Begin maintenance");
             Plan { reason: Reason::Needed, minutes: true, ..rests }
         }
         Act::Serve => {
             let says = ["Baton replaces it and promotes it again where that is called for.".to_owned()];
-            plan(format!("End the maintenance of {server}"), &says, "End maintenance")
+            plan(format!("End the maintenance of {label}"), &says, "End maintenance")
         }
         Act::Pause => {
             let says = ["Baton looks on and does nothing by itself, also when the primary dies.".to_owned()];
@@ -169,7 +169,7 @@ async fn planned<'a>(world: &World, cluster: &'a Cluster, asked: &'a Asked) -> P
         }
         Act::Operate(offer) => {
             let checks = vec![operates(world, cluster, &operation(cluster, asked, offer.action)).await];
-            let operation = plan(format!("{}: {server}", offer.button), &[offer.says.to_owned()], offer.button);
+            let operation = plan(format!("{}: {label}", offer.button), &[offer.says.to_owned()], offer.button);
             Plan { grave: offer.grave, checks, ..operation }
         }
     }
@@ -219,7 +219,7 @@ async fn act(
         return answer(&Outcome { done: false, what: "there is no such cluster".to_owned() });
     };
     let done = done(&world, &cluster, &asked).await;
-    answer(&Outcome { done: done.is_ok(), what: done.unwrap_or_else(|reason| reason) })
+    answer(&Outcome { done: done.is_ok(), what: cluster.pod_names().in_text(done.unwrap_or_else(|reason| reason)) })
 }
 
 /// Executes an action and returns a message that describes the result or the failure.

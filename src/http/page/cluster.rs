@@ -19,6 +19,7 @@ use crate::{
     words::{
         cluster::{self, Restriction, Verdict},
         history::{self, Entry},
+        pods::PodNames,
         record, times, tree,
     },
 };
@@ -36,11 +37,15 @@ struct Head<'a> {
     recovery: Option<&'a str>,
     status: &'a MysqlClusterStatus,
     paused: bool,
+    pods: &'a PodNames,
 }
 
 /// One problem (analysis), prepared for display.
 pub(super) struct Wrong<'a> {
     pub(super) analysis: &'a AnalysisStatus,
+    /// Label of the affected server, or empty.
+    pub(super) server: String,
+    pub(super) message: String,
     pub(super) level: Level,
     pub(super) since: String,
     pub(super) todo: String,
@@ -69,6 +74,7 @@ struct Failover<'a> {
     candidates: &'a [CandidateRecord],
     /// Whether something prevents an automatic failover from starting.
     blocked: bool,
+    pods: &'a PodNames,
 }
 
 impl Failover<'_> {
@@ -99,6 +105,7 @@ struct Server<'a> {
 #[template(path = "servers.html")]
 struct Servers<'a> {
     servers: Vec<Server<'a>>,
+    pods: &'a PodNames,
 }
 
 /// A status condition of the `MysqlCluster`.
@@ -140,7 +147,7 @@ impl Past<'_> {
 }
 
 pub(super) fn page(found: &Cluster, scene: &Scene) -> Page {
-    let now = scene.now;
+    let (now, pods) = (scene.now, &found.pod_names());
     let nothing = MysqlClusterStatus::default();
     let status = found.object.status.as_ref().unwrap_or(&nothing);
     let state = State::of(found);
@@ -153,6 +160,7 @@ pub(super) fn page(found: &Cluster, scene: &Scene) -> Page {
         recovery,
         status,
         paused: found.object.spec.paused,
+        pods,
     };
     let entries = entries(found, scene);
     let older = text::older("../../history", &found.key.to_string(), PAST_MAX, entries.len());
@@ -160,19 +168,19 @@ pub(super) fn page(found: &Cluster, scene: &Scene) -> Page {
     let past = Past { entries, now, all: None, older };
     let parts = vec![
         Part::new("head", &head),
-        Part::new("wrong", &wrongs(status, now)),
-        Part::new("failover", &failover(found, now)),
-        Part::new("servers", &servers(found, status)),
+        Part::new("wrong", &wrongs(status, pods, now)),
+        Part::new("failover", &failover(found, pods, now)),
+        Part::new("servers", &servers(found, status, pods)),
         Part::new("past", &past),
         audit::changes(found),
-        Part::new("conditions", &conditions(status, now)),
+        Part::new("conditions", &conditions(status, pods, now)),
     ];
     Page { title, parts, rows: Vec::new() }
 }
 
 /// Returns the failovers, switchovers and operations of a cluster, newest first.
 pub(super) fn entries(found: &Cluster, scene: &Scene) -> Vec<Entry> {
-    let mut entries = history::entries(&found.records, &found.switchovers);
+    let mut entries = history::named_entries(&found.records, &found.switchovers, &found.pod_names());
     entries.extend(scene.operations.get(&found.key).into_iter().flat_map(|all| all.iter()).map(operation));
     entries.sort_by_key(|entry| std::cmp::Reverse(entry.began));
     entries
@@ -203,28 +211,38 @@ fn operation(asked: &MysqlOperation) -> Entry {
 }
 
 /// Prepares analyses for display, each with advice on what to do.
-pub(super) fn wrong(analyses: &[AnalysisStatus], now: Timestamp) -> Vec<Wrong<'_>> {
-    analyses.iter().map(|analysis| Wrong::of(analysis, now)).collect()
+pub(super) fn wrong<'a>(analyses: &'a [AnalysisStatus], pods: &PodNames, now: Timestamp) -> Vec<Wrong<'a>> {
+    analyses.iter().map(|analysis| Wrong::of(analysis, pods, now)).collect()
 }
 
 impl<'a> Wrong<'a> {
-    fn of(analysis: &'a AnalysisStatus, now: Timestamp) -> Self {
+    fn of(analysis: &'a AnalysisStatus, pods: &PodNames, now: Timestamp) -> Self {
+        let (server, message) =
+            (pods.label(analysis.server.as_deref().unwrap_or_default()), pods.in_text(&analysis.message));
         let since = times::age(analysis.since.0, now);
-        Self { analysis, level: Level::of(&analysis.code), since, todo: said(cluster::advice(&analysis.code)) }
+        Self {
+            analysis,
+            server,
+            message,
+            level: Level::of(&analysis.code),
+            since,
+            todo: said(cluster::advice(&analysis.code)),
+        }
     }
 }
 
-fn wrongs(status: &MysqlClusterStatus, now: Timestamp) -> Wrongs<'_> {
+fn wrongs<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> Wrongs<'a> {
     let kept = status.quarantined.iter().map(|one| {
         let saving = one.export.as_ref().map(|export| format!("saving them: {:?}, {}", export.state, export.place));
         let overwriting = one.rebuild.as_ref().map(|rebuild| {
-            let message = rebuild.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
+            let message =
+                rebuild.message.as_ref().map(|message| format!(": {}", pods.in_text(message))).unwrap_or_default();
             format!("overwriting it: {:?}{message}", rebuild.state)
         });
         let goes_on = saving.into_iter().chain(overwriting).collect();
-        Kept { why: cluster::kept_out(one), goes_on, instructions: &one.instructions }
+        Kept { why: pods.in_text(cluster::kept_out(one)), goes_on, instructions: &one.instructions }
     });
-    Wrongs { wrong: wrong(&status.analyses, now), kept_out: kept.collect() }
+    Wrongs { wrong: wrong(&status.analyses, pods, now), kept_out: kept.collect() }
 }
 
 /// Lists what would block automatic actions if `spec.paused` were `paused`. Includes the downtimes and maintenance in
@@ -236,18 +254,19 @@ pub(super) fn holds(found: &Cluster, paused: bool, now: Timestamp) -> Vec<Restri
     cluster::restrictions(&object, &found.records, now)
 }
 
-fn failover(found: &Cluster, now: Timestamp) -> Failover<'_> {
+fn failover<'a>(found: &'a Cluster, pods: &'a PodNames, now: Timestamp) -> Failover<'a> {
     let view = found.picture.as_ref().and_then(|picture| picture.view.as_ref());
-    let hold = |Restriction { text, record }| Hold { line: said(&text), record };
+    let hold = |Restriction { text, record }| Hold { line: said(&pods.in_text(text)), record };
     Failover {
         verdict: cluster::verdict(&found.object),
         holds: holds(found, found.object.spec.paused, now).into_iter().map(hold).collect(),
         candidates: view.map_or(&[], |view| &view.readiness.candidates),
         blocked: cluster::is_blocked(&found.object),
+        pods,
     }
 }
 
-fn servers<'a>(found: &'a Cluster, status: &'a MysqlClusterStatus) -> Servers<'a> {
+fn servers<'a>(found: &'a Cluster, status: &'a MysqlClusterStatus, pods: &'a PodNames) -> Servers<'a> {
     let rests = |address: &str| {
         let policy = found.picture.as_ref().map(|picture| &picture.policy);
         policy.is_some_and(|policy| policy.maintenance.iter().any(|addr| addr.to_string() == address))
@@ -259,22 +278,22 @@ fn servers<'a>(found: &'a Cluster, status: &'a MysqlClusterStatus) -> Servers<'a
     };
     let server = |node: tree::Node<'a>| Server {
         numbers: found.picture.as_ref().map(|picture| Numbers::of(picture, &node.server.address)).unwrap_or_default(),
-        notes: tree::notes(status, &node),
+        notes: pods.in_text(tree::notes(status, &node)),
         primary: status.primary.as_ref() == Some(&node.server.address),
         rests: rests(&node.server.address),
         offers: offered(node.server),
         node,
     };
-    Servers { servers: tree::nodes(status).into_iter().map(server).collect() }
+    Servers { servers: tree::nodes(status).into_iter().map(server).collect(), pods }
 }
 
-fn conditions(status: &MysqlClusterStatus, now: Timestamp) -> Conditions<'_> {
+fn conditions<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> Conditions<'a> {
     let conditions = status.conditions.iter().map(|found| Condition {
         kind: &found.type_,
         status: &found.status,
         reason: &found.reason,
         since: times::age(found.last_transition_time.0, now),
-        message: said(&found.message),
+        message: said(&pods.in_text(&found.message)),
     });
     Conditions { conditions: conditions.collect() }
 }

@@ -22,7 +22,7 @@ struct Analyses<'a> {
 pub(super) fn analyses<'a>(scene: &'a Scene) -> Page {
     let of = |cluster: &'a Cluster| {
         let analyses = cluster.object.status.as_ref().map_or(&[][..], |status| &status.analyses);
-        wrong(analyses, scene.now).into_iter().map(move |wrong| (cluster, wrong))
+        wrong(analyses, &cluster.pod_names(), scene.now).into_iter().map(move |wrong| (cluster, wrong))
     };
     let mut wrong: Vec<_> = scene.clusters.iter().flat_map(of).collect();
     wrong.sort_by_key(|(_, wrong)| (wrong.level, std::cmp::Reverse(wrong.analysis.since.0)));

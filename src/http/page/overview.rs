@@ -27,13 +27,13 @@ struct Row<'a> {
     cluster: &'a Cluster,
     state: State,
     since: String,
-    primary: &'a str,
+    primary: String,
     answering: &'a str,
     lag: String,
     ready: String,
     last: String,
     /// Servers that matched the search.
-    found: Vec<&'a str>,
+    found: Vec<String>,
 }
 
 /// Renders the list of clusters whose own name or a server's name contains `query`.
@@ -55,7 +55,7 @@ pub(super) fn page(scene: &Scene, query: &str) -> Page {
 
 /// Matches a cluster against the lowercase `query` and returns the matching servers. The list is empty if the cluster's
 /// own name matches or the query is empty. Returns `None` if nothing matches.
-fn find<'a>(cluster: &'a Cluster, query: &str) -> Option<Vec<&'a str>> {
+fn find(cluster: &Cluster, query: &str) -> Option<Vec<String>> {
     let status = cluster.object.status.as_ref();
     let texts = status.into_iter().flat_map(|status| [status.cluster_name.as_deref(), status.domain.as_deref()]);
     let mut names = texts.flatten().chain([cluster.key.name.as_str(), cluster.key.namespace.as_str()]);
@@ -64,12 +64,14 @@ fn find<'a>(cluster: &'a Cluster, query: &str) -> Option<Vec<&'a str>> {
     }
     let servers = status.into_iter().flat_map(|status| &status.servers);
     let named = |text: &Option<String>| text.as_ref().is_some_and(|text| text.to_ascii_lowercase().contains(query));
-    let found = servers.filter(|server| server.address.to_ascii_lowercase().contains(query) || named(&server.alias));
-    let found: Vec<_> = found.map(|server| server.address.as_str()).collect();
+    let pods = cluster.pod_names();
+    let servers = servers.map(|server| (pods.label(&server.address), &server.alias));
+    let found = servers.filter(|(label, alias)| label.to_ascii_lowercase().contains(query) || named(alias));
+    let found: Vec<_> = found.map(|(label, _)| label).collect();
     (!found.is_empty()).then_some(found)
 }
 
-fn row(cluster: &Cluster, state: State, found: Vec<&str>, now: Timestamp) -> Part {
+fn row(cluster: &Cluster, state: State, found: Vec<String>, now: Timestamp) -> Part {
     let status = cluster.object.status.as_ref();
     let ready = condition(&cluster.object, "FailoverReady").map(|ready| match ready.status.as_str() {
         "True" => "yes".to_owned(),
@@ -82,7 +84,7 @@ fn row(cluster: &Cluster, state: State, found: Vec<&str>, now: Timestamp) -> Par
         cluster,
         since: text::ago(state.since, now),
         state,
-        primary: status.and_then(|status| status.primary.as_deref()).unwrap_or_default(),
+        primary: cluster.pod_names().label(status.and_then(|status| status.primary.as_deref()).unwrap_or_default()),
         answering: status.and_then(|status| status.answering.as_deref()).unwrap_or_default(),
         lag: cluster
             .picture

@@ -25,6 +25,7 @@ use crate::{
     words::{
         cluster::{condition, verdict},
         operation::wanted,
+        pods::PodNames,
     },
 };
 
@@ -66,7 +67,7 @@ pub(super) struct Choice<'a> {
 pub(super) struct Plan<'a> {
     pub(super) asked: &'a Asked,
     pub(super) title: String,
-    /// Explanatory sentences, as HTML.
+    /// Explanatory sentences.
     pub(super) says: Vec<String>,
     pub(super) checks: Vec<CheckStatus>,
     pub(super) selection: Selection,
@@ -76,6 +77,7 @@ pub(super) struct Plan<'a> {
     pub(super) button: &'static str,
     /// Whether the button is styled as dangerous, for example because the action is irreversible.
     pub(super) grave: bool,
+    pub(super) pods: PodNames,
 }
 
 impl<'a> Plan<'a> {
@@ -83,7 +85,7 @@ impl<'a> Plan<'a> {
         Self {
             asked,
             title,
-            says: says.iter().map(|line| said(line)).collect(),
+            says: says.to_vec(),
             checks: Vec::new(),
             selection: Selection::None,
             choices: Vec::new(),
@@ -91,7 +93,12 @@ impl<'a> Plan<'a> {
             minutes: false,
             button,
             grave: false,
+            pods: PodNames::default(),
         }
+    }
+
+    fn html(&self, sentence: &str) -> String {
+        said(&self.pods.in_text(sentence))
     }
 
     fn possible(&self) -> bool {

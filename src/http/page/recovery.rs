@@ -12,6 +12,7 @@ use crate::{
     },
     words::{
         history::{Kind, Moment, moments},
+        pods::PodNames,
         record, times,
     },
 };
@@ -32,7 +33,7 @@ struct Head<'a> {
     noted: String,
     /// Whether the recovery can still be acknowledged.
     open: bool,
-    left_behind: &'a [String],
+    left_behind: Vec<String>,
 }
 
 /// An event and its position on the timeline.
@@ -69,6 +70,7 @@ struct Candidates<'a> {
     name: &'a str,
     candidates: &'a [CandidateStatus],
     hooks: &'a [HookStatus],
+    pods: &'a PodNames,
 }
 
 impl Candidates<'_> {
@@ -88,34 +90,36 @@ impl Candidates<'_> {
 pub(super) fn page(cluster: &Cluster, name: &str, now: Timestamp) -> Option<Page> {
     let found = cluster.records.iter().find(|found| found.metadata.name.as_deref() == Some(name))?;
     let status = found.status.clone().unwrap_or_default();
+    let pods = &cluster.pod_names().for_record(found);
     let head = Head {
         cluster,
         name,
-        cause: record::cause(found),
-        result: record::result(found),
+        cause: pods.in_text(record::cause(found)),
+        result: pods.in_text(record::result(found)),
         began: found.began().map(text::at).unwrap_or_default(),
         ago: text::ago(found.began(), now),
         epoch: status.epoch.unwrap_or_default(),
         noted: record::noted(found),
         open: record::phase(found).is_some() && record::noted(found).is_empty() && !status.acknowledged,
-        left_behind: &status.lost_replicas,
+        left_behind: status.lost_replicas.iter().map(|server| pods.label(server)).collect(),
     };
     let parts = vec![
         Part::new("head", &head),
-        Part::new("line", &line(found)),
-        Part::new("judged", &Candidates { name, candidates: &status.candidates, hooks: &status.hooks }),
+        Part::new("line", &line(found, pods)),
+        Part::new("judged", &Candidates { name, candidates: &status.candidates, hooks: &status.hooks, pods }),
     ];
     Some(Page { title: name.to_owned(), parts, rows: Vec::new() })
 }
 
 /// Scales each event to its share of the total duration, to show where the time was spent.
-fn line(found: &MysqlFailover) -> Line {
+fn line(found: &MysqlFailover, pods: &PodNames) -> Line {
     let moments = moments(found);
     let first_ms = moments.iter().map(|moment| moment.at_ms).min().unwrap_or_default();
     let last_ms = moments.iter().map(|moment| moment.at_ms.saturating_add(moment.took_ms)).max().unwrap_or_default();
     let whole_ms = last_ms.saturating_sub(first_ms).max(1);
     let scaled = |ms: i64| ms.saturating_mul(WIDTH) / whole_ms;
     let event = |moment: Moment| {
+        let moment = Moment { what: pods.in_text(&moment.what), ..moment };
         // A minimum width keeps very short events visible.
         let width = scaled(moment.took_ms).max(4);
         Event { from: scaled(moment.at_ms.saturating_sub(first_ms)).min(WIDTH - width), width, moment }

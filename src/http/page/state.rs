@@ -11,6 +11,7 @@ use crate::{
     },
     words::{
         cluster::{condition, triggers_failover, verdict, worst},
+        pods::PodNames,
         record,
     },
 };
@@ -93,12 +94,12 @@ impl State {
         };
         let Some(status) = &cluster.object.status else { return nobody() };
         if let Some(found) = under_way(cluster) {
-            return Self::recovering(found);
+            return Self::recovering(found, &cluster.pod_names().for_record(found));
         }
         if let Some(first) = status.analyses.first() {
             let level = status.analyses.iter().map(|one| Level::of(&one.code)).min().unwrap_or(Level::Major);
             let (what, since) = (worst(status), Some(first.since.0));
-            return Self { level, what, since, doing: doing(cluster, first) };
+            return Self { level, what, since, doing: cluster.pod_names().in_text(doing(cluster, first)) };
         }
         let off = |kind| condition(&cluster.object, kind).filter(|found| found.status != "True");
         let found = [(Level::Major, "Ready"), (Level::Warning, "Replicating"), (Level::Warning, "FailoverReady")];
@@ -112,14 +113,14 @@ impl State {
                 },
                 what: found.reason.clone(),
                 since: Some(found.last_transition_time.0),
-                doing: found.message.clone(),
+                doing: cluster.pod_names().in_text(&found.message),
             },
             None if status.conditions.is_empty() => nobody(),
             None => Self { level: Level::Well, what: String::new(), since: None, doing: String::new() },
         }
     }
 
-    fn recovering(found: &MysqlFailover) -> Self {
+    fn recovering(found: &MysqlFailover, pods: &PodNames) -> Self {
         let open = !record::phase(found).is_some_and(|phase| phase.promoted());
         let lost = found.spec.role == LostRole::Primary;
         Self {
@@ -130,7 +131,7 @@ impl State {
             },
             what: found.spec.cause.analysis.clone(),
             since: found.began(),
-            doing: record::result(found),
+            doing: pods.in_text(record::result(found)),
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::plugin::tests::{
 
 fn explained(value: Value, records: &[Value]) -> String {
     let records: Vec<_> = records.iter().cloned().map(record).collect();
-    explain(&cluster(value), &records, now())
+    explain(&cluster(value), &records, &PodNames::default(), now())
 }
 
 #[test]

@@ -29,9 +29,9 @@ fn history_is_listed_newest_first() {
     noted["metadata"]["annotations"] =
         json!({ "mysql.baton.dev/acknowledged-by": "ada", "mysql.baton.dev/acknowledged-comment": "new disk" });
     let records = [handed_over(), noted].map(record);
-    insta::assert_snapshot!("list", list(&records, &asked, now(), false));
-    insta::assert_snapshot!("list_wide", list(&records, &asked, now(), true));
-    assert_eq!(list(&[], &[], now(), false), "nothing yet: no failover and no switchover");
+    insta::assert_snapshot!("list", list(&records, &asked, &PodNames::default(), now(), false));
+    insta::assert_snapshot!("list_wide", list(&records, &asked, &PodNames::default(), now(), true));
+    assert_eq!(list(&[], &[], &PodNames::default(), now(), false), "nothing yet: no failover and no switchover");
 }
 
 #[test]

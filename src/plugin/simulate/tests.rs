@@ -45,7 +45,9 @@ pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> Picture {
 #[test]
 fn prediction_is_printed_for_each_server_role() {
     let usual = picture(|_| {});
-    let told = |picture: &Picture, server: &str| foretold(&foresee::kill(picture, &addr(server)).unwrap());
+    let told = |picture: &Picture, server: &str| {
+        foretold(&foresee::kill(picture, &addr(server)).unwrap(), &PodNames::default())
+    };
     insta::assert_snapshot!("primary", told(&usual, "p"));
     insta::assert_snapshot!("intermediate", told(&usual, "r2"));
     insta::assert_snapshot!("replica", told(&usual, "r1"));
@@ -56,7 +58,7 @@ fn prediction_is_printed_for_each_server_role() {
 
 #[test]
 fn blocked_failover_chooses_no_candidate() {
-    let text = |picture: Picture| foretold(&foresee::kill(&picture, &addr("p")).unwrap());
+    let text = |picture: Picture| foretold(&foresee::kill(&picture, &addr("p")).unwrap(), &PodNames::default());
     assert!(text(picture(|_| {})).contains("r1:3306 would be chosen: "));
     let paused = text(picture(|policy| policy.paused = true));
     assert!(paused.contains("r1:3306 would be chosen once the block is lifted: "), "{paused}");

@@ -10,7 +10,7 @@ use crate::plugin::tests::{
 
 fn shown(value: Value, records: &[Value]) -> String {
     let records: Vec<_> = records.iter().cloned().map(record).collect();
-    detail(&cluster(value), &records, now())
+    detail(&cluster(value), &records, &PodNames::default(), now())
 }
 
 #[test]
@@ -34,9 +34,10 @@ fn list_has_one_row_per_cluster() {
         cluster(value)
     };
     let all = [named(healthy(), "shop"), named(degraded(), "crm"), named(after_failover(), "billing")];
+    let pods = vec![PodNames::default(); all.len()];
     let asked = |everywhere, output| Ask { cluster: None, everywhere, output };
-    insta::assert_snapshot!("list", list(&all, &asked(false, Output::Text), now()));
-    insta::assert_snapshot!("list_everywhere_wide", list(&all, &asked(true, Output::Wide), now()));
+    insta::assert_snapshot!("list", list(&all, &pods, &asked(false, Output::Text), now()));
+    insta::assert_snapshot!("list_everywhere_wide", list(&all, &pods, &asked(true, Output::Wide), now()));
 }
 
 #[tokio::test]

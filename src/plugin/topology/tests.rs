@@ -12,7 +12,7 @@ fn drawn(servers: Value, primary: Option<&str>) -> String {
     let mut value = healthy();
     value["status"]["servers"] = servers;
     value["status"]["primary"] = json!(primary);
-    draw(&cluster(value), None, false)
+    draw(&cluster(value), &PodNames::default(), None, false)
 }
 
 #[test]
@@ -46,13 +46,14 @@ fn rings_unknown_sources_and_detached_servers_are_drawn() {
         server("db-5:3306", "Replica", Some("db-9:3306"))
     ]);
     insta::assert_snapshot!("ring", drawn(ring, None));
-    insta::assert_snapshot!("quarantined", draw(&cluster(quarantined()), None, true));
+    insta::assert_snapshot!("quarantined", draw(&cluster(quarantined()), &PodNames::default(), None, true));
     assert!(
         draw(
             &cluster(
                 json!({ "metadata": { "name": "new" }, "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster",
         "spec": { "credentials": { "secretName": "s" }, "servers": [{ "host": "db-1" }] } })
             ),
+            &PodNames::default(),
             None,
             false
         )

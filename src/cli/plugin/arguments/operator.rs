@@ -58,7 +58,7 @@ pub(in crate::cli::plugin) enum Simulate {
 pub(in crate::cli::plugin) struct Kill {
     /// Name of the MysqlCluster.
     cluster: String,
-    /// Server as host:port. The port can be omitted if the host has only one server.
+    /// Server as a pod name or host:port. The port can be omitted if the host has only one server.
     server: String,
     #[command(flatten)]
     operator: Operator,
