@@ -32,14 +32,14 @@ const NAME: &str = "kubectl-baton";
 #[command(name = NAME, bin_name = "kubectl baton", version)]
 pub(super) struct Plugin {
     #[command(flatten)]
-    place: Place,
+    flags: ConnectionFlags,
     #[command(subcommand)]
     command: Command,
 }
 
 /// Connection flags with the same meaning as in kubectl.
 #[derive(Debug, clap::Args)]
-struct Place {
+struct ConnectionFlags {
     /// Namespace to use. Default: the namespace of the kubeconfig context.
     #[arg(short, long, global = true)]
     namespace: Option<String>,
@@ -65,7 +65,7 @@ pub(super) fn run(plugin: Plugin) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error.to_string(), 1),
     };
-    let Place { namespace, context, kubeconfig } = plugin.place;
+    let ConnectionFlags { namespace, context, kubeconfig } = plugin.flags;
     let outcome = runtime.block_on(async {
         let access = Access::new(Target { kubeconfig, context, namespace }).await?;
         Box::pin(command(&mut Session { access, terminal: terminal() }, plugin.command)).await
@@ -80,20 +80,20 @@ pub(super) fn run(plugin: Plugin) -> ExitCode {
 
 async fn command(session: &mut Session, command: Command) -> Result<Ended, Fault> {
     match command {
-        Command::Status(asked) => status::run(session, &asked.into()).await,
-        Command::Topology(asked) => topology::run(session, &asked.into()).await,
+        Command::Status(args) => status::run(session, &args.into()).await,
+        Command::Topology(args) => topology::run(session, &args.into()).await,
         Command::Explain { cluster, print } => explain::run(session, &cluster, print.output()).await,
-        Command::Simulate(Simulate::Kill(asked)) => simulate::kill(session, &asked.into()).await,
+        Command::Simulate(Simulate::Kill(args)) => simulate::kill(session, &args.into()).await,
         Command::Doctor { cluster, print } => doctor::run(session, cluster.as_deref(), print.output()).await,
-        Command::Switchover(asked) => switchover::run(session, &asked.into()).await,
-        Command::Failover(asked) => failover::run(session, &asked.into()).await,
-        Command::Pause(asked) => pause::run(session, &asked.into_ask(true)).await,
-        Command::Resume(asked) => pause::run(session, &asked.into_ask(false)).await,
-        Command::Maintenance(asked) => maintenance::run(session, &asked.into()).await,
-        Command::Ack(asked) => ack::run(session, &asked.into()).await,
+        Command::Switchover(args) => switchover::run(session, &args.into()).await,
+        Command::Failover(args) => failover::run(session, &args.into()).await,
+        Command::Pause(args) => pause::run(session, &args.into_args(true)).await,
+        Command::Resume(args) => pause::run(session, &args.into_args(false)).await,
+        Command::Maintenance(args) => maintenance::run(session, &args.into()).await,
+        Command::Ack(args) => ack::run(session, &args.into()).await,
         Command::History { target, print } => history::run(session, &target, print.output()).await,
-        Command::Logs(asked) => logs::run(session, &asked.into()).await,
-        Command::Report(asked) => report::run(session, &asked.into()).await,
+        Command::Logs(args) => logs::run(session, &args.into()).await,
+        Command::Report(args) => report::run(session, &args.into()).await,
         Command::Completion { .. } => Ok(Ended::Done),
     }
 }

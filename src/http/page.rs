@@ -62,10 +62,10 @@ pub trait Source: Send + Sync + 'static {
     fn node(&self) -> Node;
 
     /// Submits a dry-run switchover and waits for the results of its checks.
-    fn check(&self, key: &ClusterKey, wish: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>>;
+    fn check(&self, key: &ClusterKey, request: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>>;
 
     /// Requests an operation, switchover or failover on a cluster and waits until it ends.
-    fn ask(&self, key: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked>;
+    fn ask(&self, key: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked>;
 
     /// Persists a pause, a maintenance or an acknowledged recovery.
     fn change(&self, key: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>>;
@@ -174,7 +174,7 @@ struct Search {
 
 /// Identifies a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Place {
+enum Route {
     /// List of the clusters whose own name or a server's name contains this text.
     Overview(String),
     Cluster(ClusterKey),
@@ -187,13 +187,13 @@ enum Place {
 }
 
 /// The input data for rendering pages.
-struct Scene {
+struct PageData {
     clusters: Vec<Cluster>,
     operations: BTreeMap<ClusterKey, Operations>,
     /// Audit entries for enabling and disabling recoveries globally.
     switched: Deeds,
     /// Whether automatic recoveries are enabled globally.
-    acts: bool,
+    recoveries_enabled: bool,
     node: Node,
     now: Timestamp,
 }
@@ -204,16 +204,16 @@ impl Page {
     }
 }
 
-impl Place {
+impl Route {
     /// Parses a request path, or returns `None` if it names no page. Resource names never need percent-decoding.
-    fn read(path: &str, asked: Search) -> Option<Self> {
+    fn read(path: &str, search: Search) -> Option<Self> {
         let words: Vec<_> = path.strip_prefix("/web/")?.split('/').collect();
         let key = |namespace: &str, name: &str| ClusterKey { namespace: namespace.to_owned(), name: name.to_owned() };
         Some(match words[..] {
-            [""] => Self::Overview(asked.q),
+            [""] => Self::Overview(search.q),
             ["analyses"] => Self::Analyses,
-            ["history"] => Self::History(asked),
-            ["audit"] => Self::Audit(asked),
+            ["history"] => Self::History(search),
+            ["audit"] => Self::Audit(search),
             ["operator"] => Self::Operator,
             ["clusters", namespace, name] => Self::Cluster(key(namespace, name)),
             ["clusters", namespace, name, "recoveries", record] => {
@@ -224,16 +224,16 @@ impl Place {
     }
 
     /// Renders the page, or returns `None` if its cluster or recovery does not exist.
-    fn page(&self, scene: &Scene) -> Option<Page> {
-        let find = |key: &ClusterKey| scene.clusters.iter().find(|cluster| cluster.key == *key);
+    fn page(&self, data: &PageData) -> Option<Page> {
+        let find = |key: &ClusterKey| data.clusters.iter().find(|cluster| cluster.key == *key);
         match self {
-            Self::Overview(query) => Some(overview::page(scene, query)),
-            Self::Cluster(key) => Some(cluster::page(find(key)?, scene)),
-            Self::Recovery(key, record) => recovery::page(find(key)?, record, scene.now),
-            Self::Analyses => Some(lists::analyses(scene)),
-            Self::History(asked) => Some(lists::history(scene, asked)),
-            Self::Audit(asked) => Some(audit::page(scene, asked)),
-            Self::Operator => Some(lists::operator(scene)),
+            Self::Overview(query) => Some(overview::page(data, query)),
+            Self::Cluster(key) => Some(cluster::page(find(key)?, data)),
+            Self::Recovery(key, record) => recovery::page(find(key)?, record, data.now),
+            Self::Analyses => Some(lists::analyses(data)),
+            Self::History(search) => Some(lists::history(data, search)),
+            Self::Audit(search) => Some(audit::page(data, search)),
+            Self::Operator => Some(lists::operator(data)),
         }
     }
 
@@ -246,12 +246,12 @@ impl Place {
     }
 }
 
-type World = Arc<Live>;
+type Shared = Arc<Live>;
 
 /// Builds the router for the pages under `/web/` and a redirect from `/`. Live update streams end when `stop` is
 /// canceled.
-pub fn router<W: Source + Clusters>(world: Arc<W>, stop: CancellationToken) -> Router {
-    let live = Live::start(world.clone(), world, stop);
+pub fn router<W: Source + Clusters>(shared: Arc<W>, stop: CancellationToken) -> Router {
+    let live = Live::start(shared.clone(), shared, stop);
     // Do not compress server-sent events, because the compressor would buffer and delay them.
     let packed = SizeAbove::new(PACKED_LEN_MIN).and(NotForContentType::SSE);
     Router::new()
@@ -286,7 +286,7 @@ fn up(path: &str) -> String {
 struct Layout<'a> {
     page: &'a Page,
     /// Current page, or `None` for the not-found page.
-    place: Option<&'a Place>,
+    route: Option<&'a Route>,
     /// Relative URL of the overview page.
     up: String,
     /// Text in the cluster search box.
@@ -296,35 +296,35 @@ struct Layout<'a> {
 
 impl Layout<'_> {
     /// Returns the `aria-current` value of a navigation link, which identifies the current page to screen readers.
-    fn current(&self, place: &str) -> &'static str {
-        let here = match self.place {
-            Some(Place::Overview(_)) => "clusters",
-            Some(Place::Analyses) => "analyses",
-            Some(Place::History(_)) => "history",
-            Some(Place::Audit(_)) => "audit",
-            Some(Place::Operator) => "operator",
-            Some(Place::Cluster(_) | Place::Recovery(..)) | None => "",
+    fn current(&self, route: &str) -> &'static str {
+        let here = match self.route {
+            Some(Route::Overview(_)) => "clusters",
+            Some(Route::Analyses) => "analyses",
+            Some(Route::History(_)) => "history",
+            Some(Route::Audit(_)) => "audit",
+            Some(Route::Operator) => "operator",
+            Some(Route::Cluster(_) | Route::Recovery(..)) | None => "",
         };
-        if here == place { "page" } else { "false" }
+        if here == route { "page" } else { "false" }
     }
 }
 
-async fn show(State(world): State<World>, uri: Uri, Query(asked): Query<Search>) -> Response {
-    let place = Place::read(uri.path(), asked.clone());
-    let page = match &place {
-        Some(place) => place.page(&world.scene(place).await),
-        None => match old::way(&world, uri.path(), &asked).await {
-            Some(way) => return Redirect::temporary(&way).into_response(),
+async fn show(State(shared): State<Shared>, uri: Uri, Query(search): Query<Search>) -> Response {
+    let route = Route::read(uri.path(), search.clone());
+    let page = match &route {
+        Some(route) => route.page(&shared.data(route).await),
+        None => match old::redirect_target(&shared, uri.path(), &search).await {
+            Some(redirect_target) => return Redirect::temporary(&redirect_target).into_response(),
             None => None,
         },
     };
     let status = if page.is_some() { StatusCode::OK } else { StatusCode::NOT_FOUND };
     let page = page.unwrap_or_else(lists::missing);
-    let query = match &place {
-        Some(Place::Overview(query)) => query.trim(),
+    let query = match &route {
+        Some(Route::Overview(query)) => query.trim(),
         _ => "",
     };
-    let layout = Layout { sum: live::sum(&page), page: &page, place: place.as_ref(), up: up(uri.path()), query };
+    let layout = Layout { sum: live::sum(&page), page: &page, route: route.as_ref(), up: up(uri.path()), query };
     match layout.render() {
         Ok(text) => (status, Html(text)).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),

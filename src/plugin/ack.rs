@@ -7,10 +7,10 @@ use kube::{
 
 use super::{
     Access, Ended, Fault, Output, Session, Wait,
-    follow::{Manner, Sight, follow, tell},
+    follow::{FollowOptions, Progress, follow, print_progress},
     named::{self, Named},
     output,
-    session::{MANAGER, ask},
+    session::{MANAGER, api_call},
 };
 use crate::{
     api::MysqlFailover,
@@ -35,52 +35,58 @@ pub struct Ask {
 ///
 /// # Errors
 /// [`Fault`] if the target is missing or ambiguous, or an API request or the output fails.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
-    let records = match named::find(&session.access, &asked.target).await? {
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+    let records = match named::find(&session.access, &args.target).await? {
         Named::Record(record) => vec![*record],
-        Named::Cluster(name) => open(session.access.records(&name).await?),
+        Named::Cluster(name) => unacknowledged(session.access.records(&name).await?),
     };
     let Some(first) = records.first() else {
-        session.note(&format!("{} has no failover that nobody took note of", asked.target))?;
+        session.note(&format!("{} has no failover that nobody took note of", args.target))?;
         return Ok(Ended::Done);
     };
     let pods = session.access.pod_names_of(&first.spec.cluster_name).await;
-    let (user, aside) = (session.user().await, !asked.output.is_text());
-    let patch = Patch::Merge(changes::acknowledgement(&user, asked.comment.as_deref()));
+    let (user, to_stderr) = (session.user().await, !args.output.is_text());
+    let patch = Patch::Merge(changes::acknowledgement(&user, args.comment.as_deref()));
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-    let mut noted: Vec<MysqlFailover> = Vec::new();
+    let mut acknowledged: Vec<MysqlFailover> = Vec::new();
     for found in records {
         let name = found.name_any();
-        noted.push(ask("annotate the MysqlFailover", session.access.api().patch(&name, &params, &patch)).await?);
+        acknowledged
+            .push(api_call("annotate the MysqlFailover", session.access.api().patch(&name, &params, &patch)).await?);
         let cause = pods.for_record(&found).in_text(record::cause(&found));
-        tell(session, aside, &format!("{name} acknowledged: {cause}"))?;
+        print_progress(session, to_stderr, &format!("{name} acknowledged: {cause}"))?;
     }
     let mut ended = Ended::Done;
-    if asked.wait.wait {
-        let (access, names) = (session.access.clone(), noted.iter().map(ResourceExt::name_any).collect::<Vec<_>>());
-        let manner = Manner { wait: asked.wait, aside, goes_on: "it is written down; no operator has seen it yet" };
-        ended = follow(session, manner, || seen(&access, &names)).await?;
+    if args.wait.wait {
+        let (access, names) =
+            (session.access.clone(), acknowledged.iter().map(ResourceExt::name_any).collect::<Vec<_>>());
+        let options = FollowOptions {
+            wait: args.wait,
+            to_stderr,
+            detach_hint: "it is written down; no operator has seen it yet",
+        };
+        ended = follow(session, options, || poll(&access, &names)).await?;
     }
-    if let Some(text) = output::objects(&noted, asked.output)? {
-        session.say(&text)?;
+    if let Some(text) = output::objects(&acknowledged, args.output)? {
+        session.print(&text)?;
     }
     Ok(ended)
 }
 
 /// Returns the records that have started and are not acknowledged, oldest first.
-fn open(mut records: Vec<MysqlFailover>) -> Vec<MysqlFailover> {
+fn unacknowledged(mut records: Vec<MysqlFailover>) -> Vec<MysqlFailover> {
     records.retain(unnoted);
     records.sort_by_key(MysqlFailover::began);
     records
 }
 
 /// Checks whether the operator has set `status.acknowledged` on all of the named records.
-async fn seen(access: &Access, names: &[String]) -> Result<Sight, Fault> {
+async fn poll(access: &Access, names: &[String]) -> Result<Progress, Fault> {
     for name in names {
         let record: MysqlFailover = access.get(name).await?;
         if !record.status.is_some_and(|status| status.acknowledged) {
-            return Ok(Sight::default());
+            return Ok(Progress::default());
         }
     }
-    Ok(Sight { lines: vec!["the operator knows".to_owned()], ended: Some(Ended::Done) })
+    Ok(Progress { lines: vec!["the operator knows".to_owned()], ended: Some(Ended::Done) })
 }

@@ -13,7 +13,7 @@ use crate::core::id::ServerAddr;
 
 /// Collects host names and assigns placeholders such as `host-2` and `ip-5`.
 #[derive(Debug)]
-pub(super) struct Anonymous {
+pub(super) struct Anonymizer {
     /// Matches `host:port`.
     server: Regex,
     /// Matches the host in a URL or in a MySQL account name (`'user'@'host'`).
@@ -30,7 +30,7 @@ pub(super) struct Anonymous {
     names: BTreeMap<String, String>,
 }
 
-impl Anonymous {
+impl Anonymizer {
     /// Creates an anonymizer with no known hosts. `kept` lists the names to leave unchanged, such as cluster names.
     pub(super) fn new(kept: BTreeSet<String>) -> Result<Self, regex::Error> {
         Ok(Self {
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn each_host_gets_one_consistent_placeholder() {
-        let mut anonymous = Anonymous::new(["shop".to_owned()].into()).unwrap();
+        let mut anonymous = Anonymizer::new(["shop".to_owned()].into()).unwrap();
         anonymous.learn(&json!({
             "metadata": { "name": "shop" },
             "spec": { "servers": [{ "host": "db-1.prod.example" }, { "host": "10.0.0.7" }], "domain": "shop.db.example" },

@@ -20,7 +20,7 @@ use crate::{
 /// The runbook, with one section per analysis code.
 const RUNBOOK: &str = include_str!("../../docs/analyses.md");
 /// Conditions that report whether a failover would succeed and whether it could lose data.
-const PROMISES: [&str; 2] = ["FailoverReady", "Durable"];
+const CHECKED_CONDITIONS: [&str; 2] = ["FailoverReady", "Durable"];
 /// Warning for a cluster whose discovery connects to any address that its servers report.
 const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a replica, and that host can obtain Baton's password.\n\
     Set discovery.networks, tls.mode VerifyIdentity or discovery.follow false (docs/security.md).";
@@ -38,29 +38,29 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
     let pods = session.access.pod_names_of_each(&clusters).await;
     let found: Vec<_> = clusters.iter().zip(&pods).map(|(cluster, pods)| examine(cluster, pods, now)).collect();
     let text = match output {
-        Output::Json | Output::Yaml => output::text(&clusters.iter().map(told).collect(), output)?,
+        Output::Json | Output::Yaml => output::text(&clusters.iter().map(as_json).collect(), output)?,
         // The result is not a resource, so `-o name` prints text too.
         Output::Text | Output::Wide | Output::Name => {
             found.iter().map(|(text, _)| text.as_str()).collect::<Vec<_>>().join("\n")
         }
     };
-    session.say(&text)?;
-    Ok(if found.iter().all(|(_, well)| *well) { Ended::Done } else { Ended::Failed })
+    session.print(&text)?;
+    Ok(if found.iter().all(|(_, passed)| *passed) { Ended::Done } else { Ended::Failed })
 }
 
 /// Returns the text report for one cluster, and `true` if the cluster has no problems.
 fn examine(cluster: &MysqlCluster, pods: &PodNames, now: Timestamp) -> (String, bool) {
-    let found = by_code(cluster).map(|of_one| finding(of_one, pods, now));
-    let promises = broken(cluster).map(|promise| {
+    let found = by_code(cluster).map(|group| finding(group, pods, now));
+    let conditions = failed_conditions(cluster).map(|failed| {
         format!(
             "{} is {} ({}):\n{}",
-            promise.type_,
-            promise.status,
-            promise.reason,
-            indented(&pods.in_text(&promise.message))
+            failed.type_,
+            failed.status,
+            failed.reason,
+            indented(&pods.in_text(&failed.message))
         )
     });
-    let found: Vec<String> = promises.chain(found).map(|one| indented(&one)).collect();
+    let found: Vec<String> = conditions.chain(found).map(|one| indented(&one)).collect();
     let name = cluster.name_any();
     let warning =
         |(code, message): &(&str, String)| indented(&format!("warning {code}:\n{}", indented(&pods.in_text(message))));
@@ -85,14 +85,14 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
 }
 
 /// Returns the report for one cluster in the form used for `-o json` and `-o yaml`.
-fn told(cluster: &MysqlCluster) -> Value {
-    let wrong = by_code(cluster).map(|of_one| {
-        let code = of_one.first().map(|one| one.code.as_str()).unwrap_or_default();
-        json!({ "code": code, "seen": of_one, "remedy": remedy(code) })
+fn as_json(cluster: &MysqlCluster) -> Value {
+    let analyses = by_code(cluster).map(|group| {
+        let code = group.first().map(|one| one.code.as_str()).unwrap_or_default();
+        json!({ "code": code, "seen": group, "remedy": remedy(code) })
     });
-    let conditions: Vec<_> = broken(cluster).collect();
+    let conditions: Vec<_> = failed_conditions(cluster).collect();
     let warnings = warnings(cluster).into_iter().map(|(code, message)| json!({ "code": code, "message": message }));
-    let (analyses, warnings): (Vec<_>, Vec<_>) = (wrong.collect(), warnings.collect());
+    let (analyses, warnings): (Vec<_>, Vec<_>) = (analyses.collect(), warnings.collect());
     json!({ "cluster": cluster.name_any(), "conditions": conditions, "analyses": analyses, "warnings": warnings })
 }
 
@@ -103,33 +103,37 @@ fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
 }
 
 /// Returns the `FailoverReady` and `Durable` conditions that are not `True`.
-fn broken(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
+fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
     // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
     // reports that it is off.
-    let promises = PROMISES.into_iter().filter_map(move |kind| condition(cluster, kind));
-    promises.filter(|promise| promise.status != "True" && !Reason::Asynchronous.is(&promise.reason))
+    let conditions = CHECKED_CONDITIONS.into_iter().filter_map(move |kind| condition(cluster, kind));
+    conditions.filter(|failed| failed.status != "True" && !Reason::Asynchronous.is(&failed.reason))
 }
 
 /// Formats the analyses of one code, followed by the fix from the runbook.
 fn finding(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
     let code = analyses.first().map(|one| one.code.as_str()).unwrap_or_default();
-    let about = Code::ALL.iter().find(|known| known.name() == code).map(|known| known.description());
+    let description = Code::ALL.iter().find(|known| known.name() == code).map(|known| known.description());
     let seen = |one: &AnalysisStatus| {
         let server = pods.label(one.server.as_deref().unwrap_or("the cluster"));
         format!("{server}, for {}: {}\n", times::age(one.since.0, now), pods.in_text(&one.message))
     };
     let servers: String = analyses.iter().map(seen).collect();
-    let todo = remedy(code).unwrap_or_else(|| "see docs/analyses.md of the operator's version\n".to_owned());
-    format!("{code}: {}\n{}", about.unwrap_or("a newer operator says this."), indented(&format!("{servers}{todo}")))
+    let fix = remedy(code).unwrap_or_else(|| "see docs/analyses.md of the operator's version\n".to_owned());
+    format!(
+        "{code}: {}\n{}",
+        description.unwrap_or("a newer operator says this."),
+        indented(&format!("{servers}{fix}"))
+    )
 }
 
 /// Extracts the fix for `code` from the runbook: the text after `**You**:` in its section, with code blocks indented.
 fn remedy(code: &str) -> Option<String> {
     let (_, section) = RUNBOOK.split_once(&format!("\n## {code}\n"))?;
-    let (_, todo) = section.split("\n## ").next()?.split_once("**You**: ")?;
+    let (_, fix) = section.split("\n## ").next()?.split_once("**You**: ")?;
     let mut within = false;
     let mut text = String::new();
-    for line in todo.lines().filter(|line| !line.is_empty()) {
+    for line in fix.lines().filter(|line| !line.is_empty()) {
         if line.starts_with("```") {
             within = !within;
         } else {
@@ -170,8 +174,8 @@ mod tests {
             object["spec"]["discovery"] = json!({ "follow": false });
             cluster(object)
         };
-        let (text, well) = examine(&cluster(degraded()), &PodNames::default(), now());
-        assert!(!well);
+        let (text, passed) = examine(&cluster(degraded()), &PodNames::default(), now());
+        assert!(!passed);
         insta::assert_snapshot!(text);
         assert_eq!(
             examine(&cluster(healthy()), &PodNames::default(), now()),
@@ -195,13 +199,13 @@ mod tests {
         ] {
             let mut object = healthy();
             object["spec"][field] = value;
-            let (text, well) = examine(&cluster(object.clone()), &PodNames::default(), now());
+            let (text, passed) = examine(&cluster(object.clone()), &PodNames::default(), now());
             assert_eq!(
-                (text.contains("  warning UnlimitedDiscovery:\n    Baton logs in"), well),
+                (text.contains("  warning UnlimitedDiscovery:\n    Baton logs in"), passed),
                 (warns, true),
                 "{text}"
             );
-            assert_eq!(told(&cluster(object))["warnings"][0]["code"] == "UnlimitedDiscovery", warns);
+            assert_eq!(as_json(&cluster(object))["warnings"][0]["code"] == "UnlimitedDiscovery", warns);
         }
     }
 
@@ -211,8 +215,8 @@ mod tests {
         let warning = json!({ "type": "SpecWarning", "status": "True", "reason": "PortNotApplied",
             "message": "spec.port is 3307", "lastTransitionTime": "2026-01-01T00:00:00Z" });
         object["status"]["conditions"].as_array_mut().unwrap().push(warning);
-        let (text, well) = examine(&cluster(object), &PodNames::default(), now());
-        assert!(well && text.contains("  warning PortNotApplied:\n    spec.port is 3307"), "{text}");
+        let (text, passed) = examine(&cluster(object), &PodNames::default(), now());
+        assert!(passed && text.contains("  warning PortNotApplied:\n    spec.port is 3307"), "{text}");
     }
 
     #[tokio::test]
@@ -220,12 +224,12 @@ mod tests {
         let server = with(&degraded());
         let (mut session, screen) = session(&server);
         assert_eq!(run(&mut session, None, Output::Json).await.unwrap(), Ended::Failed);
-        let told: Value = serde_json::from_str(&screen.text()).unwrap();
-        let analyses = told[0]["analyses"].as_array().unwrap();
+        let report: Value = serde_json::from_str(&screen.text()).unwrap();
+        let analyses = report[0]["analyses"].as_array().unwrap();
         let codes: Vec<_> = analyses.iter().map(|one| (&one["code"], one["seen"].as_array().unwrap().len())).collect();
         assert_eq!(codes, [(&json!("ErrantTransactions"), 1), (&json!("DetectionDefeated"), 2)]);
         assert_eq!(analyses[1]["remedy"].as_str(), remedy("DetectionDefeated").as_deref());
-        assert_eq!((&told[0]["cluster"], &told[0]["conditions"]), (&json!("shop"), &json!([])));
+        assert_eq!((&report[0]["cluster"], &report[0]["conditions"]), (&json!("shop"), &json!([])));
     }
 
     #[test]

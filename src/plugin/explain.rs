@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     Ended, Fault, Output, Session, output,
-    status::{headline, wrong},
+    status::{headline, problem_list},
     table::indented,
 };
 use crate::{
@@ -25,18 +25,18 @@ pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<En
     let cluster = session.access.reader(output).cluster(name).await?;
     let records = session.access.reader(output).records(name).await?;
     let text = match output {
-        Output::Json | Output::Yaml => output::text(&told(&cluster, &records, session.now())?, output)?,
+        Output::Json | Output::Yaml => output::text(&as_json(&cluster, &records, session.now())?, output)?,
         // The result is not a resource, so `-o name` prints text too.
         Output::Text | Output::Wide | Output::Name => {
             explain(&cluster, &records, &session.access.pod_names(&cluster).await, session.now())
         }
     };
-    session.say(&text)?;
+    session.print(&text)?;
     Ok(Ended::Done)
 }
 
 /// Returns the explanation in the form used for `-o json` and `-o yaml`.
-fn told(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Result<Value, Fault> {
+fn as_json(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Result<Value, Fault> {
     Ok(json!({
         "cluster": found.name_any(),
         "failoverReady": cluster::condition(found, "FailoverReady"),
@@ -47,9 +47,10 @@ fn told(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Resu
 }
 
 fn explain(found: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
-    let analyses = found.status.as_ref().map(|status| wrong(&status.analyses, pods, now)).unwrap_or_default();
-    let last =
-        newest(records, now).map(|record| pods.for_record(record).in_text(story(record, now))).unwrap_or_default();
+    let analyses = found.status.as_ref().map(|status| problem_list(&status.analyses, pods, now)).unwrap_or_default();
+    let last = newest(records, now)
+        .map(|record| pods.for_record(record).in_text(record_details(record, now)))
+        .unwrap_or_default();
     let parts =
         [headline(found, pods), pods.in_text(verdict(found)), pods.in_text(holds(found, records, now)), analyses, last];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
@@ -81,19 +82,20 @@ fn newest(records: &[MysqlFailover], now: Timestamp) -> Option<&MysqlFailover> {
 }
 
 /// Formats a record's outcome, evidence, candidates and lost replicas.
-fn story(record: &MysqlFailover, now: Timestamp) -> String {
+fn record_details(record: &MysqlFailover, now: Timestamp) -> String {
     let mut text = format!("{}\n", record::brief(record, now));
     let Some(status) = &record.status else { return text };
-    let seen = status.evidence.iter();
-    let seen = seen.map(|seen| format!("{:>8}   {}: {}\n", times::took(seen.at_ms), seen.server, seen.saw));
-    let seen: String = seen.collect();
-    if !seen.is_empty() {
-        text += &format!("  seen, by the time since the first sign:\n{}", indented(&seen));
+    let evidence = status.evidence.iter();
+    let evidence = evidence
+        .map(|evidence| format!("{:>8}   {}: {}\n", times::took(evidence.at_ms), evidence.server, evidence.saw));
+    let evidence: String = evidence.collect();
+    if !evidence.is_empty() {
+        text += &format!("  seen, by the time since the first sign:\n{}", indented(&evidence));
     }
-    let judged = status.candidates.iter().map(|candidate| format!("{}\n", record::judged(candidate)));
-    let judged: String = judged.collect();
-    if !judged.is_empty() {
-        text += &format!("  candidates:\n{}", indented(&indented(&judged)));
+    let candidates = status.candidates.iter().map(|candidate| format!("{}\n", record::judged(candidate)));
+    let candidates: String = candidates.collect();
+    if !candidates.is_empty() {
+        text += &format!("  candidates:\n{}", indented(&indented(&candidates)));
     }
     if !status.lost_replicas.is_empty() {
         text += &format!("  left behind, because they cannot follow: {}\n", status.lost_replicas.join(", "));

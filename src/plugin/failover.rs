@@ -5,9 +5,9 @@ use kube::{ResourceExt, api::PostParams};
 
 use super::{
     Access, Ended, Fault, Output, Session, Wait,
-    follow::{Sight, accompany, unheard},
+    follow::{Progress, follow_created, pickup_warning},
     named,
-    session::{MANAGER, ask},
+    session::{MANAGER, api_call},
 };
 use crate::{
     api::{
@@ -46,12 +46,12 @@ pub struct Ask {
 /// # Errors
 /// [`Fault`] if the arguments are invalid or an API request fails. If the create request timed out, the object may
 /// exist anyway.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
-    let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+    let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
-    let candidate = asked.candidate.as_ref().map(|wanted| named::server(&cluster, &pods, wanted)).transpose()?;
-    let gone: Vec<_> = asked.gone.iter().map(|gone| named::server(&cluster, &pods, gone)).collect::<Result<_, _>>()?;
-    if !asked.yes {
+    let candidate = args.candidate.as_ref().map(|wanted| named::server(&cluster, &pods, wanted)).transpose()?;
+    let gone: Vec<_> = args.gone.iter().map(|gone| named::server(&cluster, &pods, gone)).collect::<Result<_, _>>()?;
+    if !args.yes {
         match (session.terminal.confirm)(&question(&cluster, &pods, candidate.as_deref(), &gone)) {
             Some(true) => {}
             Some(false) => {
@@ -62,12 +62,12 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
         }
     }
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let wanted = object(asked, candidate, gone, &session.user().await);
-    let made = ask("create the MysqlFailover", session.access.api().create(&params, &wanted)).await?;
-    let name = made.name_any();
-    let goes_on = format!("the failover goes on: kubectl baton history {name} -n {}", session.access.namespace);
+    let wanted = object(args, candidate, gone, &session.user().await);
+    let created = api_call("create the MysqlFailover", session.access.api().create(&params, &wanted)).await?;
+    let name = created.name_any();
+    let detach_hint = format!("the failover goes on: kubectl baton history {name} -n {}", session.access.namespace);
     let (access, now) = (session.access.clone(), session.terminal.now);
-    accompany(session, &made, (asked.wait, asked.output), &goes_on, || look(&access, &name, &pods, now)).await
+    follow_created(session, &created, (args.wait, args.output), &detach_hint, || poll(&access, &name, &pods, now)).await
 }
 
 /// Builds the confirmation prompt. It suggests a switchover if the primary is writable, and warns about data loss for
@@ -91,31 +91,31 @@ fn question(cluster: &MysqlCluster, pods: &PodNames, candidate: Option<&str>, go
     format!("{warning}\nReplace {} of {name} by {}?", pods.label(primary), pods.label(to))
 }
 
-fn object(asked: &Ask, candidate: Option<String>, gone_servers: Vec<String>, user: &str) -> MysqlFailover {
-    let reason = Some(record::reason(&asked.reason, user));
+fn object(args: &Ask, candidate: Option<String>, gone_servers: Vec<String>, user: &str) -> MysqlFailover {
+    let reason = Some(record::reason(&args.reason, user));
     let spec = MysqlFailoverSpec {
-        cluster_name: asked.cluster.clone(),
+        cluster_name: args.cluster.clone(),
         cause: FailoverCause { analysis: FORCED.to_owned(), server: None, reason },
         role: LostRole::Primary,
         candidate,
-        skip_hooks: asked.skip_hooks,
+        skip_hooks: args.skip_hooks,
         gone_servers,
     };
     let mut object = MysqlFailover::new("", spec);
     object.metadata.name = None;
-    object.metadata.generate_name = Some(format!("{}-forced-", asked.cluster));
+    object.metadata.generate_name = Some(format!("{}-forced-", args.cluster));
     object
 }
 
-async fn look(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Sight, Fault> {
-    Ok(sight(&access.get(name).await?, now()).named(pods))
+async fn poll(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Progress, Fault> {
+    Ok(progress(&access.get(name).await?, now()).named(pods))
 }
 
 /// Returns the failover's progress lines so far, and its outcome once it has finished.
-fn sight(record: &MysqlFailover, now: Timestamp) -> Sight {
+fn progress(record: &MysqlFailover, now: Timestamp) -> Progress {
     let Some((status, phase)) = record.status.as_ref().zip(record::phase(record)) else {
-        let made = record.creation_timestamp().map(|time| time.0);
-        return Sight { lines: unheard(made, now).into_iter().collect(), ended: None };
+        let created = record.creation_timestamp().map(|time| time.0);
+        return Progress { lines: pickup_warning(created, now).into_iter().collect(), ended: None };
     };
     let step = |step: &StepStatus| format!("  {:>8}   {}", times::took(step.started_ms), record::step(step));
     let mut lines: Vec<_> = status.steps.iter().map(step).collect();
@@ -126,7 +126,7 @@ fn sight(record: &MysqlFailover, now: Timestamp) -> Sight {
         _ => None,
     };
     lines.push(record::result(record));
-    Sight { lines, ended }
+    Progress { lines, ended }
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<
         }
         Named::Record(found) => {
             let pods = session.access.pod_names_of(&found.spec.cluster_name).await;
-            pods.for_record(&found).in_text(time_line(&found, now))
+            pods.for_record(&found).in_text(timeline(&found, now))
         }
         Named::Cluster(name) => {
             let mut records = session.access.reader(output).records(&name).await?;
@@ -39,21 +39,27 @@ pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<
             match output::objects(&records, output)? {
                 Some(text) => text,
                 None => {
-                    let mut asked: Vec<MysqlSwitchover> = session.access.all().await?;
-                    asked.retain(|asked| asked.spec.cluster_name == name);
+                    let mut switchovers: Vec<MysqlSwitchover> = session.access.all().await?;
+                    switchovers.retain(|switchover| switchover.spec.cluster_name == name);
                     let pods = session.access.pod_names_of(&name).await;
-                    list(&records, &asked, &pods, now, output == Output::Wide)
+                    list(&records, &switchovers, &pods, now, output == Output::Wide)
                 }
             }
         }
     };
-    session.say(&text)?;
+    session.print(&text)?;
     Ok(Ended::Done)
 }
 
 /// Formats a table with one row per failover or switchover, newest first.
-fn list(records: &[MysqlFailover], asked: &[MysqlSwitchover], pods: &PodNames, now: Timestamp, wide: bool) -> String {
-    let entries = history::named_entries(records, asked, pods);
+fn list(
+    records: &[MysqlFailover],
+    switchovers: &[MysqlSwitchover],
+    pods: &PodNames,
+    now: Timestamp,
+    wide: bool,
+) -> String {
+    let entries = history::named_entries(records, switchovers, pods);
     if entries.is_empty() {
         return "nothing yet: no failover and no switchover".to_owned();
     }
@@ -74,15 +80,15 @@ fn list(records: &[MysqlFailover], asked: &[MysqlSwitchover], pods: &PodNames, n
 }
 
 /// Formats one record: a summary, its evidence, milestones and steps in chronological order, and its hooks.
-fn time_line(found: &MysqlFailover, now: Timestamp) -> String {
+fn timeline(found: &MysqlFailover, now: Timestamp) -> String {
     let status = found.status.clone().unwrap_or_default();
     let mut text = format!("{}\n", record::brief(found, now));
     if let Some(began) = found.began() {
         text += &format!("began {began:.0}, epoch {}\n", status.epoch.unwrap_or_default());
     }
-    let noted = record::noted(found);
-    if !noted.is_empty() {
-        text += &format!("acknowledged by {noted}\n");
+    let acknowledged = record::noted(found);
+    if !acknowledged.is_empty() {
+        text += &format!("acknowledged by {acknowledged}\n");
     }
     let moments = history::moments(found);
     if !moments.is_empty() {

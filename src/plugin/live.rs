@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Timeout for one operator pod, which may never respond if its node is down.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Name of the operator's health port, and the number to use if no container port has that name.
 const PORT: (&str, i32) = ("health", 8080);
 
@@ -33,18 +33,18 @@ pub(super) async fn text(
     cluster: &MysqlCluster,
     what: &str,
 ) -> Result<String, Fault> {
-    let about = format!("clusters/{}/{}/{what}", access.namespace, cluster.name_any());
-    let mut refused = None;
-    let (mut pods, mut told) = (operators(access, operator).await?, None);
+    let path = format!("clusters/{}/{}/{what}", access.namespace, cluster.name_any());
+    let mut last_error = None;
+    let (mut pods, mut response) = (operators(access, operator).await?, None);
     pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
     for pod in &pods {
-        match proxied(access, pod, &about).await {
+        match proxied(access, pod, &path).await {
             Ok(text) if leads(&text) => return Ok(text),
-            Ok(text) => told = Some(text),
-            Err(error) => refused = Some(error),
+            Ok(text) => response = Some(text),
+            Err(error) => last_error = Some(error),
         }
     }
-    match (told, refused) {
+    match (response, last_error) {
         (Some(text), _) => Ok(text),
         (None, Some(error)) => Err(error.into()),
         (None, None) => Err(Fault::Silent(operator.selector.clone())),
@@ -52,7 +52,7 @@ pub(super) async fn text(
 }
 
 /// Queries the operator like `text`, and parses the JSON response.
-pub(super) async fn ask<T: DeserializeOwned>(
+pub(super) async fn query<T: DeserializeOwned>(
     access: &Access,
     operator: &Operator,
     cluster: &MysqlCluster,
@@ -65,8 +65,8 @@ pub(super) async fn ask<T: DeserializeOwned>(
 /// Checks whether a response is authoritative. Only a standby sets `"leads": false`. A response without that field is
 /// the same from every pod.
 fn leads(text: &str) -> bool {
-    let told = serde_json::from_str::<Value>(text).ok();
-    told.is_none_or(|told| told.get("leads") != Some(&Value::Bool(false)))
+    let response = serde_json::from_str::<Value>(text).ok();
+    response.is_none_or(|response| response.get("leads") != Some(&Value::Bool(false)))
 }
 
 async fn proxied(access: &Access, pod: &Pod, path: &str) -> Result<String, CallError> {
@@ -77,5 +77,5 @@ async fn proxied(access: &Access, pod: &Pod, path: &str) -> Result<String, CallE
     let pods = Request::new(Pod::url_path(&(), pod.namespace().as_deref()));
     let request = pods.get_subresource(&format!("proxy/{path}"), &format!("{}:{port}", pod.name_any()));
     let request = request.map_err(|error| CallError::Api { what: WHAT, error: kube::Error::BuildRequest(error) })?;
-    within(PATIENCE, WHAT, access.client.request_text(request)).await
+    within(TIMEOUT, WHAT, access.client.request_text(request)).await
 }

@@ -18,17 +18,17 @@ pub(super) struct Line {
 
 /// Filter for the operator's log lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct About {
+pub(super) struct LogFilter {
     /// The cluster as `namespace/name`.
     pub cluster: String,
     /// Name of the `MysqlFailover` to select. `None` selects all lines of the cluster.
     pub record: Option<String>,
 }
 
-impl About {
+impl LogFilter {
     /// Checks whether an operator log line matches this filter. Handles JSON lines, and text lines that end with
     /// `name=value` fields.
-    pub(super) fn concerns(&self, text: &str) -> bool {
+    pub(super) fn matches(&self, text: &str) -> bool {
         let (field, wanted) = match &self.record {
             Some(record) => ("recovery", record),
             None => ("cluster", &self.cluster),
@@ -80,8 +80,8 @@ mod tests {
 
     const JSON: &str = r#"{"timestamp":"2026-12-20T10:00:00.123456Z","level":"INFO","message":"the primary is writable","server":"db-2:3306","cluster":"prod/shop","epoch":8,"recovery":"shop-8","reason":"two words","target":"baton::telemetry"}"#;
 
-    fn about(record: Option<&str>) -> About {
-        About { cluster: "prod/shop".to_owned(), record: record.map(str::to_owned) }
+    fn about(record: Option<&str>) -> LogFilter {
+        LogFilter { cluster: "prod/shop".to_owned(), record: record.map(str::to_owned) }
     }
 
     #[test]
@@ -101,11 +101,11 @@ mod tests {
     #[test]
     fn filter_excludes_other_clusters_and_records() {
         let other = JSON.replace("prod/shop\"", "prod/shop-2\"");
-        assert!(about(None).concerns(JSON) && !about(None).concerns(&other));
-        assert!(about(Some("shop-8")).concerns(JSON) && !about(Some("shop-80")).concerns(JSON));
+        assert!(about(None).matches(JSON) && !about(None).matches(&other));
+        assert!(about(Some("shop-8")).matches(JSON) && !about(Some("shop-80")).matches(JSON));
         let text = "2026-12-20T10:00:00Z  INFO baton: prod/shop: x cluster=prod/shop recovery=\"shop-8\"";
-        assert!(about(None).concerns(text) && about(Some("shop-8")).concerns(text));
-        assert!(!about(None).concerns("2026-12-20T10:00:00Z  INFO baton: cluster=prod/shop-2"));
+        assert!(about(None).matches(text) && about(Some("shop-8")).matches(text));
+        assert!(!about(None).matches("2026-12-20T10:00:00Z  INFO baton: cluster=prod/shop-2"));
     }
 
     #[test]

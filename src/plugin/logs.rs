@@ -16,10 +16,10 @@ use tokio::time::sleep;
 
 use super::{
     Access, Ended, Fault, Session,
-    follow::trying_on,
-    log_line::{About, Line, lines, readable},
+    follow::tolerate_transient,
+    log_line::{Line, LogFilter, lines, readable},
     named::{self, Named},
-    session::ask,
+    session::api_call,
 };
 use crate::{
     api::{LABEL_CLUSTER, LABEL_RECORD},
@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Polling interval for `--follow`.
-const PACE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time before the start of a failover from which logs are shown, so that they include the detection of the failure.
 const BEFORE: SignedDuration = SignedDuration::from_secs(60);
 
@@ -59,27 +59,27 @@ pub struct Ask {
 ///
 /// # Errors
 /// [`Fault`] if the target is missing or ambiguous, the pods cannot be listed, or the output cannot be written.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     let namespace = session.access.namespace.clone();
-    let mut since = session.now() - asked.since;
-    let (name, record) = match named::find(&session.access, &asked.target).await? {
+    let mut since = session.now() - args.since;
+    let (name, record) = match named::find(&session.access, &args.target).await? {
         Named::Cluster(name) => (name, None),
         Named::Record(record) => {
             since = record.began().map_or(since, |began| began - BEFORE);
             (record.spec.cluster_name.clone(), Some(record.name_any()))
         }
     };
-    let about = About { cluster: format!("{namespace}/{name}"), record };
-    let (mut last, mut told, mut mute) = (BTreeMap::<String, Timestamp>::new(), BTreeSet::new(), false);
+    let filter = LogFilter { cluster: format!("{namespace}/{name}"), record };
+    let (mut last, mut printed, mut warned) = (BTreeMap::<String, Timestamp>::new(), BTreeSet::new(), false);
     loop {
-        let found = read(&session.access, &asked.operator, &name, &about, since).await;
-        let found = if asked.follow { trying_on(session, &mut mute, found)? } else { Some(found?) };
+        let found = read(&session.access, &args.operator, &name, &filter, since).await;
+        let found = if args.follow { tolerate_transient(session, &mut warned, found)? } else { Some(found?) };
         let Some(found) = found else {
-            sleep(PACE).await;
+            sleep(POLL_INTERVAL).await;
             continue;
         };
         for problem in found.problems {
-            if told.insert(problem.clone()) {
+            if printed.insert(problem.clone()) {
                 session.note(&problem)?;
             }
         }
@@ -90,15 +90,15 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
         // Read the pods again for each batch, because an address can move to another pod during `--follow`.
         let pods = if new.is_empty() { PodNames::default() } else { session.access.pod_names_of(&name).await };
         for line in &new {
-            let text = readable(&line.text, &about.cluster, &pods.at(Some(line.at)));
-            session.say(&printable::line(&format!("{} {text}", line.pod)))?;
+            let text = readable(&line.text, &filter.cluster, &pods.at(Some(line.at)));
+            session.print(&printable::line(&format!("{} {text}", line.pod)))?;
         }
         last.extend(new.iter().map(|line| (line.pod.clone(), line.at)));
-        if !asked.follow {
+        if !args.follow {
             return Ok(Ended::Done);
         }
         since = last.values().copied().max().map_or(since, |newest| newest - SignedDuration::from_secs(5)).max(since);
-        sleep(PACE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -109,12 +109,12 @@ pub(super) struct Found {
     pub problems: Vec<String>,
 }
 
-/// Reads the operator's lines that match `about`, and all lines of the matching Jobs, starting at `since`.
+/// Reads the operator's lines that match `filter`, and all lines of the matching Jobs, starting at `since`.
 pub(super) async fn read(
     access: &Access,
     operator: &Operator,
     cluster: &str,
-    about: &About,
+    filter: &LogFilter,
     since: Timestamp,
 ) -> Result<Found, Fault> {
     let mut found = Found::default();
@@ -123,10 +123,10 @@ pub(super) async fn read(
         found.problems.push(format!("no pod has the operator's labels: {}", operator.selector));
     }
     for pod in &operators {
-        let own = |line: &Line| about.concerns(&line.text);
+        let own = |line: &Line| filter.matches(&line.text);
         add(access, pod, since, own, &mut found).await;
     }
-    for pod in &jobs(access, cluster, about.record.as_deref()).await? {
+    for pod in &jobs(access, cluster, filter.record.as_deref()).await? {
         add(access, pod, since, |_| true, &mut found).await;
     }
     found.lines.sort_by_key(|line| line.at);
@@ -140,7 +140,7 @@ pub(super) async fn operators(access: &Access, operator: &Operator) -> Result<Ve
         None => Api::all(access.client.clone()),
     };
     let params = ListParams::default().labels(&operator.selector);
-    Ok(ask("list the operator's pods (--operator-namespace says where they are)", api.list(&params)).await?.items)
+    Ok(api_call("list the operator's pods (--operator-namespace says where they are)", api.list(&params)).await?.items)
 }
 
 /// Lists the pods of the Jobs that Baton created for the cluster, or for one record.
@@ -150,7 +150,7 @@ async fn jobs(access: &Access, cluster: &str, record: Option<&str>) -> Result<Ve
         selector += &format!(",{LABEL_RECORD}={}", label(record));
     }
     let params = ListParams::default().labels(&selector);
-    let mut pods = ask("list the pods of Jobs", access.api::<Pod>().list(&params)).await?.items;
+    let mut pods = api_call("list the pods of Jobs", access.api::<Pod>().list(&params)).await?.items;
     pods.retain(|pod| pod.owner_references().iter().any(|owner| owner.kind == "Job"));
     Ok(pods)
 }
@@ -171,7 +171,7 @@ async fn add(access: &Access, pod: &Pod, since: Timestamp, wanted: impl Fn(&Line
             timestamps: true,
             ..LogParams::default()
         };
-        match ask("read the log", api.logs(&name, &params)).await {
+        match api_call("read the log", api.logs(&name, &params)).await {
             Ok(log) => found.lines.extend(lines(&name, &log).into_iter().filter(&wanted)),
             // The log of the previous container may have been deleted.
             Err(_) if previous => {}

@@ -34,11 +34,11 @@ pub struct Ask {
 ///
 /// # Errors
 /// [`Fault`] if the server is unknown, or an API request or the output fails.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     let (now, user) = (session.now(), session.user().await);
-    let pods = session.access.pod_names_of(&asked.cluster).await;
-    let (server, cluster) = (pods.resolve(&asked.server), &asked.cluster);
-    let entry = asked.rest.as_ref().map(|(length, reason)| {
+    let pods = session.access.pod_names_of(&args.cluster).await;
+    let (server, cluster) = (pods.resolve(&args.server), &args.cluster);
+    let entry = args.rest.as_ref().map(|(length, reason)| {
         let length = SignedDuration::from_millis(i64::try_from(length.as_ms()).unwrap_or(i64::MAX));
         let until = now.checked_add(length).unwrap_or(Timestamp::MAX);
         changes::rest(server, until, reason.clone(), user.clone())
@@ -53,9 +53,9 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
         }
         None => format!("maintenance of {label} has ended"),
     };
-    let wish =
-        Change { cluster, field: "maintenance", pause: None, done: &done, wait: asked.wait, output: asked.output };
-    change(session, wish, |cluster| {
+    let update =
+        Change { cluster, field: "maintenance", pause: None, done: &done, wait: args.wait, output: args.output };
+    change(session, update, |cluster| {
         // Reject an unknown server. With a typo, the intended server would silently not be under maintenance.
         named::servers(cluster, &pods, server)?;
         Ok(json!(changes::maintenance(&cluster.spec.maintenance, server, entry.clone(), now)))

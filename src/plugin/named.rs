@@ -46,10 +46,10 @@ pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Re
     let wanted = pods.resolve(text);
     let known = cluster.status.as_ref().map_or(&[][..], |status| &status.servers);
     let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
-    let meant = |address: &str| {
+    let matches = |address: &str| {
         address.eq_ignore_ascii_case(wanted) || host(address).is_some_and(|host| host.eq_ignore_ascii_case(wanted))
     };
-    let found: Vec<_> = known.iter().map(|server| server.address.clone()).filter(|address| meant(address)).collect();
+    let found: Vec<_> = known.iter().map(|server| server.address.clone()).filter(|address| matches(address)).collect();
     if known.is_empty() {
         return Ok(vec![wanted.to_owned()]);
     }

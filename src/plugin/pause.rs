@@ -28,16 +28,16 @@ pub struct Ask {
 ///
 /// # Errors
 /// [`Fault`] if the cluster does not exist, or an API request or the output fails.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
-    let (cluster, now) = (&asked.cluster, session.now());
-    let pause = changes::pause(asked.paused, &session.user().await, now, asked.reason.as_deref());
-    let done = match asked.paused {
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+    let (cluster, now) = (&args.cluster, session.now());
+    let pause = changes::pause(args.paused, &session.user().await, now, args.reason.as_deref());
+    let done = match args.paused {
         true => format!("{cluster} is paused: Baton does nothing by itself until `kubectl baton resume {cluster}`"),
         false => resumed(session, cluster).await?,
     };
-    let wish =
-        Change { cluster, field: "paused", pause: Some(pause), done: &done, wait: asked.wait, output: asked.output };
-    change(session, wish, |_| Ok(json!(asked.paused))).await
+    let update =
+        Change { cluster, field: "paused", pause: Some(pause), done: &done, wait: args.wait, output: args.output };
+    change(session, update, |_| Ok(json!(args.paused))).await
 }
 
 /// Builds the message for `resume`, including any other setting or cooldown that still blocks automatic failover.

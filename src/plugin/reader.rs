@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     Fault, Output,
-    session::{Access, Kind, ask},
+    session::{Access, Kind, api_call},
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover, MysqlRegistration},
@@ -65,7 +65,7 @@ impl Access {
         let namespace = cluster.metadata.namespace.as_deref().unwrap_or(&self.namespace);
         let api = Api::<Pod>::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().labels_from(&selector);
-        let pods = ask("list the MySQL pods", api.list(&params)).await;
+        let pods = api_call("list the MySQL pods", api.list(&params)).await;
         pods.map(|pods| PodNames::from_pods(&pods.items, cluster.spec.port)).unwrap_or_default()
     }
 
@@ -85,7 +85,7 @@ impl Access {
 
 impl Reader<'_> {
     pub(super) async fn find<K: Kind>(self, name: &str) -> Result<Option<K>, Fault> {
-        self.prepare(ask("read the resource", self.access.api::<K>().get_opt(name)).await?)
+        self.prepare(api_call("read the resource", self.access.api::<K>().get_opt(name)).await?)
     }
 
     pub(super) async fn get<K: Kind>(self, name: &str) -> Result<K, Fault> {
@@ -99,13 +99,13 @@ impl Reader<'_> {
 
     pub(super) async fn all<K: Kind>(self) -> Result<Vec<K>, Fault> {
         let params = ListParams::default();
-        self.prepare(ask("list the resources", self.access.api::<K>().list(&params)).await?.items)
+        self.prepare(api_call("list the resources", self.access.api::<K>().list(&params)).await?.items)
     }
 
     /// Lists the clusters of all namespaces.
     pub(super) async fn clusters_everywhere(self) -> Result<Vec<MysqlCluster>, Fault> {
         let (api, params) = (Api::<MysqlCluster>::all(self.access.client.clone()), ListParams::default());
-        self.prepare(ask("list the MysqlClusters", api.list(&params)).await?.items)
+        self.prepare(api_call("list the MysqlClusters", api.list(&params)).await?.items)
     }
 
     /// Reads a cluster, and adds the downtimes and maintenance windows of its `MysqlRegistration` to

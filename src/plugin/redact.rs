@@ -7,7 +7,7 @@ use regex::{Captures, Regex};
 use serde_json::{Value, json};
 
 /// Replacement for a redacted value.
-const GONE: &str = "REDACTED";
+const REDACTED: &str = "REDACTED";
 /// Annotation in which `kubectl apply` stores a copy of the whole object, including any secrets in it.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
@@ -21,7 +21,7 @@ pub(super) struct Redactor {
 impl Redactor {
     pub(super) fn new() -> Result<Self, regex::Error> {
         let rules = [
-            (r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\z)", GONE),
+            (r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\z)", REDACTED),
             // The MySQL driver and other clients quote a password with either single or double quotes.
             (
                 r#"(?i)(identified\s+(?:with\s+\S+\s+)?(?:by|as)\s+(?:password\s+)?)('(?:[^'\\]|\\.|'')*'|"(?:[^"\\]|\\.)*")"#,
@@ -29,8 +29,8 @@ impl Redactor {
             ),
             (r"(://)[^/\s@]+@", "${1}REDACTED@"),
             (r"(?i)\b(bearer|basic)\s+[A-Za-z0-9+/=._~-]{6,}", "${1} REDACTED"),
-            (r"\beyJ[A-Za-z0-9_-]{8,}\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*", GONE),
-            (r"\bAKIA[0-9A-Z]{16}\b", GONE),
+            (r"\beyJ[A-Za-z0-9_-]{8,}\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*", REDACTED),
+            (r"\bAKIA[0-9A-Z]{16}\b", REDACTED),
         ];
         let rules = rules.into_iter().map(|(rule, put)| Ok((Regex::new(rule)?, put))).collect::<Result<_, _>>()?;
         let named = r#"(?ix) ( (?: password | passwd | pwd | secret | token | api[_-]?key | access[_-]?key ) \\? ["']? \s* [:=] \s* )
@@ -47,7 +47,7 @@ impl Redactor {
             if matches!(part(2), "YES" | "NO" | "true" | "false" | "null" | "REDACTED") {
                 part(0).to_owned()
             } else {
-                format!("{}{GONE}", part(1))
+                format!("{}{REDACTED}", part(1))
             }
         };
         let text =
@@ -65,10 +65,14 @@ pub(super) fn resource(value: &mut Value) {
             fields.remove(LAST_APPLIED);
             for (name, value) in fields.iter_mut() {
                 match (name.as_str(), value) {
-                    ("headers", Value::Object(headers)) => headers.values_mut().for_each(|value| *value = json!(GONE)),
-                    ("command" | "args", Value::Array(words)) => words.iter_mut().for_each(|word| *word = json!(GONE)),
+                    ("headers", Value::Object(headers)) => {
+                        headers.values_mut().for_each(|value| *value = json!(REDACTED))
+                    }
+                    ("command" | "args", Value::Array(words)) => {
+                        words.iter_mut().for_each(|word| *word = json!(REDACTED))
+                    }
                     ("env", Value::Array(variables)) => variables.iter_mut().for_each(variable),
-                    ("body" | "statement", value) => *value = json!(GONE),
+                    ("body" | "statement", value) => *value = json!(REDACTED),
                     // The path of a webhook URL often serves as its credential.
                     ("url", Value::String(url)) => *url = host(url),
                     (_, value) => resource(value),
@@ -83,14 +87,14 @@ pub(super) fn resource(value: &mut Value) {
 fn host(url: &str) -> String {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     match rest.split_once(['/', '?', '#']) {
-        Some((host, path)) if !path.is_empty() => format!("{scheme}://{host}/{GONE}"),
+        Some((host, path)) if !path.is_empty() => format!("{scheme}://{host}/{REDACTED}"),
         _ => url.to_owned(),
     }
 }
 
 fn variable(variable: &mut Value) {
     if let Some(value) = variable.get_mut("value") {
-        *value = json!(GONE);
+        *value = json!(REDACTED);
     }
 }
 
@@ -119,7 +123,7 @@ mod tests {
             "-----BEGIN PRIVATE KEY-----\nhunter2 cut off",
         ] {
             let left = redactor.text(text);
-            assert!(left.contains(GONE) && !left.contains("hunter2"), "{left}");
+            assert!(left.contains(REDACTED) && !left.contains("hunter2"), "{left}");
         }
     }
 

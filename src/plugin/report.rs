@@ -15,13 +15,13 @@ use serde_json::Value;
 
 use super::{
     Ended, Fault, Session,
-    anonymous::Anonymous,
+    anonymous::Anonymizer,
     live,
-    log_line::{About, Line, readable},
+    log_line::{Line, LogFilter, readable},
     logs::{self, Operator},
     output,
     redact::{self, Redactor},
-    session::{Kind, ask},
+    session::{Kind, api_call},
     table::table,
 };
 use crate::{
@@ -59,19 +59,19 @@ struct File {
 ///
 /// # Errors
 /// [`Fault`] if the cluster's resources cannot be read, or the output path exists or cannot be written.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     let now = session.now();
-    let (mut resources, texts) = gather(session, asked).await?;
-    let mut files = finish(&mut resources, texts, asked)?;
-    files.insert(0, contents(&files, asked, now));
-    let name = format!("baton-report-{}-{}", asked.cluster, now.strftime("%Y%m%dT%H%M%SZ"));
-    let to = asked.to.clone().unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));
+    let (mut resources, texts) = gather(session, args).await?;
+    let mut files = finish(&mut resources, texts, args)?;
+    files.insert(0, contents(&files, args, now));
+    let name = format!("baton-report-{}-{}", args.cluster, now.strftime("%Y%m%dT%H%M%SZ"));
+    let to = args.to.clone().unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));
     if to.extension().is_some_and(|ending| ending == "gz" || ending == "tgz") {
-        pack(&to, &name, &files, now)?;
+        write_archive(&to, &name, &files, now)?;
     } else {
-        spread(&to, &files)?;
+        write_directory(&to, &files)?;
     }
-    session.say(&format!("{} written:\n{}", to.display(), files.first().map_or("", |contents| &contents.text)))?;
+    session.print(&format!("{} written:\n{}", to.display(), files.first().map_or("", |contents| &contents.text)))?;
     Ok(Ended::Done)
 }
 
@@ -85,8 +85,8 @@ fn add<K: Kind>(found: &mut Vec<Found>, folder: &str, objects: &[K]) -> Result<(
     Ok(())
 }
 
-async fn gather(session: &Session, asked: &Ask) -> Result<(Vec<Found>, Vec<File>), Fault> {
-    let (access, reader, name) = (&session.access, session.access.exact(), &asked.cluster);
+async fn gather(session: &Session, args: &Ask) -> Result<(Vec<Found>, Vec<File>), Fault> {
+    let (access, reader, name) = (&session.access, session.access.exact(), &args.cluster);
     let cluster: MysqlCluster = reader.get(name).await?;
     let records = reader.records(name).await?;
     let mut switchovers: Vec<MysqlSwitchover> = reader.all().await?;
@@ -105,16 +105,16 @@ async fn gather(session: &Session, asked: &Ask) -> Result<(Vec<Found>, Vec<File>
     add(&mut resources, "registrations", &registrations)?;
     let file = |path: &str, about: &str, text| File { path: path.to_owned(), about: about.to_owned(), text };
     let missing = |error: Fault| format!("not here: {}\n", flattened(&error.to_string()));
-    let since = session.now() - asked.since;
-    let about = About { cluster: format!("{}/{name}", access.namespace), record: None };
+    let since = session.now() - args.since;
+    let about = LogFilter { cluster: format!("{}/{name}", access.namespace), record: None };
     let texts = vec![
-        file("versions.txt", "versions of this program, Kubernetes and the operator", versions(session, asked).await),
+        file("versions.txt", "versions of this program, Kubernetes and the operator", versions(session, args).await),
         file("events.txt", "Events of the cluster and its records", {
             let found = reader.all().await;
             found.map_or_else(missing, |found| events(found, &names))
         }),
         file("log.txt", "the operator's log about this cluster, and the logs of its Jobs", {
-            let found = logs::read(access, &asked.operator, name, &about, since).await;
+            let found = logs::read(access, &args.operator, name, &about, since).await;
             found.map_or_else(missing, |found| {
                 // Keep addresses, so that the log matches the resources in the bundle.
                 let text = |line: &Line| flattened(&readable(&line.text, &about.cluster, &PodNames::default()));
@@ -125,8 +125,8 @@ async fn gather(session: &Session, asked: &Ask) -> Result<(Vec<Found>, Vec<File>
         }),
         file("recording.json", "what the operator sees and decides: `baton replay` decides on it anew", {
             let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-            let told = live::text(access, &asked.operator, &cluster, &format!("recording/{uid}")).await;
-            told.unwrap_or_else(missing)
+            let response = live::text(access, &args.operator, &cluster, &format!("recording/{uid}")).await;
+            response.unwrap_or_else(missing)
         }),
     ];
     Ok((resources, texts))
@@ -140,13 +140,13 @@ fn flattened(text: &str) -> String {
 
 /// Lists the versions of the plugin, Kubernetes and the operator. A failed lookup is listed with its error, which also
 /// helps with diagnosis.
-async fn versions(session: &Session, asked: &Ask) -> String {
+async fn versions(session: &Session, args: &Ask) -> String {
     let mut text = format!("kubectl-baton {}\n", env!("CARGO_PKG_VERSION"));
-    text += &match ask("read the version", session.access.client.apiserver_version()).await {
+    text += &match api_call("read the version", session.access.client.apiserver_version()).await {
         Ok(version) => format!("kubernetes {}\n", version.git_version),
         Err(error) => format!("kubernetes: {error}\n"),
     };
-    match logs::operators(&session.access, &asked.operator).await {
+    match logs::operators(&session.access, &args.operator).await {
         Ok(pods) => {
             for pod in pods {
                 let first = pod.spec.as_ref().and_then(|spec| spec.containers.first());
@@ -178,18 +178,18 @@ fn events(mut events: Vec<Event>, names: &[String]) -> String {
 }
 
 /// Redacts secrets, anonymizes hosts if requested, and returns the text files and the resources as bundle files.
-fn finish(resources: &mut [Found], mut texts: Vec<File>, asked: &Ask) -> Result<Vec<File>, Fault> {
-    let wrong = |error: regex::Error| Fault::Format(error.to_string());
-    let redactor = Redactor::new().map_err(wrong)?;
+fn finish(resources: &mut [Found], mut texts: Vec<File>, args: &Ask) -> Result<Vec<File>, Fault> {
+    let invalid = |error: regex::Error| Fault::Format(error.to_string());
+    let redactor = Redactor::new().map_err(invalid)?;
     resources.iter_mut().for_each(|(_, value)| redact::resource(value));
     texts.iter_mut().for_each(|file| file.text = redactor.text(&file.text));
-    if asked.anonymise {
+    if args.anonymise {
         let kept = resources.iter().flat_map(|(_, value)| {
             let metadata = value.get("metadata");
             ["name", "namespace"]
                 .map(|field| metadata.and_then(|metadata| metadata.get(field)?.as_str()).map(str::to_owned))
         });
-        let mut anonymous = Anonymous::new(kept.flatten().collect()).map_err(wrong)?;
+        let mut anonymous = Anonymizer::new(kept.flatten().collect()).map_err(invalid)?;
         resources.iter().for_each(|(_, value)| anonymous.learn(value));
         texts.iter().for_each(|file| anonymous.read(&file.text));
         resources.iter_mut().for_each(|(_, value)| anonymous.resource(value));
@@ -203,13 +203,13 @@ fn finish(resources: &mut [Found], mut texts: Vec<File>, asked: &Ask) -> Result<
 }
 
 /// Builds `CONTENTS.txt`, which lists the other files and explains what was redacted.
-fn contents(files: &[File], asked: &Ask, now: Timestamp) -> File {
+fn contents(files: &[File], args: &Ask, now: Timestamp) -> File {
     let entry = |file: &File| {
         let about = if file.about.is_empty() { String::new() } else { format!(": {}", file.about) };
         format!("  {}{about}\n", file.path)
     };
     let files: String = files.iter().map(entry).collect();
-    let names = match asked.anonymise {
+    let names = match args.anonymise {
         true => {
             "Hosts and addresses have other names, the same for the same one; names of clusters, zones and accounts stay."
         }
@@ -218,13 +218,13 @@ fn contents(files: &[File], asked: &Ask, now: Timestamp) -> File {
     let text = format!(
         "Report about {} of {now:.0}\n{files}Nothing was read from Secrets. What hooks send and run is replaced by REDACTED; so \
          are passwords, tokens and keys in texts where they were recognised.\n{names}\nRead it before you pass it on.\n",
-        asked.cluster
+        args.cluster
     );
     File { path: "CONTENTS.txt".to_owned(), about: "this".to_owned(), text }
 }
 
 /// Writes the files to a new `.tar.gz` archive, under the directory `folder`. Fails if `to` exists.
-fn pack(to: &Path, folder: &str, files: &[File], now: Timestamp) -> Result<(), Fault> {
+fn write_archive(to: &Path, folder: &str, files: &[File], now: Timestamp) -> Result<(), Fault> {
     let target = OpenOptions::new().write(true).create_new(true).open(to)?;
     let mut archive = tar::Builder::new(GzEncoder::new(target, Compression::default()));
     for file in files {
@@ -239,7 +239,7 @@ fn pack(to: &Path, folder: &str, files: &[File], now: Timestamp) -> Result<(), F
 }
 
 /// Writes the files to a new directory. Fails if `to` exists.
-fn spread(to: &Path, files: &[File]) -> Result<(), Fault> {
+fn write_directory(to: &Path, files: &[File]) -> Result<(), Fault> {
     fs::create_dir(to)?;
     for file in files {
         let path = to.join(&file.path);

@@ -25,14 +25,17 @@ use crate::{
 
 /// Timeout of one API request. It is longer than the operator's, because users may be on a slow VPN and waiting does no
 /// harm here.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Field manager for all objects that the plugin creates or patches.
 pub(super) const MANAGER: &str = "kubectl-baton";
 
 /// Runs an API request with the plugin's timeout. `what` completes the error message "cannot ...".
-pub(super) async fn ask<T>(what: &'static str, call: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {
-    within(PATIENCE, what, call).await
+pub(super) async fn api_call<T>(
+    what: &'static str,
+    call: impl Future<Output = kube::Result<T>>,
+) -> Result<T, CallError> {
+    within(TIMEOUT, what, call).await
 }
 
 /// A namespaced Kubernetes resource type.
@@ -130,7 +133,7 @@ impl Session {
     }
 
     /// Prints the result, which may have several lines.
-    pub(super) fn say(&mut self, text: &str) -> io::Result<()> {
+    pub(super) fn print(&mut self, text: &str) -> io::Result<()> {
         print(&mut self.terminal.out, text)
     }
 
@@ -148,7 +151,7 @@ impl Session {
     pub(super) async fn user(&self) -> String {
         let api: Api<SelfSubjectReview> = Api::all(self.access.client.clone());
         let (params, review) = (PostParams::default(), SelfSubjectReview::default());
-        let answer = ask("ask who the user is", api.create(&params, &review)).await.ok();
+        let answer = api_call("ask who the user is", api.create(&params, &review)).await.ok();
         let name = answer.and_then(|review| review.status?.user_info?.username);
         name.filter(|name| !name.is_empty()).unwrap_or_else(|| self.terminal.user.clone())
     }

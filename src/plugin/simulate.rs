@@ -31,32 +31,33 @@ pub struct Ask {
 ///
 /// # Errors
 /// [`Fault`] if the cluster or server is unknown, the operator cannot be queried, or the output cannot be written.
-pub async fn kill(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
-    let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
+pub async fn kill(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+    let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
-    let server = named::server(&cluster, &pods, &asked.server)?;
+    let server = named::server(&cluster, &pods, &args.server)?;
     let uid = cluster.metadata.uid.clone().unwrap_or_default();
-    let told: Told<Prognosis> =
-        live::ask(&session.access, &asked.operator, &cluster, &format!("kill/{uid}/{server}")).await?;
-    let told = session.access.reader(asked.output).prepare(told)?;
-    let text = match asked.output {
-        Output::Json | Output::Yaml => output::text(&json!(told), asked.output)?,
+    let response: Told<Prognosis> =
+        live::query(&session.access, &args.operator, &cluster, &format!("kill/{uid}/{server}")).await?;
+    let response = session.access.reader(args.output).prepare(response)?;
+    let text = match args.output {
+        Output::Json | Output::Yaml => output::text(&json!(response), args.output)?,
         // The result is not a resource, so `-o name` prints text too.
-        Output::Text | Output::Wide | Output::Name => foretold(&told.what, &pods),
+        Output::Text | Output::Wide | Output::Name => render(&response.what, &pods),
     };
-    session.say(&text)?;
+    session.print(&text)?;
     Ok(Ended::Done)
 }
 
-fn foretold(found: &Prognosis, pods: &PodNames) -> String {
+fn render(found: &Prognosis, pods: &PodNames) -> String {
     let analyses = found.analyses.iter().map(|it| format!("{} of {}: {}", it.code, it.server, it.message));
     let blocked = found.does == Deed::Nothing;
-    let judged = |one: &CandidateRecord| format!("{} {}: {}", one.server, record::predicted(one, blocked), one.reason);
+    let candidate_line =
+        |one: &CandidateRecord| format!("{} {}: {}", one.server, record::predicted(one, blocked), one.reason);
     let parts = [
         ("What would be wrong", analyses.collect()),
-        ("Candidates", found.candidates.iter().map(judged).collect()),
+        ("Candidates", found.candidates.iter().map(candidate_line).collect()),
         ("Its replicas", found.replicas.iter().map(|one| format!("{} {}", one.server, one.fate)).collect()),
-        ("Hooks", found.hooks.iter().map(called).collect()),
+        ("Hooks", found.hooks.iter().map(hook_line).collect()),
         ("Led to the new primary, with their clients", found.clients.clone()),
         ("Besides", found.notes.clone()),
     ];
@@ -78,7 +79,7 @@ fn verdict(found: &Prognosis, pods: &PodNames) -> String {
     format!("If {:?} {} died now, {would}:", found.role, pods.label(server))
 }
 
-fn called(hook: &Called) -> String {
+fn hook_line(hook: &Called) -> String {
     let refuse = if hook.may_refuse { ", which may refuse it all" } else { "" };
     format!("{:?}: {}{refuse}", hook.on, hook.hook)
 }

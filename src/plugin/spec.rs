@@ -9,14 +9,14 @@ use serde_json::Value;
 
 use super::{
     Ended, Fault, Output, Session, Wait,
-    follow::{Manner, Sight, follow, tell},
+    follow::{FollowOptions, Progress, follow, print_progress},
     output,
-    session::{MANAGER, ask},
+    session::{MANAGER, api_call},
 };
 use crate::{api::MysqlCluster, k8s::changes, words::gitops};
 
 /// Maximum number of patch attempts. An attempt is repeated only after a conflict with a concurrent write.
-const SWAPS_MAX: u32 = 5;
+const ATTEMPTS_MAX: u32 = 5;
 
 /// A change to one spec field, and how to report it.
 pub(super) struct Change<'a> {
@@ -47,36 +47,40 @@ pub(super) async fn change(
         let before: MysqlCluster = session.access.exact().get(change.cluster).await?;
         let patch = changes::spec(&before, change.field, &value(&before)?, change.pause.as_deref());
         let patch = Patch::Merge(patch);
-        match ask("change the MysqlCluster", api.patch(change.cluster, &params, &patch)).await {
+        match api_call("change the MysqlCluster", api.patch(change.cluster, &params, &patch)).await {
             Ok(after) => break (before, after),
-            Err(error) if error.is_conflict() && attempt < SWAPS_MAX => attempt += 1,
+            Err(error) if error.is_conflict() && attempt < ATTEMPTS_MAX => attempt += 1,
             Err(error) => return Err(error.into()),
         }
     };
-    let aside = !change.output.is_text();
-    tell(session, aside, change.done)?;
+    let to_stderr = !change.output.is_text();
+    print_progress(session, to_stderr, change.done)?;
     if let Some(hint) = gitops::hint(&before, change.field) {
         session.note(&hint)?;
     }
     let mut ended = Ended::Done;
     if change.wait.wait {
         let (access, generation) = (session.access.clone(), after.metadata.generation);
-        let look = || async { Ok(sight(&access.get(change.cluster).await?, generation)) };
-        let manner = Manner { wait: change.wait, aside, goes_on: "the change stays; no operator has seen it yet" };
-        ended = follow(session, manner, look).await?;
+        let poll = || async { Ok(progress(&access.get(change.cluster).await?, generation)) };
+        let options = FollowOptions {
+            wait: change.wait,
+            to_stderr,
+            detach_hint: "the change stays; no operator has seen it yet",
+        };
+        ended = follow(session, options, poll).await?;
     }
     if let Some(text) = output::object(&after, change.output)? {
-        session.say(&text)?;
+        session.print(&text)?;
     }
     Ok(ended)
 }
 
 /// Checks whether `status.observedGeneration` has reached `generation`.
-fn sight(cluster: &MysqlCluster, generation: Option<i64>) -> Sight {
+fn progress(cluster: &MysqlCluster, generation: Option<i64>) -> Progress {
     let seen = cluster.status.as_ref().and_then(|status| status.observed_generation);
     let known = seen >= generation;
     let line = format!("the operator of {} knows", cluster.name_any());
-    Sight { lines: known.then_some(line).into_iter().collect(), ended: known.then_some(Ended::Done) }
+    Progress { lines: known.then_some(line).into_iter().collect(), ended: known.then_some(Ended::Done) }
 }
 
 #[cfg(test)]

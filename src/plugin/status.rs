@@ -36,12 +36,12 @@ pub struct Ask {
 ///
 /// # Errors
 /// [`Fault`] if the resources cannot be read or the output cannot be written.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
-    let reader = session.access.reader(asked.output);
-    let text = match &asked.cluster {
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+    let reader = session.access.reader(args.output);
+    let text = match &args.cluster {
         Some(name) => {
             let cluster: MysqlCluster = reader.get(name).await?;
-            match output::object(&cluster, asked.output)? {
+            match output::object(&cluster, args.output)? {
                 Some(text) => text,
                 None => {
                     let pods = session.access.pod_names(&cluster).await;
@@ -50,26 +50,26 @@ pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
             }
         }
         None => {
-            let clusters = if asked.everywhere { reader.clusters_everywhere().await? } else { reader.all().await? };
-            match output::objects(&clusters, asked.output)? {
+            let clusters = if args.everywhere { reader.clusters_everywhere().await? } else { reader.all().await? };
+            match output::objects(&clusters, args.output)? {
                 Some(text) => text,
                 None if clusters.is_empty() => {
                     session.note("there is no MysqlCluster here; -A looks in all namespaces")?;
                     return Ok(Ended::Done);
                 }
-                None => list(&clusters, &session.access.pod_names_of_each(&clusters).await, asked, session.now()),
+                None => list(&clusters, &session.access.pod_names_of_each(&clusters).await, args, session.now()),
             }
         }
     };
-    session.say(&text)?;
+    session.print(&text)?;
     Ok(Ended::Done)
 }
 
 /// Formats a table with one row per cluster. `pods` has one entry per cluster.
-fn list(clusters: &[MysqlCluster], pods: &[PodNames], asked: &Ask, now: Timestamp) -> String {
-    let wide = asked.output == Output::Wide;
+fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &Ask, now: Timestamp) -> String {
+    let wide = args.output == Output::Wide;
     let mut heads = vec!["NAME", "PRIMARY", "SERVERS", "READY", "FAILOVER-READY", "EPOCH", "WRONG", "LAST-FAILOVER"];
-    if asked.everywhere {
+    if args.everywhere {
         heads.insert(0, "NAMESPACE");
     }
     if wide {
@@ -95,7 +95,7 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], asked: &Ask, now: Timestam
             worst(&status),
             last.unwrap_or_default(),
         ];
-        if asked.everywhere {
+        if args.everywhere {
             row.insert(0, cluster.namespace().unwrap_or_default());
         }
         if wide {
@@ -131,7 +131,7 @@ fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, no
         headline(cluster, pods),
         conditions(&status, pods, now),
         servers(&status, pods),
-        wrong(&status.analyses, pods, now),
+        problem_list(&status.analyses, pods, now),
         quarantined(&status.quarantined, pods),
         last(records, pods, now),
     ];
@@ -163,7 +163,7 @@ fn servers(status: &MysqlClusterStatus, pods: &PodNames) -> String {
 }
 
 /// Formats the analyses with advice. Consecutive analyses with the same code share one line of advice.
-pub(super) fn wrong(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
+pub(super) fn problem_list(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
     let entry = |(index, one): (usize, &AnalysisStatus)| {
         let of = one.server.as_ref().map(|server| format!(" of {}", pods.label(server))).unwrap_or_default();
         let message = if one.message.is_empty() { String::new() } else { format!(": {}", pods.in_text(&one.message)) };
@@ -171,8 +171,8 @@ pub(super) fn wrong(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp
         if analyses.get(index + 1).is_some_and(|next| next.code == one.code) {
             return what;
         }
-        let todo = advice(&one.code);
-        format!("{what}  what to do: {todo}\n")
+        let next_steps = advice(&one.code);
+        format!("{what}  what to do: {next_steps}\n")
     };
     let entries: String = analyses.iter().enumerate().map(entry).collect();
     if entries.is_empty() { entries } else { format!("Wrong now:\n{}", indented(&entries)) }
@@ -180,15 +180,16 @@ pub(super) fn wrong(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp
 
 fn quarantined(servers: &[QuarantineStatus], pods: &PodNames) -> String {
     let entry = |one: &QuarantineStatus| {
-        let saved = one.export.as_ref().map(|export| format!("  saving them: {:?}, {}\n", export.state, export.place));
+        let export_line =
+            one.export.as_ref().map(|export| format!("  saving them: {:?}, {}\n", export.state, export.place));
         let rebuild = one.rebuild.as_ref().map(|rebuild| {
             let message = rebuild.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
             format!("  overwriting it: {:?}{message}\n", rebuild.state)
         });
-        let todo: String = one.instructions.iter().map(|line| format!("    {line}\n")).collect();
-        let todo = if todo.is_empty() { todo } else { format!("  what to run:\n{todo}") };
-        let (saved, rebuild) = (saved.unwrap_or_default(), rebuild.unwrap_or_default());
-        format!("{}\n{saved}{}{todo}", pods.in_text(kept_out(one)), pods.in_text(rebuild))
+        let next_steps: String = one.instructions.iter().map(|line| format!("    {line}\n")).collect();
+        let next_steps = if next_steps.is_empty() { next_steps } else { format!("  what to run:\n{next_steps}") };
+        let (export_line, rebuild) = (export_line.unwrap_or_default(), rebuild.unwrap_or_default());
+        format!("{}\n{export_line}{}{next_steps}", pods.in_text(kept_out(one)), pods.in_text(rebuild))
     };
     let entries: String = servers.iter().map(entry).collect();
     if entries.is_empty() { entries } else { format!("Kept out:\n{}", indented(&entries)) }

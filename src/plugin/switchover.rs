@@ -6,9 +6,9 @@ use kube::{ResourceExt, api::PostParams};
 
 use super::{
     Access, Ended, Fault, Output, Session, Wait,
-    follow::{Sight, accompany, unheard},
+    follow::{Progress, follow_created, pickup_warning},
     named,
-    session::{MANAGER, ask},
+    session::{MANAGER, api_call},
 };
 use crate::{
     api::{
@@ -45,50 +45,50 @@ pub struct Ask {
 /// # Errors
 /// [`Fault`] if the arguments are invalid or an API request fails. If the create request timed out, the object may
 /// exist anyway.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
-    let cluster: MysqlCluster = session.access.get(&asked.cluster).await?;
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+    let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
-    let to = asked.to.as_ref().map(|to| named::server(&cluster, &pods, to)).transpose()?;
-    let wanted = object(asked, to, session.user().await);
+    let to = args.to.as_ref().map(|to| named::server(&cluster, &pods, to)).transpose()?;
+    let wanted = object(args, to, session.user().await);
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let made = ask("create the MysqlSwitchover", session.access.api().create(&params, &wanted)).await?;
-    let name = made.name_any();
-    let goes_on = format!("the switchover goes on: kubectl get mys {name} -n {}", session.access.namespace);
+    let created = api_call("create the MysqlSwitchover", session.access.api().create(&params, &wanted)).await?;
+    let name = created.name_any();
+    let detach_hint = format!("the switchover goes on: kubectl get mys {name} -n {}", session.access.namespace);
     let (access, now) = (session.access.clone(), session.terminal.now);
-    accompany(session, &made, (asked.wait, asked.output), &goes_on, || look(&access, &name, &pods, now)).await
+    follow_created(session, &created, (args.wait, args.output), &detach_hint, || poll(&access, &name, &pods, now)).await
 }
 
-fn object(asked: &Ask, to: Option<String>, user: String) -> MysqlSwitchover {
+fn object(args: &Ask, to: Option<String>, user: String) -> MysqlSwitchover {
     let spec = MysqlSwitchoverSpec {
-        cluster_name: asked.cluster.clone(),
+        cluster_name: args.cluster.clone(),
         to,
-        dry_run: asked.dry_run,
-        max_write_block: asked.max_write_block.unwrap_or(MAX_WRITE_BLOCK),
-        not_before: asked.not_before.map(Time),
+        dry_run: args.dry_run,
+        max_write_block: args.max_write_block.unwrap_or(MAX_WRITE_BLOCK),
+        not_before: args.not_before.map(Time),
         deadline: None,
-        reason: asked.reason.clone(),
+        reason: args.reason.clone(),
         requested_by: Some(user),
     };
     let mut object = MysqlSwitchover::new("", spec);
     object.metadata.name = None;
-    object.metadata.generate_name = Some(format!("{}-switchover-", asked.cluster));
+    object.metadata.generate_name = Some(format!("{}-switchover-", args.cluster));
     object
 }
 
-async fn look(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Sight, Fault> {
+async fn poll(access: &Access, name: &str, pods: &PodNames, now: fn() -> Timestamp) -> Result<Progress, Fault> {
     let switchover: MysqlSwitchover = access.get(name).await?;
     let record = switchover.status.as_ref().and_then(|status| status.record.as_deref());
     let record = match record {
         Some(record) => access.find(record).await?,
         None => None,
     };
-    Ok(sight(&switchover, record.as_ref(), now()).named(pods))
+    Ok(progress(&switchover, record.as_ref(), now()).named(pods))
 }
 
 /// Returns the switchover's progress lines so far, and its outcome once it has finished.
-fn sight(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: Timestamp) -> Sight {
+fn progress(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: Timestamp) -> Progress {
     let Some((status, phase)) = switchover.status.as_ref().and_then(|status| Some((status, status.phase?))) else {
-        return Sight { lines: waiting(switchover, now).into_iter().collect(), ended: None };
+        return Progress { lines: waiting(switchover, now).into_iter().collect(), ended: None };
     };
     let check = |check: &CheckStatus| {
         format!("  {:6}   {}: {}", if check.passed { "ok" } else { "FAILED" }, check.name, check.detail)
@@ -109,7 +109,7 @@ fn sight(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: Time
         SwitchoverPhase::RolledBack | SwitchoverPhase::Failed => Some(Ended::Failed),
     };
     lines.extend(ended.map(|_| record::handover(switchover)));
-    Sight { lines, ended }
+    Progress { lines, ended }
 }
 
 /// Returns the message for a switchover that has not started: its scheduled start time, or a warning that no operator
@@ -119,8 +119,8 @@ fn waiting(switchover: &MysqlSwitchover, now: Timestamp) -> Option<String> {
     if let Some(until) = spec.not_before.as_ref().filter(|until| until.0 > now) {
         return Some(format!("it begins at {}", until.0));
     }
-    let made = switchover.creation_timestamp().map(|time| time.0).max(spec.not_before.as_ref().map(|time| time.0));
-    unheard(made, now)
+    let created = switchover.creation_timestamp().map(|time| time.0).max(spec.not_before.as_ref().map(|time| time.0));
+    pickup_warning(created, now)
 }
 
 #[cfg(test)]

@@ -201,7 +201,7 @@ pub(super) fn refused() -> Value {
 }
 
 /// Returns the record of a successful switchover.
-pub(super) fn handed_over() -> Value {
+pub(super) fn switched_over() -> Value {
     let mut record = succeeded();
     record["metadata"]["name"] = json!("shop-6");
     record["metadata"]["creationTimestamp"] = json!("2026-12-18T10:00:00Z");
@@ -293,8 +293,8 @@ fn with_pods() -> ApiServer {
 
 async fn status_text(server: &ApiServer, output: Output) -> String {
     let (mut session, screen) = session(server);
-    let asked = status::Ask { cluster: Some("shop".to_owned()), everywhere: false, output };
-    status::run(&mut session, &asked).await.unwrap();
+    let args = status::Ask { cluster: Some("shop".to_owned()), everywhere: false, output };
+    status::run(&mut session, &args).await.unwrap();
     screen.text()
 }
 
@@ -320,14 +320,14 @@ async fn servers_are_shown_by_address_if_pods_cannot_be_listed() {
 #[tokio::test]
 async fn pod_name_argument_is_stored_as_an_address() {
     let server = with_pods();
-    let asked = maintenance::Ask {
+    let args = maintenance::Ask {
         cluster: "shop".to_owned(),
         server: "shop-2".to_owned(),
         rest: Some(("2h".parse().unwrap(), "new disk".to_owned())),
         wait: Wait { wait: false, timeout: None },
         output: Output::Text,
     };
-    maintenance::run(&mut session(&server).0, &asked).await.unwrap();
+    maintenance::run(&mut session(&server).0, &args).await.unwrap();
     let stored = server.object("mysqlclusters", "prod", "shop").unwrap();
     assert_eq!(stored["spec"]["maintenance"][0]["servers"], json!(["10.0.0.2:3306"]));
 }

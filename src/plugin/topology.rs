@@ -26,19 +26,19 @@ pub struct Ask {
 ///
 /// # Errors
 /// [`Fault`] if the cluster cannot be read or the output cannot be written.
-pub async fn run(session: &mut Session, asked: &Ask) -> Result<Ended, Fault> {
-    let cluster: MysqlCluster = session.access.reader(asked.output).get(&asked.cluster).await?;
-    if let Some(text) = output::object(&cluster, asked.output)? {
-        session.say(&text)?;
+pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
+    let cluster: MysqlCluster = session.access.reader(args.output).get(&args.cluster).await?;
+    if let Some(text) = output::object(&cluster, args.output)? {
+        session.print(&text)?;
         return Ok(Ended::Done);
     }
-    let about = format!("live/{}", cluster.metadata.uid.as_deref().unwrap_or_default());
-    let told = live::ask::<Servers>(&session.access, &asked.operator, &cluster, &about).await;
-    let told = told.and_then(|told| session.access.reader(asked.output).prepare(told));
-    let live = told.as_ref().ok().map(|told| &told.what);
+    let path = format!("live/{}", cluster.metadata.uid.as_deref().unwrap_or_default());
+    let response = live::query::<Servers>(&session.access, &args.operator, &cluster, &path).await;
+    let response = response.and_then(|response| session.access.reader(args.output).prepare(response));
+    let live = response.as_ref().ok().map(|response| &response.what);
     let pods = session.access.pod_names(&cluster).await;
-    session.say(&draw(&cluster, &pods, live, asked.output == Output::Wide))?;
-    if let Err(error) = told {
+    session.print(&draw(&cluster, &pods, live, args.output == Output::Wide))?;
+    if let Err(error) = response {
         session.note(&format!("as the status has it, without lag and transactions: {error}"))?;
     }
     Ok(Ended::Done)

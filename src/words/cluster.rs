@@ -48,8 +48,8 @@ pub fn worst(status: &MysqlClusterStatus) -> String {
 #[must_use]
 pub fn problems(status: &MysqlClusterStatus, server: &ServerStatus) -> String {
     let own = |one: &&AnalysisStatus| one.server.as_ref() == Some(&server.address);
-    let told = |problem: &String| status.analyses.iter().filter(own).find(|one| one.message == *problem);
-    let short = |problem: &String| told(problem).map_or_else(|| problem.clone(), |one| one.code.clone());
+    let analysis = |problem: &String| status.analyses.iter().filter(own).find(|one| one.message == *problem);
+    let short = |problem: &String| analysis(problem).map_or_else(|| problem.clone(), |one| one.code.clone());
     server.problems.iter().map(short).collect::<Vec<_>>().join("; ")
 }
 
@@ -66,11 +66,11 @@ pub fn extra(one: &QuarantineStatus) -> String {
 /// Explains why a server is quarantined, and whether its errant transactions may have been confirmed to clients.
 #[must_use]
 pub fn kept_out(one: &QuarantineStatus) -> String {
-    let told = match one.acknowledged {
+    let confirmed = match one.acknowledged {
         AcknowledgedStatus::Impossible => "nobody was told that they are committed",
         AcknowledgedStatus::Possible => "clients may have been told that they are committed",
     };
-    format!("{} has {}; {told}: {}", one.address, extra(one), one.reason)
+    format!("{} has {}; {confirmed}: {}", one.address, extra(one), one.reason)
 }
 
 /// Returns the recommended action for the analysis `code`.
@@ -222,7 +222,7 @@ pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], no
     if spec.failover.stalled_primary == Mode::DetectOnly {
         lines.push(STALL_IGNORED.to_owned());
     }
-    lines.extend(spec.maintenance.iter().filter(|entry| entry.until.0 > now).map(|entry| rest(entry, now)));
+    lines.extend(spec.maintenance.iter().filter(|entry| entry.until.0 > now).map(|entry| maintenance_line(entry, now)));
     let mut restrictions: Vec<_> = lines.into_iter().map(|text| Restriction { text, record: None }).collect();
     let period = spec.failover.block_period;
     for past in history(records, &name, now).past {
@@ -239,7 +239,7 @@ pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], no
     restrictions
 }
 
-fn rest(entry: &Maintenance, now: Timestamp) -> String {
+fn maintenance_line(entry: &Maintenance, now: Timestamp) -> String {
     let owner = entry.owner.as_ref().map(|owner| format!(" ({owner})")).unwrap_or_default();
     let (servers, left) = (entry.servers.join(", "), times::age(entry.until.0, now));
     format!("{servers}: under maintenance for {left} more, neither replaced nor promoted: {}{owner}", entry.reason)

@@ -28,15 +28,15 @@ pub fn hint(cluster: &MysqlCluster, field: &str) -> Option<String> {
     let owns = |fields: &Value| fields.get("f:spec").is_some_and(|spec| spec.get(format!("f:{field}")).is_some());
     let entries = cluster.metadata.managed_fields.iter().flatten();
     let owner = entries.filter(|entry| entry.fields_v1.as_ref().is_some_and(|fields| owns(&fields.0)));
-    let applier = |manager: &str| APPLIERS.iter().find(|(name, _)| *name == manager).map(|(_, who)| *who);
-    if let Some(who) = owner.filter_map(|entry| applier(entry.manager.as_deref()?)).next() {
+    let applier = |manager: &str| APPLIERS.iter().find(|(name, _)| *name == manager).map(|(_, tool)| *tool);
+    if let Some(tool) = owner.filter_map(|entry| applier(entry.manager.as_deref()?)).next() {
         return Some(format!(
-            "{who} applies spec.{field} of {name} and will change it back: change it at its source too"
+            "{tool} applies spec.{field} of {name} and will change it back: change it at its source too"
         ));
     }
     let marked = |mark: &str| cluster.labels().contains_key(mark) || cluster.annotations().contains_key(mark);
-    let (_, who) = MARKS.iter().find(|(mark, _)| marked(mark))?;
-    Some(format!("{who} manages {name}: it will change spec.{field} back if its source says anything about that"))
+    let (_, tool) = MARKS.iter().find(|(mark, _)| marked(mark))?;
+    Some(format!("{tool} manages {name}: it will change spec.{field} back if its source says anything about that"))
 }
 
 #[cfg(test)]
@@ -61,8 +61,8 @@ mod tests {
             )
         };
         let paused = json!({ "f:spec": { "f:paused": {} } });
-        let said = hint(&managed("kustomize-controller", paused.clone()), "paused").unwrap();
-        assert_eq!(said, "Flux applies spec.paused of shop and will change it back: change it at its source too");
+        let warning = hint(&managed("kustomize-controller", paused.clone()), "paused").unwrap();
+        assert_eq!(warning, "Flux applies spec.paused of shop and will change it back: change it at its source too");
         let other = hint(&managed("kustomize-controller", paused.clone()), "maintenance").unwrap();
         assert!(other.contains("if its source says anything"), "{other}");
         let ours = hint(&managed("kubectl-edit", paused), "paused").unwrap();

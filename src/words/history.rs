@@ -55,25 +55,25 @@ impl Entry {
 /// Skips dry runs.
 pub fn unrecorded<'a>(
     records: &'a [MysqlFailover],
-    asked: &'a [MysqlSwitchover],
+    switchovers: &'a [MysqlSwitchover],
 ) -> impl Iterator<Item = &'a MysqlSwitchover> {
-    asked.iter().filter(move |asked| {
-        let record = asked.status.as_ref().and_then(|status| status.record.as_ref());
-        !asked.spec.dry_run && record.is_none_or(|name| records.iter().all(|record| record.name_any() != *name))
+    switchovers.iter().filter(move |switchover| {
+        let record = switchover.status.as_ref().and_then(|status| status.record.as_ref());
+        !switchover.spec.dry_run && record.is_none_or(|name| records.iter().all(|record| record.name_any() != *name))
     })
 }
 
 /// Returns all failovers and switchovers, newest first. A switchover without a record is summarized from its
 /// `MysqlSwitchover`.
 #[must_use]
-pub fn entries(records: &[MysqlFailover], asked: &[MysqlSwitchover]) -> Vec<Entry> {
-    named_entries(records, asked, &PodNames::default())
+pub fn entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover]) -> Vec<Entry> {
+    named_entries(records, switchovers, &PodNames::default())
 }
 
 /// Returns the same entries as [`entries`], with pods shown by name.
-pub(crate) fn named_entries(records: &[MysqlFailover], asked: &[MysqlSwitchover], pods: &PodNames) -> Vec<Entry> {
+pub(crate) fn named_entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover], pods: &PodNames) -> Vec<Entry> {
     let of_records = records.iter().map(|record| of_record(record).named(&pods.for_record(record)));
-    let of_switchovers = unrecorded(records, asked).map(of_switchover).map(|entry| {
+    let of_switchovers = unrecorded(records, switchovers).map(of_switchover).map(|entry| {
         let pods = pods.at(entry.began);
         entry.named(&pods)
     });
@@ -101,21 +101,21 @@ fn of_record(found: &MysqlFailover) -> Entry {
     }
 }
 
-fn of_switchover(asked: &MysqlSwitchover) -> Entry {
-    let status = asked.status.clone().unwrap_or_default();
+fn of_switchover(switchover: &MysqlSwitchover) -> Entry {
+    let status = switchover.status.clone().unwrap_or_default();
     let done = status.phase == Some(SwitchoverPhase::Succeeded);
     Entry {
-        name: format!("mys/{}", asked.name_any()),
+        name: format!("mys/{}", switchover.name_any()),
         recorded: false,
-        began: asked.creation_timestamp().map(|made| made.0),
+        began: switchover.creation_timestamp().map(|created| created.0),
         cause: SWITCHOVER.to_owned(),
         from: status.from.unwrap_or_default(),
-        to: status.to.or_else(|| asked.spec.to.clone()).unwrap_or_default(),
+        to: status.to.or_else(|| switchover.spec.to.clone()).unwrap_or_default(),
         block_ms: status.write_block_ms,
         lost: if done { "none".to_owned() } else { String::new() },
         outcome: status.phase.map_or("waiting".to_owned(), |phase| format!("{phase:?}")),
         noted: String::new(),
-        reason: asked.spec.reason.clone().unwrap_or_default(),
+        reason: switchover.spec.reason.clone().unwrap_or_default(),
         message: status.message.unwrap_or_default(),
     }
 }
@@ -150,25 +150,25 @@ pub enum Kind {
 #[must_use]
 pub fn moments(found: &MysqlFailover) -> Vec<Moment> {
     let Some(status) = &found.status else { return Vec::new() };
-    let seen = status.evidence.iter().map(|seen| Moment {
-        at_ms: seen.at_ms,
+    let evidence = status.evidence.iter().map(|evidence| Moment {
+        at_ms: evidence.at_ms,
         took_ms: 0,
         kind: Kind::Seen,
-        what: format!("{}: {}", seen.server, seen.saw),
+        what: format!("{}: {}", evidence.server, evidence.saw),
     });
-    let reached = status.timings.iter().flat_map(|timings| reached(timings, found.spec.role));
+    let milestones = status.timings.iter().flat_map(|timings| milestones(timings, found.spec.role));
     let steps = status.steps.iter().map(|step| Moment {
         at_ms: step.started_ms,
         took_ms: step.took_ms,
         kind: if record::failed(step) { Kind::Failed } else { Kind::Done },
         what: record::step(step),
     });
-    let mut all: Vec<_> = seen.chain(reached).chain(steps).collect();
+    let mut all: Vec<_> = evidence.chain(milestones).chain(steps).collect();
     all.sort_by_key(|moment| moment.at_ms);
     all
 }
 
-fn reached(timings: &TimingsStatus, role: LostRole) -> Vec<Moment> {
+fn milestones(timings: &TimingsStatus, role: LostRole) -> Vec<Moment> {
     let completed = record::doing(FailoverPhase::Succeeded);
     // The recovery of an intermediate primary does not change the primary, so it lacks those milestones.
     let if_primary = |at_ms: Option<i64>| at_ms.filter(|_| role == LostRole::Primary);

@@ -23,7 +23,7 @@ use crate::{
 /// Maximum length of a `MysqlFailover`'s `spec.cause.reason`, in characters.
 const REASON_LEN_MAX: usize = 256;
 /// Maximum length of the requester's name within that reason, in characters.
-const WHO_LEN_MAX: usize = 128;
+const REQUESTER_LEN_MAX: usize = 128;
 
 /// Builds `spec.cause.reason` for a forced failover, for example `new disk (ada)`. The requester is appended because
 /// the spec has no field for it.
@@ -31,13 +31,13 @@ const WHO_LEN_MAX: usize = 128;
 /// The text is truncated so that the API server does not reject it as too long. An empty reason stays empty, so that
 /// the API server still rejects the request.
 #[must_use]
-pub fn reason(why: &str, who: &str) -> String {
+pub fn reason(why: &str, user: &str) -> String {
     if why.is_empty() {
         return String::new();
     }
-    let who = format!(" ({who:.WHO_LEN_MAX$})");
-    let room = REASON_LEN_MAX.saturating_sub(who.chars().count());
-    format!("{why:.room$}{who}")
+    let user = format!(" ({user:.REQUESTER_LEN_MAX$})");
+    let room = REASON_LEN_MAX.saturating_sub(user.chars().count());
+    format!("{why:.room$}{user}")
 }
 
 /// Returns the record's phase, or `None` if no operator has picked it up yet.
@@ -84,7 +84,7 @@ pub fn lost(record: &MysqlFailover) -> String {
 pub fn noted(record: &MysqlFailover) -> String {
     let comment = record.annotations().get(ANNOTATION_ACKNOWLEDGED_COMMENT);
     let comment = comment.map(|comment| format!(": {comment}")).unwrap_or_default();
-    record.acknowledger().map(|who| format!("{who}{comment}")).unwrap_or_default()
+    record.acknowledger().map(|user| format!("{user}{comment}")).unwrap_or_default()
 }
 
 /// Describes the cause, for example `DeadPrimary of db-1:3306`.

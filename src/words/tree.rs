@@ -48,10 +48,10 @@ pub fn notes(status: &MysqlClusterStatus, node: &Node<'_>) -> String {
         Some(source) => Some(format!("replicates from {source}")),
         None => (alone && node.branch.is_empty()).then(|| "replicates from nobody".to_owned()),
     };
-    let kept = status.quarantined.iter().filter(|one| one.address == node.server.address);
-    let kept = kept.map(|one| format!("kept out: it has {}", cluster::extra(one)));
+    let quarantine = status.quarantined.iter().filter(|one| one.address == node.server.address);
+    let quarantine = quarantine.map(|one| format!("kept out: it has {}", cluster::extra(one)));
     let problems = Some(cluster::problems(status, node.server)).filter(|problems| !problems.is_empty());
-    from.into_iter().chain(kept).chain(problems).collect::<Vec<_>>().join("; ")
+    from.into_iter().chain(quarantine).chain(problems).collect::<Vec<_>>().join("; ")
 }
 
 struct Tree<'a> {

@@ -33,7 +33,7 @@ const FORMATS: [&str; 4] = ["date-time", "int32", "int64", "double"];
 pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     let mut cluster = serde_json::to_value(MysqlCluster::crd())?;
     if let Some(spec) = cluster.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec") {
-        refuse_unserved(spec);
+        reject_unsupported(spec);
     }
     let others = [
         MysqlFailover::crd(),
@@ -46,7 +46,7 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     let all = [cluster].into_iter().chain(others.into_iter().collect::<Result<Vec<_>, _>>()?);
     let normalised = all.map(|mut crd| {
         if let Some(schema) = crd.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
-            normalise(schema);
+            normalize(schema);
         }
         Ok(serde_json::from_value(crd)?)
     });
@@ -54,7 +54,7 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
 }
 
 /// Adds the rules of [`UNSERVED`] to the schema of `spec`.
-fn refuse_unserved(spec: &mut Value) {
+fn reject_unsupported(spec: &mut Value) {
     let rules = UNSERVED.iter().map(|refused| json!({ "rule": refused.rule, "message": refused.message }));
     if let Some(present) = spec.get_mut("x-kubernetes-validations").and_then(Value::as_array_mut) {
         present.extend(rules);
@@ -64,22 +64,22 @@ fn refuse_unserved(spec: &mut Value) {
 /// Recursively removes `nullable` and Rust-specific number formats such as `uint32` from a derived schema.
 ///
 /// Baton treats null like an absent field, and a stored null would break the CEL rules that use `has()`.
-fn normalise(schema: &mut Value) {
+fn normalize(schema: &mut Value) {
     match schema {
-        Value::Object(object) => normalise_object(object),
-        Value::Array(items) => items.iter_mut().for_each(normalise),
+        Value::Object(object) => normalize_object(object),
+        Value::Array(items) => items.iter_mut().for_each(normalize),
         _ => {}
     }
 }
 
-fn normalise_object(object: &mut Map<String, Value>) {
+fn normalize_object(object: &mut Map<String, Value>) {
     if object.get("nullable").is_some_and(Value::is_boolean) {
         object.remove("nullable");
     }
     if object.get("format").and_then(Value::as_str).is_some_and(|format| !FORMATS.contains(&format)) {
         object.remove("format");
     }
-    object.values_mut().for_each(normalise);
+    object.values_mut().for_each(normalize);
 }
 
 /// A generated file.

@@ -23,7 +23,7 @@ pub(super) enum Command {
         /// Name of the MysqlCluster.
         cluster: String,
         #[command(flatten)]
-        print: Print,
+        print: OutputFlag,
     },
     /// Predict how Baton would react to a failure, without changing anything.
     #[command(subcommand)]
@@ -34,7 +34,7 @@ pub(super) enum Command {
         /// Name of the MysqlCluster. Default: all clusters in the namespace.
         cluster: Option<String>,
         #[command(flatten)]
-        print: Print,
+        print: OutputFlag,
     },
     /// Move the primary role from a healthy primary to a replica. Rolls back if it fails before the promotion.
     Switchover(Switchover),
@@ -54,7 +54,7 @@ pub(super) enum Command {
         /// Name of a MysqlCluster or a MysqlFailover. If both exist, use myc/NAME or myf/NAME.
         target: String,
         #[command(flatten)]
-        print: Print,
+        print: OutputFlag,
     },
     /// Print the logs of the operator and its Jobs for a cluster or a failover.
     Logs(Logs),
@@ -69,37 +69,37 @@ pub(super) enum Command {
 
 /// The `--output` flag.
 #[derive(Debug, Args)]
-pub(super) struct Print {
+pub(super) struct OutputFlag {
     /// Output format. Default: human-readable text.
     #[arg(short, long)]
-    output: Option<Form>,
+    output: Option<Format>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Form {
+enum Format {
     Wide,
     Json,
     Yaml,
     Name,
 }
 
-impl Print {
+impl OutputFlag {
     pub(super) fn output(&self) -> Output {
         match self.output {
             None => Output::Text,
-            Some(Form::Wide) => Output::Wide,
-            Some(Form::Json) => Output::Json,
-            Some(Form::Yaml) => Output::Yaml,
-            Some(Form::Name) => Output::Name,
+            Some(Format::Wide) => Output::Wide,
+            Some(Format::Json) => Output::Json,
+            Some(Format::Yaml) => Output::Yaml,
+            Some(Format::Name) => Output::Name,
         }
     }
 }
 
-fn exact(duration: Duration) -> std::time::Duration {
+fn to_std(duration: Duration) -> std::time::Duration {
     std::time::Duration::from_millis(duration.as_ms())
 }
 
-fn back(duration: Duration) -> SignedDuration {
+fn lookback(duration: Duration) -> SignedDuration {
     // Cap the duration at 100 years, so that subtracting it from the current time cannot overflow. That still covers
     // all logs.
     SignedDuration::from_millis(i64::try_from(duration.as_ms()).unwrap_or(i64::MAX).min(3_600_000 * 24 * 365 * 100))
@@ -107,7 +107,7 @@ fn back(duration: Duration) -> SignedDuration {
 
 /// Wait flags of `switchover` and `failover`, which follow the progress by default.
 #[derive(Debug, Args)]
-pub(super) struct Followed {
+pub(super) struct FollowFlags {
     /// Print the progress until the request has finished. This is the default.
     #[arg(long)]
     wait: bool,
@@ -119,16 +119,16 @@ pub(super) struct Followed {
     timeout: Option<Duration>,
 }
 
-impl Followed {
+impl FollowFlags {
     fn wait(&self) -> Wait {
-        Wait { wait: self.wait || !self.no_wait, timeout: self.timeout.map(exact) }
+        Wait { wait: self.wait || !self.no_wait, timeout: self.timeout.map(to_std) }
     }
 }
 
 /// Wait flags of the commands that only update an object and by default return before the operator has observed the
 /// update.
 #[derive(Debug, Args)]
-pub(super) struct Known {
+pub(super) struct WaitFlags {
     /// Wait until the operator has observed the change.
     #[arg(long)]
     wait: bool,
@@ -137,9 +137,9 @@ pub(super) struct Known {
     timeout: Duration,
 }
 
-impl Known {
+impl WaitFlags {
     fn wait(&self) -> Wait {
-        Wait { wait: self.wait, timeout: Some(exact(self.timeout)) }
+        Wait { wait: self.wait, timeout: Some(to_std(self.timeout)) }
     }
 }
 
@@ -151,12 +151,12 @@ pub(super) struct Status {
     #[arg(short = 'A', long, conflicts_with = "cluster")]
     all_namespaces: bool,
     #[command(flatten)]
-    print: Print,
+    print: OutputFlag,
 }
 
 impl From<Status> for status::Ask {
-    fn from(asked: Status) -> Self {
-        Self { cluster: asked.cluster, everywhere: asked.all_namespaces, output: asked.print.output() }
+    fn from(args: Status) -> Self {
+        Self { cluster: args.cluster, everywhere: args.all_namespaces, output: args.print.output() }
     }
 }
 
@@ -180,22 +180,22 @@ pub(super) struct Switchover {
     #[arg(long, value_name = "TIME")]
     not_before: Option<Timestamp>,
     #[command(flatten)]
-    followed: Followed,
+    progress: FollowFlags,
     #[command(flatten)]
-    print: Print,
+    print: OutputFlag,
 }
 
 impl From<Switchover> for switchover::Ask {
-    fn from(asked: Switchover) -> Self {
+    fn from(args: Switchover) -> Self {
         Self {
-            wait: asked.followed.wait(),
-            output: asked.print.output(),
-            cluster: asked.cluster,
-            to: asked.to,
-            dry_run: asked.dry_run,
-            reason: asked.reason,
-            max_write_block: asked.max_write_block,
-            not_before: asked.not_before,
+            wait: args.progress.wait(),
+            output: args.print.output(),
+            cluster: args.cluster,
+            to: args.to,
+            dry_run: args.dry_run,
+            reason: args.reason,
+            max_write_block: args.max_write_block,
+            not_before: args.not_before,
         }
     }
 }
@@ -221,22 +221,22 @@ pub(super) struct Failover {
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
-    followed: Followed,
+    progress: FollowFlags,
     #[command(flatten)]
-    print: Print,
+    print: OutputFlag,
 }
 
 impl From<Failover> for failover::Ask {
-    fn from(asked: Failover) -> Self {
+    fn from(args: Failover) -> Self {
         Self {
-            wait: asked.followed.wait(),
-            output: asked.print.output(),
-            cluster: asked.cluster,
-            reason: asked.reason,
-            candidate: asked.candidate,
-            gone: asked.gone,
-            skip_hooks: asked.skip_hooks,
-            yes: asked.yes,
+            wait: args.progress.wait(),
+            output: args.print.output(),
+            cluster: args.cluster,
+            reason: args.reason,
+            candidate: args.candidate,
+            gone: args.gone,
+            skip_hooks: args.skip_hooks,
+            yes: args.yes,
         }
     }
 }
@@ -249,14 +249,14 @@ pub(super) struct Pause {
     #[arg(long)]
     reason: Option<String>,
     #[command(flatten)]
-    known: Known,
+    waiting: WaitFlags,
     #[command(flatten)]
-    print: Print,
+    print: OutputFlag,
 }
 
 impl Pause {
-    pub(super) fn into_ask(self, paused: bool) -> pause::Ask {
-        let (wait, output) = (self.known.wait(), self.print.output());
+    pub(super) fn into_args(self, paused: bool) -> pause::Ask {
+        let (wait, output) = (self.waiting.wait(), self.print.output());
         pause::Ask { cluster: self.cluster, paused, reason: self.reason, wait, output }
     }
 }
@@ -278,19 +278,19 @@ pub(super) struct Maintenance {
     #[arg(long, conflicts_with_all = ["length", "reason"])]
     end: bool,
     #[command(flatten)]
-    known: Known,
+    waiting: WaitFlags,
     #[command(flatten)]
-    print: Print,
+    print: OutputFlag,
 }
 
 impl From<Maintenance> for maintenance::Ask {
-    fn from(asked: Maintenance) -> Self {
+    fn from(args: Maintenance) -> Self {
         Self {
-            wait: asked.known.wait(),
-            output: asked.print.output(),
-            cluster: asked.cluster,
-            server: asked.server,
-            rest: asked.length.zip(asked.reason),
+            wait: args.waiting.wait(),
+            output: args.print.output(),
+            cluster: args.cluster,
+            server: args.server,
+            rest: args.length.zip(args.reason),
         }
     }
 }
@@ -303,14 +303,14 @@ pub(super) struct Ack {
     #[arg(long)]
     comment: Option<String>,
     #[command(flatten)]
-    known: Known,
+    waiting: WaitFlags,
     #[command(flatten)]
-    print: Print,
+    print: OutputFlag,
 }
 
 impl From<Ack> for ack::Ask {
-    fn from(asked: Ack) -> Self {
-        let (wait, output) = (asked.known.wait(), asked.print.output());
-        Self { target: asked.target, comment: asked.comment, wait, output }
+    fn from(args: Ack) -> Self {
+        let (wait, output) = (args.waiting.wait(), args.print.output());
+        Self { target: args.target, comment: args.comment, wait, output }
     }
 }

@@ -7,7 +7,7 @@ use super::operations::{self, Offer};
 /// An action that the page offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Act {
+pub(super) enum PageAction {
     Switchover,
     Failover,
     Move,
@@ -22,7 +22,7 @@ pub(super) enum Act {
     Operate(&'static Offer),
 }
 
-impl Act {
+impl PageAction {
     pub(super) fn name(self) -> String {
         match self {
             Self::Operate(offer) => offer.name(),
@@ -42,8 +42,8 @@ impl Act {
 
 /// Form values of an action's dialog. Fields that the dialog does not have are empty.
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    pub(super) act: Act,
+pub(super) struct ActionForm {
+    pub(super) act: PageAction,
     /// Server to act on, or the new primary for a switchover or failover.
     #[serde(default)]
     pub(super) server: String,

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use askama::Template;
 
-use super::{Cluster, Page, Part, Scene, Search, text};
+use super::{Cluster, Page, PageData, Part, Search, text};
 use crate::{
     core::id::ServerAddr,
     http::orchestrator::{
@@ -28,7 +28,7 @@ struct Entry<'a> {
     at: String,
     what: String,
     server: String,
-    said: String,
+    message: String,
 }
 
 #[derive(Template)]
@@ -43,7 +43,7 @@ struct Audit<'a> {
 
 #[derive(Template)]
 #[template(path = "look.html")]
-struct Look<'a> {
+struct SearchForm<'a> {
     query: &'a str,
 }
 
@@ -57,41 +57,41 @@ impl<'a> Entry<'a> {
             at: at.map(text::at).unwrap_or_default(),
             what: found.audit_type.clone(),
             server: ServerAddr::new(hostname, *port).map(|addr| addr.to_string()).unwrap_or_default(),
-            said: found.message.clone(),
+            message: found.message.clone(),
         }
     }
 
     /// Checks whether any column contains `text`, which must be lowercase.
-    fn tells(&self, text: &str) -> bool {
+    fn contains(&self, text: &str) -> bool {
         let place = self.cluster.map_or_else(|| EVERYWHERE.to_owned(), |cluster| cluster.key.to_string());
-        let columns: [&str; 5] = [&place, &self.at, &self.what, &self.server, &self.said];
+        let columns: [&str; 5] = [&place, &self.at, &self.what, &self.server, &self.message];
         columns.iter().any(|column| column.to_ascii_lowercase().contains(text))
     }
 }
 
 /// Renders the audit page, filtered by the search text.
-pub(super) fn page(scene: &Scene, asked: &Search) -> Page {
-    let query = asked.q.trim();
-    let everywhere = scene.switched.iter().rev().map(|deed| (None, of_deed(EVERYWHERE, deed)));
+pub(super) fn page(data: &PageData, search: &Search) -> Page {
+    let query = search.q.trim();
+    let everywhere = data.switched.iter().rev().map(|change| (None, of_deed(EVERYWHERE, change)));
     let mut found: Vec<Found<'_>> = everywhere.collect();
-    for cluster in &scene.clusters {
-        let operations = scene.operations.get(&cluster.key).cloned().unwrap_or_default();
+    for cluster in &data.clusters {
+        let operations = data.operations.get(&cluster.key).cloned().unwrap_or_default();
         let changes = &cluster.registered.changes;
         let own = of_cluster(&cluster.key, changes, &cluster.records, &cluster.switchovers, &operations);
         found.extend(own.into_iter().map(|entry| (Some(cluster), entry)));
     }
     // If the query is exactly a cluster's `namespace/name`, show only that cluster. A text search would also match
     // clusters with longer names.
-    let only = scene.clusters.iter().find(|cluster| cluster.key.to_string() == query);
+    let only = data.clusters.iter().find(|cluster| cluster.key.to_string() == query);
     let text = if only.is_some() { String::new() } else { query.to_ascii_lowercase() };
     found.retain(|(cluster, _)| only.is_none_or(|only| cluster.is_some_and(|cluster| cluster.key == only.key)));
-    found.retain(|one| text.is_empty() || Entry::new(one).tells(&text));
+    found.retain(|one| text.is_empty() || Entry::new(one).contains(&text));
     // The sort is stable, so entries of the same second keep their order.
     found.sort_by_key(|(_, (at, _))| Reverse(*at));
-    let older = text::older("", query, asked.skip.saturating_add(ALL_MAX), found.len());
-    let entries = found.iter().skip(asked.skip).take(ALL_MAX).map(Entry::new).collect();
+    let older = text::older("", query, search.skip.saturating_add(ALL_MAX), found.len());
+    let entries = found.iter().skip(search.skip).take(ALL_MAX).map(Entry::new).collect();
     let audit = Audit { entries, older, of: None };
-    let parts = vec![Part::new("look", &Look { query }), Part::new("audit", &audit)];
+    let parts = vec![Part::new("look", &SearchForm { query }), Part::new("audit", &audit)];
     Page { title: "Audit".to_owned(), parts, rows: Vec::new() }
 }
 
@@ -99,7 +99,8 @@ pub(super) fn page(scene: &Scene, asked: &Search) -> Page {
 /// switchovers and operations are in the history instead.
 pub(super) fn changes(cluster: &Cluster) -> Part {
     let name = cluster.key.to_string();
-    let found = cluster.registered.changes.iter().rev().map(|deed| (Some(cluster), unverified(of_deed(&name, deed))));
+    let found =
+        cluster.registered.changes.iter().rev().map(|change| (Some(cluster), unverified(of_deed(&name, change))));
     let entries = found.take(OWN_MAX).map(|one| Entry::new(&one)).collect();
     Part::new("audit", &Audit { entries, older: String::new(), of: Some(cluster) })
 }

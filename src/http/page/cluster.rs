@@ -5,10 +5,10 @@ use askama::Template;
 use jiff::Timestamp;
 
 use super::{
-    Cluster, Page, Part, Scene, audit,
+    Cluster, Page, PageData, Part, audit,
     operations::{Offer, offers},
-    state::{Level, State, under_way},
-    text::{self, Numbers, said},
+    state::{Level, State, running_recovery},
+    text::{self, Numbers, to_html},
 };
 use crate::{
     api::{
@@ -41,28 +41,28 @@ struct Head<'a> {
 }
 
 /// One problem (analysis), prepared for display.
-pub(super) struct Wrong<'a> {
+pub(super) struct Problem<'a> {
     pub(super) analysis: &'a AnalysisStatus,
     /// Label of the affected server, or empty.
     pub(super) server: String,
     pub(super) message: String,
     pub(super) level: Level,
     pub(super) since: String,
-    pub(super) todo: String,
+    pub(super) advice: String,
 }
 
 #[derive(Template)]
 #[template(path = "wrong.html")]
-struct Wrongs<'a> {
-    wrong: Vec<Wrong<'a>>,
-    kept_out: Vec<Kept<'a>>,
+struct Problems<'a> {
+    problems: Vec<Problem<'a>>,
+    quarantined: Vec<Quarantined<'a>>,
 }
 
 /// A quarantined server.
-struct Kept<'a> {
+struct Quarantined<'a> {
     why: String,
     /// Progress of exporting the server's errant transactions and of rebuilding the server.
-    goes_on: Vec<String>,
+    progress: Vec<String>,
     instructions: &'a [String],
 }
 
@@ -70,7 +70,7 @@ struct Kept<'a> {
 #[template(path = "verdict.html")]
 struct Failover<'a> {
     verdict: Option<Verdict>,
-    holds: Vec<Hold>,
+    restrictions: Vec<RestrictionItem>,
     candidates: &'a [CandidateRecord],
     /// Whether something prevents an automatic failover from starting.
     blocked: bool,
@@ -84,7 +84,7 @@ impl Failover<'_> {
 }
 
 /// A condition that blocks automatic actions.
-struct Hold {
+struct RestrictionItem {
     /// One sentence, as HTML. It includes the command that clears the condition, because buttons need JavaScript.
     line: String,
     /// Recovery to acknowledge, if that clears the condition.
@@ -97,7 +97,7 @@ struct Server<'a> {
     numbers: Numbers,
     notes: String,
     primary: bool,
-    rests: bool,
+    in_maintenance: bool,
     offers: Vec<&'static Offer>,
 }
 
@@ -126,7 +126,7 @@ struct Conditions<'a> {
 /// Template for the history table.
 #[derive(Template)]
 #[template(path = "past.html")]
-pub(super) struct Past<'a> {
+pub(super) struct HistoryTable<'a> {
     /// History entries, each with its cluster.
     pub(super) entries: Vec<(&'a Cluster, Entry)>,
     pub(super) now: Timestamp,
@@ -136,7 +136,7 @@ pub(super) struct Past<'a> {
     pub(super) older: String,
 }
 
-impl Past<'_> {
+impl HistoryTable<'_> {
     fn age(&self, entry: &Entry) -> String {
         text::ago(entry.began, self.now)
     }
@@ -146,13 +146,13 @@ impl Past<'_> {
     }
 }
 
-pub(super) fn page(found: &Cluster, scene: &Scene) -> Page {
-    let (now, pods) = (scene.now, &found.pod_names());
+pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
+    let (now, pods) = (data.now, &found.pod_names());
     let nothing = MysqlClusterStatus::default();
     let status = found.object.status.as_ref().unwrap_or(&nothing);
     let state = State::of(found);
     let title = format!("{} {}", state.level.mark(), found.key.name);
-    let recovery = under_way(found).and_then(|record| record.metadata.name.as_deref());
+    let recovery = running_recovery(found).and_then(|record| record.metadata.name.as_deref());
     let head = Head {
         cluster: found,
         since: text::ago(state.since, now),
@@ -162,13 +162,13 @@ pub(super) fn page(found: &Cluster, scene: &Scene) -> Page {
         paused: found.object.spec.paused,
         pods,
     };
-    let entries = entries(found, scene);
+    let entries = entries(found, data);
     let older = text::older("../../history", &found.key.to_string(), PAST_MAX, entries.len());
     let entries = entries.into_iter().take(PAST_MAX).map(|entry| (found, entry)).collect();
-    let past = Past { entries, now, all: None, older };
+    let past = HistoryTable { entries, now, all: None, older };
     let parts = vec![
         Part::new("head", &head),
-        Part::new("wrong", &wrongs(status, pods, now)),
+        Part::new("wrong", &problem_section(status, pods, now)),
         Part::new("failover", &failover(found, pods, now)),
         Part::new("servers", &servers(found, status, pods)),
         Part::new("past", &past),
@@ -179,22 +179,22 @@ pub(super) fn page(found: &Cluster, scene: &Scene) -> Page {
 }
 
 /// Returns the failovers, switchovers and operations of a cluster, newest first.
-pub(super) fn entries(found: &Cluster, scene: &Scene) -> Vec<Entry> {
+pub(super) fn entries(found: &Cluster, data: &PageData) -> Vec<Entry> {
     let mut entries = history::named_entries(&found.records, &found.switchovers, &found.pod_names());
-    entries.extend(scene.operations.get(&found.key).into_iter().flat_map(|all| all.iter()).map(operation));
+    entries.extend(data.operations.get(&found.key).into_iter().flat_map(|all| all.iter()).map(operation));
     entries.sort_by_key(|entry| std::cmp::Reverse(entry.began));
     entries
 }
 
 /// Converts an operation to a history entry. The requester follows the reason in parentheses, as for a forced failover.
-fn operation(asked: &MysqlOperation) -> Entry {
-    let (spec, status) = (&asked.spec, asked.status.clone().unwrap_or_default());
+fn operation(object: &MysqlOperation) -> Entry {
+    let (spec, status) = (&object.spec, object.status.clone().unwrap_or_default());
     let below = spec.source.as_ref().map(|source| format!(" below {source}")).unwrap_or_default();
     let why = status.message.or_else(|| spec.reason.clone());
     Entry {
-        name: format!("myo/{}", asked.metadata.name.as_deref().unwrap_or_default()),
+        name: format!("myo/{}", object.metadata.name.as_deref().unwrap_or_default()),
         recorded: false,
-        began: asked.metadata.creation_timestamp.as_ref().map(|made| made.0),
+        began: object.metadata.creation_timestamp.as_ref().map(|created| created.0),
         cause: format!("{:?} of {}{below}", spec.action, spec.server),
         from: String::new(),
         to: String::new(),
@@ -211,11 +211,11 @@ fn operation(asked: &MysqlOperation) -> Entry {
 }
 
 /// Prepares analyses for display, each with advice on what to do.
-pub(super) fn wrong<'a>(analyses: &'a [AnalysisStatus], pods: &PodNames, now: Timestamp) -> Vec<Wrong<'a>> {
-    analyses.iter().map(|analysis| Wrong::of(analysis, pods, now)).collect()
+pub(super) fn problems<'a>(analyses: &'a [AnalysisStatus], pods: &PodNames, now: Timestamp) -> Vec<Problem<'a>> {
+    analyses.iter().map(|analysis| Problem::of(analysis, pods, now)).collect()
 }
 
-impl<'a> Wrong<'a> {
+impl<'a> Problem<'a> {
     fn of(analysis: &'a AnalysisStatus, pods: &PodNames, now: Timestamp) -> Self {
         let (server, message) =
             (pods.label(analysis.server.as_deref().unwrap_or_default()), pods.in_text(&analysis.message));
@@ -226,28 +226,28 @@ impl<'a> Wrong<'a> {
             message,
             level: Level::of(&analysis.code),
             since,
-            todo: said(cluster::advice(&analysis.code)),
+            advice: to_html(cluster::advice(&analysis.code)),
         }
     }
 }
 
-fn wrongs<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> Wrongs<'a> {
+fn problem_section<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> Problems<'a> {
     let kept = status.quarantined.iter().map(|one| {
-        let saving = one.export.as_ref().map(|export| format!("saving them: {:?}, {}", export.state, export.place));
-        let overwriting = one.rebuild.as_ref().map(|rebuild| {
+        let exporting = one.export.as_ref().map(|export| format!("saving them: {:?}, {}", export.state, export.place));
+        let rebuilding = one.rebuild.as_ref().map(|rebuild| {
             let message =
                 rebuild.message.as_ref().map(|message| format!(": {}", pods.in_text(message))).unwrap_or_default();
             format!("overwriting it: {:?}{message}", rebuild.state)
         });
-        let goes_on = saving.into_iter().chain(overwriting).collect();
-        Kept { why: pods.in_text(cluster::kept_out(one)), goes_on, instructions: &one.instructions }
+        let progress = exporting.into_iter().chain(rebuilding).collect();
+        Quarantined { why: pods.in_text(cluster::kept_out(one)), progress, instructions: &one.instructions }
     });
-    Wrongs { wrong: wrong(&status.analyses, pods, now), kept_out: kept.collect() }
+    Problems { problems: problems(&status.analyses, pods, now), quarantined: kept.collect() }
 }
 
 /// Lists what would block automatic actions if `spec.paused` were `paused`. Includes the downtimes and maintenance in
 /// the `MysqlRegistration`.
-pub(super) fn holds(found: &Cluster, paused: bool, now: Timestamp) -> Vec<Restriction> {
+pub(super) fn restrictions(found: &Cluster, paused: bool, now: Timestamp) -> Vec<Restriction> {
     let mut object = MysqlCluster::clone(&found.object);
     object.spec.paused = paused;
     object.spec.maintenance.extend(found.registered.rests());
@@ -256,10 +256,10 @@ pub(super) fn holds(found: &Cluster, paused: bool, now: Timestamp) -> Vec<Restri
 
 fn failover<'a>(found: &'a Cluster, pods: &'a PodNames, now: Timestamp) -> Failover<'a> {
     let view = found.picture.as_ref().and_then(|picture| picture.view.as_ref());
-    let hold = |Restriction { text, record }| Hold { line: said(&pods.in_text(text)), record };
+    let restriction = |Restriction { text, record }| RestrictionItem { line: to_html(&pods.in_text(text)), record };
     Failover {
         verdict: cluster::verdict(&found.object),
-        holds: holds(found, found.object.spec.paused, now).into_iter().map(hold).collect(),
+        restrictions: restrictions(found, found.object.spec.paused, now).into_iter().map(restriction).collect(),
         candidates: view.map_or(&[], |view| &view.readiness.candidates),
         blocked: cluster::is_blocked(&found.object),
         pods,
@@ -267,7 +267,7 @@ fn failover<'a>(found: &'a Cluster, pods: &'a PodNames, now: Timestamp) -> Failo
 }
 
 fn servers<'a>(found: &'a Cluster, status: &'a MysqlClusterStatus, pods: &'a PodNames) -> Servers<'a> {
-    let rests = |address: &str| {
+    let in_maintenance = |address: &str| {
         let policy = found.picture.as_ref().map(|picture| &picture.policy);
         policy.is_some_and(|policy| policy.maintenance.iter().any(|addr| addr.to_string() == address))
     };
@@ -280,7 +280,7 @@ fn servers<'a>(found: &'a Cluster, status: &'a MysqlClusterStatus, pods: &'a Pod
         numbers: found.picture.as_ref().map(|picture| Numbers::of(picture, &node.server.address)).unwrap_or_default(),
         notes: pods.in_text(tree::notes(status, &node)),
         primary: status.primary.as_ref() == Some(&node.server.address),
-        rests: rests(&node.server.address),
+        in_maintenance: in_maintenance(&node.server.address),
         offers: offered(node.server),
         node,
     };
@@ -293,7 +293,7 @@ fn conditions<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Timestam
         status: &found.status,
         reason: &found.reason,
         since: times::age(found.last_transition_time.0, now),
-        message: said(&pods.in_text(&found.message)),
+        message: to_html(&pods.in_text(&found.message)),
     });
     Conditions { conditions: conditions.collect() }
 }

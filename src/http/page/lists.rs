@@ -3,8 +3,8 @@
 use askama::Template;
 
 use super::{
-    Cluster, Page, Part, Scene, Search,
-    cluster::{Past, Wrong, entries, wrong},
+    Cluster, Page, PageData, Part, Search,
+    cluster::{HistoryTable, Problem, entries, problems},
     text,
 };
 use crate::http::orchestrator::meta::Node;
@@ -16,29 +16,29 @@ const PAST_MAX: usize = 200;
 #[template(path = "analyses.html")]
 struct Analyses<'a> {
     /// Problems with their clusters, most urgent first.
-    wrong: Vec<(&'a Cluster, Wrong<'a>)>,
+    problems: Vec<(&'a Cluster, Problem<'a>)>,
 }
 
-pub(super) fn analyses<'a>(scene: &'a Scene) -> Page {
+pub(super) fn analyses<'a>(data: &'a PageData) -> Page {
     let of = |cluster: &'a Cluster| {
         let analyses = cluster.object.status.as_ref().map_or(&[][..], |status| &status.analyses);
-        wrong(analyses, &cluster.pod_names(), scene.now).into_iter().map(move |wrong| (cluster, wrong))
+        problems(analyses, &cluster.pod_names(), data.now).into_iter().map(move |problems| (cluster, problems))
     };
-    let mut wrong: Vec<_> = scene.clusters.iter().flat_map(of).collect();
-    wrong.sort_by_key(|(_, wrong)| (wrong.level, std::cmp::Reverse(wrong.analysis.since.0)));
-    let title = if wrong.is_empty() { "Nothing is wrong".to_owned() } else { format!("{} wrong", wrong.len()) };
-    Page { title, parts: vec![Part::new("analyses", &Analyses { wrong })], rows: Vec::new() }
+    let mut problems: Vec<_> = data.clusters.iter().flat_map(of).collect();
+    problems.sort_by_key(|(_, problems)| (problems.level, std::cmp::Reverse(problems.analysis.since.0)));
+    let title = if problems.is_empty() { "Nothing is wrong".to_owned() } else { format!("{} wrong", problems.len()) };
+    Page { title, parts: vec![Part::new("analyses", &Analyses { problems })], rows: Vec::new() }
 }
 
-pub(super) fn history<'a>(scene: &'a Scene, asked: &Search) -> Page {
-    let of = |cluster: &'a Cluster| entries(cluster, scene).into_iter().map(move |entry| (cluster, entry));
-    let only = asked.q.trim();
-    let meant = scene.clusters.iter().filter(|cluster| only.is_empty() || cluster.key.to_string() == only);
-    let mut entries: Vec<_> = meant.flat_map(of).collect();
+pub(super) fn history<'a>(data: &'a PageData, search: &Search) -> Page {
+    let of = |cluster: &'a Cluster| entries(cluster, data).into_iter().map(move |entry| (cluster, entry));
+    let only = search.q.trim();
+    let selected = data.clusters.iter().filter(|cluster| only.is_empty() || cluster.key.to_string() == only);
+    let mut entries: Vec<_> = selected.flat_map(of).collect();
     entries.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.began));
-    let older = text::older("", only, asked.skip.saturating_add(PAST_MAX), entries.len());
-    let entries = entries.into_iter().skip(asked.skip).take(PAST_MAX).collect();
-    let past = Past { entries, now: scene.now, all: Some(only), older };
+    let older = text::older("", only, search.skip.saturating_add(PAST_MAX), entries.len());
+    let entries = entries.into_iter().skip(search.skip).take(PAST_MAX).collect();
+    let past = HistoryTable { entries, now: data.now, all: Some(only), older };
     Page { title: "History".to_owned(), parts: vec![Part::new("past", &past)], rows: Vec::new() }
 }
 
@@ -47,21 +47,21 @@ pub(super) fn history<'a>(scene: &'a Scene, asked: &Search) -> Page {
 struct Operator<'a> {
     node: &'a Node,
     /// Whether automatic recoveries are enabled globally. Individual clusters may still be paused.
-    acts: bool,
+    recoveries_enabled: bool,
     clusters: usize,
     servers: usize,
     /// Clusters that this operator replica is not probing.
-    blind: Vec<&'a Cluster>,
+    unprobed: Vec<&'a Cluster>,
 }
 
-pub(super) fn operator(scene: &Scene) -> Page {
-    let seen = scene.clusters.iter().filter_map(|cluster| cluster.picture.as_ref());
+pub(super) fn operator(data: &PageData) -> Page {
+    let seen = data.clusters.iter().filter_map(|cluster| cluster.picture.as_ref());
     let operator = Operator {
-        node: &scene.node,
-        acts: scene.acts,
-        clusters: scene.clusters.len(),
+        node: &data.node,
+        recoveries_enabled: data.recoveries_enabled,
+        clusters: data.clusters.len(),
         servers: seen.map(|picture| picture.snapshot.servers.len()).sum(),
-        blind: scene.clusters.iter().filter(|cluster| cluster.picture.is_none()).collect(),
+        unprobed: data.clusters.iter().filter(|cluster| cluster.picture.is_none()).collect(),
     };
     Page { title: "Operator".to_owned(), parts: vec![Part::new("operator", &operator)], rows: Vec::new() }
 }

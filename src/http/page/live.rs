@@ -28,32 +28,32 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Cluster, Clusters, Page, Place, Scene, Search, Source, World, overview};
+use super::{Cluster, Clusters, Page, PageData, Route, Search, Shared, Source, overview};
 
 /// Interval between live updates.
-const PACE: Duration = Duration::from_millis(500);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of concurrent event streams. Further browsers can still load pages, and retry the stream later.
 const STREAMS_MAX: usize = 100;
 /// Lifetime of an event stream. The browser must then reconnect and authenticate again, so a removed user stops
 /// receiving updates.
-const STREAM: Duration = Duration::from_secs(60);
+const STREAM_LIFETIME: Duration = Duration::from_secs(60);
 /// Interval between keep-alive messages, which prevent proxies from closing an idle stream.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// State of all clusters at one point in time, shared by all event streams.
-struct Seen {
-    scene: Scene,
+struct Published {
+    data: PageData,
     /// The unfiltered overview page. It is rendered only once, because most browsers show it.
     overview: OnceLock<Page>,
 }
 
-impl Seen {
-    fn page(&self, place: &Place) -> Option<Page> {
-        match place {
-            Place::Overview(query) if query.is_empty() => {
-                Some(self.overview.get_or_init(|| overview::page(&self.scene, query)).clone())
+impl Published {
+    fn page(&self, route: &Route) -> Option<Page> {
+        match route {
+            Route::Overview(query) if query.is_empty() => {
+                Some(self.overview.get_or_init(|| overview::page(&self.data, query)).clone())
             }
-            _ => place.page(&self.scene),
+            _ => route.page(&self.data),
         }
     }
 }
@@ -63,7 +63,7 @@ pub(super) struct Live {
     pub(super) source: Arc<dyn Source>,
     /// Backend of the orchestrator API, for the same clusters.
     pub(super) clusters: Arc<dyn Clusters>,
-    seen: watch::Sender<Option<Arc<Seen>>>,
+    published: watch::Sender<Option<Arc<Published>>>,
     streams: Arc<Semaphore>,
     stop: CancellationToken,
 }
@@ -73,39 +73,39 @@ impl Live {
     /// delay shutdown.
     pub(super) fn start(source: Arc<dyn Source>, clusters: Arc<dyn Clusters>, stop: CancellationToken) -> Arc<Self> {
         let streams = Arc::new(Semaphore::new(STREAMS_MAX));
-        let live = Arc::new(Self { source, clusters, seen: watch::Sender::new(None), streams, stop });
-        tokio::spawn(look(Arc::downgrade(&live)));
+        let live = Arc::new(Self { source, clusters, published: watch::Sender::new(None), streams, stop });
+        tokio::spawn(publish(Arc::downgrade(&live)));
         live
     }
 
-    async fn all(&self) -> Scene {
+    async fn all(&self) -> PageData {
         self.with(self.source.all().await)
     }
 
-    fn with(&self, clusters: Vec<Cluster>) -> Scene {
+    fn with(&self, clusters: Vec<Cluster>) -> PageData {
         let operations = clusters.iter().map(|one| (one.key.clone(), self.clusters.operations(&one.key))).collect();
-        let (switched, acts) = (self.clusters.switched(), self.clusters.acts());
-        Scene { clusters, operations, switched, acts, node: self.source.node(), now: Timestamp::now() }
+        let (switched, recoveries_enabled) = (self.clusters.switched(), self.clusters.acts());
+        PageData { clusters, operations, switched, recoveries_enabled, node: self.source.node(), now: Timestamp::now() }
     }
 
     /// Collects the data for a page. For a page about one cluster, loads only that cluster.
-    pub(super) async fn scene(&self, place: &Place) -> Scene {
-        let Some(key) = place.key() else { return self.all().await };
+    pub(super) async fn data(&self, route: &Route) -> PageData {
+        let Some(key) = route.key() else { return self.all().await };
         self.with(self.source.one(key.clone()).await.into_iter().collect())
     }
 }
 
 /// Periodically publishes the state of all clusters while any event stream is open. Ends when the shared state is
 /// dropped.
-async fn look(live: Weak<Live>) {
+async fn publish(live: Weak<Live>) {
     loop {
-        tokio::time::sleep(PACE).await;
+        tokio::time::sleep(UPDATE_INTERVAL).await;
         let Some(live) = live.upgrade() else { return };
-        if live.seen.receiver_count() > 0 {
-            let seen = Seen { scene: live.all().await, overview: OnceLock::new() };
-            live.seen.send_replace(Some(Arc::new(seen)));
-        } else if live.seen.borrow().is_some() {
-            live.seen.send_replace(None);
+        if live.published.receiver_count() > 0 {
+            let published = Published { data: live.all().await, overview: OnceLock::new() };
+            live.published.send_replace(Some(Arc::new(published)));
+        } else if live.published.borrow().is_some() {
+            live.published.send_replace(None);
         }
     }
 }
@@ -119,7 +119,7 @@ pub(super) fn sum(page: &Page) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-pub(super) fn routes() -> Router<World> {
+pub(super) fn routes() -> Router<Shared> {
     Router::new().route("/web/events", get(watch_page))
 }
 
@@ -133,7 +133,7 @@ struct Watched {
 
 /// Payload of an update event.
 #[derive(Serialize)]
-struct News<'a> {
+struct Update<'a> {
     title: &'a str,
     /// HTML of the changed parts. Each replaces the element that has the same ID.
     parts: Vec<&'a str>,
@@ -144,38 +144,38 @@ struct News<'a> {
 
 /// State of one browser's event stream.
 struct Watcher {
-    place: Place,
-    seen: watch::Receiver<Option<Arc<Seen>>>,
+    route: Route,
+    published: watch::Receiver<Option<Arc<Published>>>,
     /// Checksum of the content that the browser shows. A reconnecting browser sends it as `Last-Event-ID`.
     sum: String,
-    told: Option<Page>,
+    sent: Option<Page>,
     _permit: OwnedSemaphorePermit,
 }
 
 async fn watch_page(
-    State(world): State<World>,
-    Query(asked): Query<Watched>,
+    State(shared): State<Shared>,
+    Query(watched): Query<Watched>,
     Query(search): Query<Search>,
     headers: HeaderMap,
 ) -> Response {
-    let Some(place) = Place::read(&asked.page, search) else {
+    let Some(route) = Route::read(&watched.page, search) else {
         return (StatusCode::NOT_FOUND, "there is no such page").into_response();
     };
-    let Ok(permit) = Arc::clone(&world.streams).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&shared.streams).try_acquire_owned() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "too many pages are open").into_response();
     };
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok()).map(str::to_owned);
-    let seen = world.seen.subscribe();
-    let watcher = Watcher { place, seen, sum: last.unwrap_or(asked.sum), told: None, _permit: permit };
+    let published = shared.published.subscribe();
+    let watcher = Watcher { route, published, sum: last.unwrap_or(watched.sum), sent: None, _permit: permit };
     let events = stream::unfold(watcher, |mut watcher| async {
         let event = watcher.next().await?;
         Some((Ok::<_, Infallible>(event), watcher))
     });
     // The first event sets a short retry delay, so that the browser reconnects and authenticates again as soon as the
     // stream ends.
-    let back = stream::once(async { Ok(Event::default().retry(PACE)) });
-    let stop = world.stop.clone();
-    let events = back.chain(events).take_until(async move { timeout(STREAM, stop.cancelled()).await });
+    let back = stream::once(async { Ok(Event::default().retry(UPDATE_INTERVAL)) });
+    let stop = shared.stop.clone();
+    let events = back.chain(events).take_until(async move { timeout(STREAM_LIFETIME, stop.cancelled()).await });
     Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response()
 }
 
@@ -183,27 +183,27 @@ impl Watcher {
     /// Waits until the page changes and returns the update event. Returns `None` if no more updates will come.
     async fn next(&mut self) -> Option<Event> {
         loop {
-            self.seen.changed().await.ok()?;
-            let Some(seen) = self.seen.borrow_and_update().clone() else { continue };
-            let page = seen.page(&self.place).unwrap_or_else(super::lists::missing);
+            self.published.changed().await.ok()?;
+            let Some(published) = self.published.borrow_and_update().clone() else { continue };
+            let page = published.page(&self.route).unwrap_or_else(super::lists::missing);
             let sum = sum(&page);
             if sum != self.sum {
-                let event = Event::default().id(&sum).json_data(news(self.told.as_ref(), &page)).ok()?;
-                (self.sum, self.told) = (sum, Some(page));
+                let event = Event::default().id(&sum).json_data(changes(self.sent.as_ref(), &page)).ok()?;
+                (self.sum, self.sent) = (sum, Some(page));
                 return Some(event);
             }
-            self.told = Some(page);
+            self.sent = Some(page);
         }
     }
 }
 
 /// Returns the parts of `now` that differ from `before`, or all parts if `before` is unknown.
-fn news<'a>(before: Option<&Page>, now: &'a Page) -> News<'a> {
+fn changes<'a>(before: Option<&Page>, now: &'a Page) -> Update<'a> {
     let known = before.into_iter().flat_map(Page::all).map(|part| (part.id.as_str(), &*part.html));
     let known: BTreeMap<&str, &str> = known.collect();
     let changed = now.all().filter(|part| known.get(part.id.as_str()) != Some(&&*part.html));
     let moved =
         before.is_none_or(|before| !before.rows.iter().map(|row| &row.id).eq(now.rows.iter().map(|row| &row.id)));
     let rows = now.rows.iter().map(|row| row.id.as_str());
-    News { title: &now.title, parts: changed.map(|part| &*part.html).collect(), rows: moved.then(|| rows.collect()) }
+    Update { title: &now.title, parts: changed.map(|part| &*part.html).collect(), rows: moved.then(|| rows.collect()) }
 }

@@ -18,17 +18,17 @@ pub(super) struct Offer {
     /// Button label.
     pub(super) button: &'static str,
     /// Description of the effect on the server.
-    pub(super) says: &'static str,
+    pub(super) description: &'static str,
     /// Whether the operation is irreversible.
-    pub(super) grave: bool,
+    pub(super) dangerous: bool,
 }
 
-const fn offer(action: Action, button: &'static str, says: &'static str) -> Offer {
-    Offer { action, button, says, grave: false }
+const fn offer(action: Action, button: &'static str, description: &'static str) -> Offer {
+    Offer { action, button, description, dangerous: false }
 }
 
-const fn grave(action: Action, button: &'static str, says: &'static str) -> Offer {
-    Offer { action, button, says, grave: true }
+const fn dangerous(action: Action, button: &'static str, description: &'static str) -> Offer {
+    Offer { action, button, description, dangerous: true }
 }
 
 /// All offered operations, in menu order.
@@ -48,13 +48,13 @@ static OFFERS: [Offer; 9] = [
         "Set writable",
         "The primary accepts writes again, once no other server can have more than it.",
     ),
-    grave(
+    dangerous(
         Action::SkipTransaction,
         "Skip a transaction",
         "It goes on without the transaction at which its applier stopped. Its rows differ from the primary's then, and \
          nothing says so later.",
     ),
-    grave(
+    dangerous(
         Action::InjectEmpty,
         "Repair errant transactions",
         "The primary gets empty transactions in place of those that only this server has. The rows of this server differ \
@@ -70,8 +70,9 @@ impl Offer {
 
     /// Checks whether the operation applies to a server, according to the last probe.
     fn fits(&self, role: Role, state: &ServerState) -> bool {
-        let Some(seen) = state.answering() else { return false };
-        let (channels, writable, primary) = (&seen.channels, seen.settings.writable(), role == Role::Primary);
+        let Some(observation) = state.answering() else { return false };
+        let (channels, writable, primary) =
+            (&observation.channels, observation.settings.writable(), role == Role::Primary);
         let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped || !channel.applier_running;
         match self.action {
             Action::StartReplica => channels.iter().any(stopped),

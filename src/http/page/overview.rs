@@ -4,7 +4,7 @@ use askama::Template;
 use jiff::Timestamp;
 
 use super::{
-    Cluster, Page, Part, Scene,
+    Cluster, Page, PageData, Part,
     state::{Level, State},
     text,
 };
@@ -37,19 +37,20 @@ struct Row<'a> {
 }
 
 /// Renders the list of clusters whose own name or a server's name contains `query`.
-pub(super) fn page(scene: &Scene, query: &str) -> Page {
-    let (asked, query) = (query.trim(), query.trim().to_ascii_lowercase());
-    let found = scene.clusters.iter().filter_map(|cluster| Some((State::of(cluster), cluster, find(cluster, &query)?)));
+pub(super) fn page(data: &PageData, query: &str) -> Page {
+    let (typed, query) = (query.trim(), query.trim().to_ascii_lowercase());
+    let found = data.clusters.iter().filter_map(|cluster| Some((State::of(cluster), cluster, find(cluster, &query)?)));
     let mut found: Vec<_> = found.collect();
     found.sort_by(|(one, a, _), (other, b, _)| one.level.cmp(&other.level).then_with(|| a.key.cmp(&b.key)));
-    let levels = [Level::Critical, Level::Major, Level::Warning, Level::Unknown, Level::Held, Level::Well].into_iter();
+    let levels =
+        [Level::Critical, Level::Major, Level::Warning, Level::Unknown, Level::Disabled, Level::Healthy].into_iter();
     let count = |level| found.iter().filter(|(state, ..)| state.level == level).count();
     let counts: Vec<_> = levels.map(|level| (level, count(level))).filter(|(_, count)| *count > 0).collect();
-    let wrong: usize = counts.iter().filter(|(level, _)| *level < Level::Unknown).map(|(_, count)| count).sum();
-    let title = if wrong == 0 { "Clusters".to_owned() } else { format!("{wrong} wrong") };
-    let summary = Summary { query: asked, all: scene.clusters.len(), shown: found.len(), counts };
+    let unhealthy: usize = counts.iter().filter(|(level, _)| *level < Level::Unknown).map(|(_, count)| count).sum();
+    let title = if unhealthy == 0 { "Clusters".to_owned() } else { format!("{unhealthy} wrong") };
+    let summary = Summary { query: typed, all: data.clusters.len(), shown: found.len(), counts };
     let parts = vec![Part::new("summary", &summary)];
-    let rows = found.into_iter().map(|(state, cluster, found)| row(cluster, state, found, scene.now)).collect();
+    let rows = found.into_iter().map(|(state, cluster, found)| row(cluster, state, found, data.now)).collect();
     Page { title, parts, rows }
 }
 

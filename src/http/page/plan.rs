@@ -6,9 +6,9 @@ use askama::Template;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Cluster, World,
-    asked::{Act, Asked},
-    text::said,
+    Cluster, Shared,
+    asked::{ActionForm, PageAction},
+    text::to_html,
 };
 use crate::{
     api::{
@@ -30,19 +30,19 @@ use crate::{
 };
 
 /// Check result for a cluster whose state this operator replica does not have.
-const BLIND: &str = "this replica of the operator does not look at the cluster";
+const NOT_PROBED: &str = "this replica of the operator does not look at the cluster";
 /// Maximum wait for new probe results before a check fails. The operator itself refuses a request sooner than this.
-const LOOKS: Duration = Duration::from_secs(6);
+const PROBE_WAIT: Duration = Duration::from_secs(6);
 /// Interval between reads of the cluster state while a check is undecided.
-const PACE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Whether the dialog requires a reason, accepts an optional one, or has no such field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
-    Needed,
-    Wished,
+    Required,
+    Optional,
     /// The dialog has no reason field, because the reason would not be stored.
-    Unasked,
+    Omitted,
 }
 
 /// The server that the dialog lets the user select.
@@ -65,10 +65,10 @@ pub(super) struct Choice<'a> {
 #[derive(Template)]
 #[template(path = "plan.html")]
 pub(super) struct Plan<'a> {
-    pub(super) asked: &'a Asked,
+    pub(super) form: &'a ActionForm,
     pub(super) title: String,
     /// Explanatory sentences.
-    pub(super) says: Vec<String>,
+    pub(super) sentences: Vec<String>,
     pub(super) checks: Vec<CheckStatus>,
     pub(super) selection: Selection,
     pub(super) choices: Vec<Choice<'a>>,
@@ -76,47 +76,47 @@ pub(super) struct Plan<'a> {
     pub(super) minutes: bool,
     pub(super) button: &'static str,
     /// Whether the button is styled as dangerous, for example because the action is irreversible.
-    pub(super) grave: bool,
+    pub(super) dangerous: bool,
     pub(super) pods: PodNames,
 }
 
 impl<'a> Plan<'a> {
-    pub(super) fn new(asked: &'a Asked, title: String, says: &[String], button: &'static str) -> Self {
+    pub(super) fn new(form: &'a ActionForm, title: String, sentences: &[String], button: &'static str) -> Self {
         Self {
-            asked,
+            form,
             title,
-            says: says.to_vec(),
+            sentences: sentences.to_vec(),
             checks: Vec::new(),
             selection: Selection::None,
             choices: Vec::new(),
-            reason: Reason::Wished,
+            reason: Reason::Optional,
             minutes: false,
             button,
-            grave: false,
+            dangerous: false,
             pods: PodNames::default(),
         }
     }
 
     fn html(&self, sentence: &str) -> String {
-        said(&self.pods.in_text(sentence))
+        to_html(&self.pods.in_text(sentence))
     }
 
     fn possible(&self) -> bool {
-        match self.asked.act {
+        match self.form.act {
             // Always allow a forced failover. It is an emergency action, and the leader may know more than this
             // operator replica.
-            Act::Failover => true,
-            Act::Move if self.asked.source.is_empty() => false,
+            PageAction::Failover => true,
+            PageAction::Move if self.form.source.is_empty() => false,
             _ => self.checks.iter().all(|check| check.passed),
         }
     }
 
-    fn needed(&self) -> bool {
-        self.reason == Reason::Needed
+    fn requires_reason(&self) -> bool {
+        self.reason == Reason::Required
     }
 
-    fn asks_why(&self) -> bool {
-        self.reason != Reason::Unasked
+    fn has_reason_field(&self) -> bool {
+        self.reason != Reason::Omitted
     }
 }
 
@@ -154,9 +154,9 @@ pub(super) fn check(name: &str, objection: Option<String>, fine: &str) -> CheckS
 }
 
 /// Returns the reason why the operator cannot start a failover or operation now, as far as this replica knows.
-fn busy(world: &World, Picture { history, view, .. }: &Picture) -> Option<&'static str> {
+fn busy(shared: &Shared, Picture { history, view, .. }: &Picture) -> Option<&'static str> {
     let recovers = history.unfinished.is_some() || view.as_ref().is_some_and(|view| view.recovering.is_some());
-    match world.source.node().leader {
+    match shared.source.node().leader {
         None => Some("no replica of the operator leads now: nothing is done until one does"),
         Some(_) => recovers.then_some("another recovery is under way"),
     }
@@ -172,72 +172,72 @@ enum Reply {
 
 /// Predicts whether the operator would accept a request. Like the operator, it waits a few seconds for new probe
 /// results before it reports a refusal.
-async fn judged(
-    world: &World,
+async fn predict(
+    shared: &Shared,
     cluster: &Cluster,
     what: &str,
-    judge: impl Fn(&Picture, Duration) -> Reply + Send,
+    evaluate: impl Fn(&Picture, Duration) -> Reply + Send,
 ) -> CheckStatus {
     let objection = |reason: String| check(what, Some(reason), "");
-    let Some(mut picture) = cluster.picture.clone() else { return objection(BLIND.to_owned()) };
+    let Some(mut picture) = cluster.picture.clone() else { return objection(NOT_PROBED.to_owned()) };
     let began = Instant::now();
     loop {
-        if let Some(reason) = busy(world, &picture) {
+        if let Some(reason) = busy(shared, &picture) {
             return objection(reason.to_owned());
         }
         let open = began.elapsed();
-        let reply = judge(&picture, open);
+        let reply = evaluate(&picture, open);
         match reply {
             Reply::Yes(done) => return check(what, None, &done),
-            Reply::NotYet(_) if open < LOOKS => sleep(PACE).await,
+            Reply::NotYet(_) if open < PROBE_WAIT => sleep(POLL_INTERVAL).await,
             Reply::No(reason) | Reply::NotYet(reason) => return objection(reason),
         }
-        let seen = world.source.one(cluster.key.clone()).await;
+        let seen = shared.source.one(cluster.key.clone()).await;
         picture = seen.and_then(|cluster| cluster.picture).unwrap_or(picture);
     }
 }
 
 /// Checks whether the operator would start this failover.
-pub(super) async fn begins(world: &World, cluster: &Cluster, wish: &MysqlFailoverSpec) -> CheckStatus {
+pub(super) async fn check_failover(shared: &Shared, cluster: &Cluster, spec: &MysqlFailoverSpec) -> CheckStatus {
     let read = |text: &Option<String>| text.as_deref().map(str::parse::<ServerAddr>).transpose();
-    let (server, candidate) = match (read(&wish.cause.server), read(&wish.candidate)) {
+    let (server, candidate) = match (read(&spec.cause.server), read(&spec.candidate)) {
         (Ok(server), Ok(candidate)) => (server, candidate),
         (Err(error), _) | (_, Err(error)) => return check("failover", Some(error.to_string()), ""),
     };
-    let asked = Request {
+    let request = Request {
         record: cluster.key.name.clone(),
         uid: String::new(),
         server,
         candidate,
         reason: String::new(),
         requested_by: String::new(),
-        skip_hooks: wish.skip_hooks,
+        skip_hooks: spec.skip_hooks,
         gone: Vec::new(),
         problem: None,
         switchover: None,
     };
-    let judge = |Picture { snapshot, policy, .. }: &Picture, open: Duration| {
+    let evaluate = |Picture { snapshot, policy, .. }: &Picture, open: Duration| {
         let open_ms = u64::try_from(open.as_millis()).unwrap_or(u64::MAX);
-        match answer(&asked, open_ms, snapshot, policy, &analyse(snapshot, policy)) {
+        match answer(&request, open_ms, snapshot, policy, &analyse(snapshot, policy)) {
             Answer::Refuse(reason) => Reply::No(reason),
             Answer::Wait => Reply::NotYet("not every server was looked at yet".to_owned()),
             _ => Reply::Yes("it can begin now".to_owned()),
         }
     };
-    judged(world, cluster, "failover", judge).await
+    predict(shared, cluster, "failover", evaluate).await
 }
 
 /// Checks whether the operator would start this operation, and reports its first steps.
-pub(super) async fn operates(world: &World, cluster: &Cluster, wish: &MysqlOperationSpec) -> CheckStatus {
-    let (server, task) = match wanted(wish) {
+pub(super) async fn check_operation(shared: &Shared, cluster: &Cluster, spec: &MysqlOperationSpec) -> CheckStatus {
+    let (server, task) = match wanted(spec) {
         Ok(wanted) => wanted,
         Err(reason) => return check("operation", Some(reason), ""),
     };
-    let judge = |picture: &Picture, _| {
+    let evaluate = |picture: &Picture, _| {
         let last = picture.history.last.as_ref();
         match foresee(&server, task.clone(), &picture.snapshot, &picture.policy, last) {
             Next::Do(due) => {
-                let first = due.iter().map(|duty| format!("{} on {}", duty.action.name(), duty.server));
+                let first = due.iter().map(|step| format!("{} on {}", step.action.name(), step.server));
                 let first = first.collect::<Vec<_>>().join(", ");
                 let first = if first.is_empty() { first } else { format!(", first {first}") };
                 Reply::Yes(format!("it can begin now{first}"))
@@ -247,5 +247,5 @@ pub(super) async fn operates(world: &World, cluster: &Cluster, wish: &MysqlOpera
             Next::Never(reason) => Reply::No(reason),
         }
     };
-    judged(world, cluster, "operation", judge).await
+    predict(shared, cluster, "operation", evaluate).await
 }

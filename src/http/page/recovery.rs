@@ -30,10 +30,10 @@ struct Head<'a> {
     began: String,
     ago: String,
     epoch: i64,
-    noted: String,
+    acknowledged_by: String,
     /// Whether the recovery can still be acknowledged.
     open: bool,
-    left_behind: Vec<String>,
+    lost_replicas: Vec<String>,
 }
 
 /// An event and its position on the timeline.
@@ -44,7 +44,7 @@ struct Event {
 }
 
 impl Event {
-    fn word(&self) -> &'static str {
+    fn class(&self) -> &'static str {
         match self.moment.kind {
             Kind::Seen => "seen",
             Kind::Done => "done",
@@ -99,9 +99,9 @@ pub(super) fn page(cluster: &Cluster, name: &str, now: Timestamp) -> Option<Page
         began: found.began().map(text::at).unwrap_or_default(),
         ago: text::ago(found.began(), now),
         epoch: status.epoch.unwrap_or_default(),
-        noted: record::noted(found),
+        acknowledged_by: record::noted(found),
         open: record::phase(found).is_some() && record::noted(found).is_empty() && !status.acknowledged,
-        left_behind: status.lost_replicas.iter().map(|server| pods.label(server)).collect(),
+        lost_replicas: status.lost_replicas.iter().map(|server| pods.label(server)).collect(),
     };
     let parts = vec![
         Part::new("head", &head),

@@ -28,21 +28,21 @@ pub(super) enum Level {
     /// The state is unknown, for example because no operator is probing the cluster.
     Unknown,
     /// The cluster is healthy, but the user has disabled automatic failover.
-    Held,
+    Disabled,
     /// The cluster is healthy.
-    Well,
+    Healthy,
 }
 
 impl Level {
     /// Returns the level's label, which is also its CSS class.
-    pub(super) fn word(self) -> &'static str {
+    pub(super) fn class(self) -> &'static str {
         match self {
             Self::Critical => "critical",
             Self::Major => "major",
             Self::Warning => "warning",
             Self::Unknown => "unknown",
-            Self::Held => "held",
-            Self::Well => "well",
+            Self::Disabled => "held",
+            Self::Healthy => "well",
         }
     }
 
@@ -53,8 +53,8 @@ impl Level {
             Self::Major => "\u{25b2}",
             Self::Warning => "!",
             Self::Unknown => "?",
-            Self::Held => "\u{2016}",
-            Self::Well => "\u{2713}",
+            Self::Disabled => "\u{2016}",
+            Self::Healthy => "\u{2713}",
         }
     }
 
@@ -76,30 +76,30 @@ pub(super) struct State {
     pub(super) what: String,
     pub(super) since: Option<Timestamp>,
     /// Baton's response to the problem, or an explanation of the state.
-    pub(super) doing: String,
+    pub(super) detail: String,
 }
 
 /// Returns the running recovery, if any.
-pub(super) fn under_way(cluster: &Cluster) -> Option<&MysqlFailover> {
+pub(super) fn running_recovery(cluster: &Cluster) -> Option<&MysqlFailover> {
     cluster.records.iter().find(|found| record::phase(found).is_some_and(|phase| !phase.finished()))
 }
 
 impl State {
     pub(super) fn of(cluster: &Cluster) -> Self {
-        let nobody = || Self {
+        let unprobed = || Self {
             level: Level::Unknown,
             what: "not looked at yet".to_owned(),
             since: None,
-            doing: "no operator has looked at it; does one serve this namespace?".to_owned(),
+            detail: "no operator has looked at it; does one serve this namespace?".to_owned(),
         };
-        let Some(status) = &cluster.object.status else { return nobody() };
-        if let Some(found) = under_way(cluster) {
+        let Some(status) = &cluster.object.status else { return unprobed() };
+        if let Some(found) = running_recovery(cluster) {
             return Self::recovering(found, &cluster.pod_names().for_record(found));
         }
         if let Some(first) = status.analyses.first() {
             let level = status.analyses.iter().map(|one| Level::of(&one.code)).min().unwrap_or(Level::Major);
             let (what, since) = (worst(status), Some(first.since.0));
-            return Self { level, what, since, doing: cluster.pod_names().in_text(doing(cluster, first)) };
+            return Self { level, what, since, detail: cluster.pod_names().in_text(detail(cluster, first)) };
         }
         let off = |kind| condition(&cluster.object, kind).filter(|found| found.status != "True");
         let found = [(Level::Major, "Ready"), (Level::Warning, "Replicating"), (Level::Warning, "FailoverReady")];
@@ -107,16 +107,16 @@ impl State {
         match found {
             Some((level, found)) => Self {
                 level: match found.status.as_str() {
-                    "False" if Reason::disables_failover(&found.reason) => Level::Held,
+                    "False" if Reason::disables_failover(&found.reason) => Level::Disabled,
                     "False" => level,
                     _ => Level::Unknown,
                 },
                 what: found.reason.clone(),
                 since: Some(found.last_transition_time.0),
-                doing: cluster.pod_names().in_text(&found.message),
+                detail: cluster.pod_names().in_text(&found.message),
             },
-            None if status.conditions.is_empty() => nobody(),
-            None => Self { level: Level::Well, what: String::new(), since: None, doing: String::new() },
+            None if status.conditions.is_empty() => unprobed(),
+            None => Self { level: Level::Healthy, what: String::new(), since: None, detail: String::new() },
         }
     }
 
@@ -131,14 +131,14 @@ impl State {
             },
             what: found.spec.cause.analysis.clone(),
             since: found.began(),
-            doing: pods.in_text(record::result(found)),
+            detail: pods.in_text(record::result(found)),
         }
     }
 }
 
 /// Describes whether Baton would fail over, if the analysis calls for a failover. Otherwise returns the analysis's
 /// server and message.
-fn doing(cluster: &Cluster, first: &AnalysisStatus) -> String {
+fn detail(cluster: &Cluster, first: &AnalysisStatus) -> String {
     let verdict = verdict(&cluster.object).filter(|_| triggers_failover(&first.code));
     let would = verdict.map(|verdict| format!("{} {}", verdict.would, verdict.reasons.join("; ")));
     would.unwrap_or_else(|| match &first.server {

@@ -19,32 +19,32 @@ use crate::{
     source = "{% for piece in pieces %}{% if piece.0 %}<code>{{ piece.1 }}</code>{% else %}{{ piece.1 }}{% endif %}{% endfor %}",
     ext = "html"
 )]
-struct Said<'a> {
+struct CodeSpans<'a> {
     pieces: Vec<(bool, &'a str)>,
 }
 
 /// Converts text to escaped HTML, with the spans between backticks as `<code>`.
-pub(super) fn said(text: &str) -> String {
+pub(super) fn to_html(text: &str) -> String {
     let pieces = text.split('`').enumerate().map(|(index, piece)| (index % 2 == 1, piece)).collect();
-    Said { pieces }.render().unwrap_or_default()
+    CodeSpans { pieces }.render().unwrap_or_default()
 }
 
 #[derive(Template)]
 #[template(
-    source = "{% if left > 0 %}<p><a href=\"{{ page }}?q={{ only|urlencode }}&amp;skip={{ told }}\">{{ left }} older ones</a></p>{% endif %}",
+    source = "{% if left > 0 %}<p><a href=\"{{ page }}?q={{ only|urlencode }}&amp;skip={{ listed }}\">{{ left }} older ones</a></p>{% endif %}",
     ext = "html"
 )]
 struct Older<'a> {
     page: &'a str,
     only: &'a str,
-    told: usize,
+    listed: usize,
     left: usize,
 }
 
-/// Renders an HTML link to the entries after the first `told` of a list that has `all` entries. Returns an empty string
+/// Renders an HTML link to the entries after the first `listed` of a list that has `all` entries. Returns an empty string
 /// if no entries remain. `page` is the list's relative URL, and `only` is its search text.
-pub(super) fn older(page: &str, only: &str, told: usize, all: usize) -> String {
-    Older { page, only, told, left: all.saturating_sub(told) }.render().unwrap_or_default()
+pub(super) fn older(page: &str, only: &str, listed: usize, all: usize) -> String {
+    Older { page, only, listed, left: all.saturating_sub(listed) }.render().unwrap_or_default()
 }
 
 /// Formats a timestamp in UTC.
@@ -72,14 +72,14 @@ pub(super) struct Numbers {
 
 /// Returns the reason why a channel is not replicating, or `None` if it is replicating.
 fn trouble(channel: &Channel) -> Option<String> {
-    let told = |what: &str, error: &Option<ThreadError>| match error {
+    let describe = |what: &str, error: &Option<ThreadError>| match error {
         Some(error) => format!("{what}: error {}: {}", error.code, error.message),
         None => what.to_owned(),
     };
     match channel.receiver {
-        _ if !channel.applier_running => Some(told("its applier is stopped", &channel.applier_error)),
-        Receiver::Stopped => Some(told("its receiver is stopped", &channel.receiver_error)),
-        Receiver::Connecting => Some(told("its receiver tries to connect", &channel.receiver_error)),
+        _ if !channel.applier_running => Some(describe("its applier is stopped", &channel.applier_error)),
+        Receiver::Stopped => Some(describe("its receiver is stopped", &channel.receiver_error)),
+        Receiver::Connecting => Some(describe("its receiver tries to connect", &channel.receiver_error)),
         Receiver::Running => None,
     }
 }

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::core::readiness::Readiness;
 use crate::plugin::tests::{
-    after_failover, cluster, degraded, failing_over, handed_over, healthy, now, paused, record, refused, session, set,
-    succeeded, with,
+    after_failover, cluster, degraded, failing_over, healthy, now, paused, record, refused, session, set, succeeded,
+    switched_over, with,
 };
 
 fn explained(value: Value, records: &[Value]) -> String {
@@ -16,50 +16,56 @@ fn explained(value: Value, records: &[Value]) -> String {
 
 #[test]
 fn each_state_is_explained() {
-    insta::assert_snapshot!("healthy", explained(healthy(), &[handed_over()]));
+    insta::assert_snapshot!("healthy", explained(healthy(), &[switched_over()]));
     insta::assert_snapshot!("degraded", explained(degraded(), &[]));
     insta::assert_snapshot!("paused", explained(paused(), &[]));
-    insta::assert_snapshot!("after_failover", explained(after_failover(), &[handed_over(), succeeded()]));
-    let mut nobody = failing_over();
-    set(&mut nobody, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");
-    set(&mut nobody, "Reconciling", "False", "Idle", "");
-    insta::assert_snapshot!("refused", explained(nobody, &[refused()]));
-    let mut under_way = refused();
-    under_way["status"]["phase"] = json!("Choosing");
-    under_way["status"]["message"] = json!("it waits for db-3:3306");
-    insta::assert_snapshot!("failing_over", explained(failing_over(), &[under_way]));
+    insta::assert_snapshot!("after_failover", explained(after_failover(), &[switched_over(), succeeded()]));
+    let mut no_candidate = failing_over();
+    set(&mut no_candidate, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");
+    set(&mut no_candidate, "Reconciling", "False", "Idle", "");
+    insta::assert_snapshot!("refused", explained(no_candidate, &[refused()]));
+    let mut running = refused();
+    running["status"]["phase"] = json!("Choosing");
+    running["status"]["message"] = json!("it waits for db-3:3306");
+    insta::assert_snapshot!("failing_over", explained(failing_over(), &[running]));
 }
 
 #[test]
 fn json_output_has_readiness_blockers_and_the_last_failover() {
     let cluster = cluster(after_failover());
-    let told = told(&cluster, &[handed_over(), succeeded()].map(record), now()).unwrap();
-    let ready = &told["failoverReady"];
+    let report = as_json(&cluster, &[switched_over(), succeeded()].map(record), now()).unwrap();
+    let ready = &report["failoverReady"];
     assert_eq!((&ready["status"], &ready["reason"]), (&json!("False"), &json!("Blocked")));
     let held = "shop-7 holds the next automatic failover back for 42m more: `kubectl baton ack shop-7` lifts that";
-    assert_eq!((&told["cluster"], &told["holds"], &told["analyses"]), (&json!("shop"), &json!([held]), &json!([])));
-    assert_eq!((&told["last"]["kind"], &told["last"]["metadata"]["name"]), (&json!("MysqlFailover"), &json!("shop-7")));
+    assert_eq!(
+        (&report["cluster"], &report["holds"], &report["analyses"]),
+        (&json!("shop"), &json!([held]), &json!([]))
+    );
+    assert_eq!(
+        (&report["last"]["kind"], &report["last"]["metadata"]["name"]),
+        (&json!("MysqlFailover"), &json!("shop-7"))
+    );
 }
 
 #[tokio::test]
 async fn output_flag_selects_text_json_or_yaml() {
     let server = with(&healthy());
-    let said = async |output| {
+    let printed = async |output| {
         let (mut session, screen) = session(&server);
         run(&mut session, "shop", output).await.unwrap();
         screen.text()
     };
-    assert!(said(Output::Text).await.starts_with("shop in prod: "));
-    let json: Value = serde_json::from_str(&said(Output::Json).await).unwrap();
-    let yaml: Value = serde_saphyr::from_str(&said(Output::Yaml).await).unwrap();
+    assert!(printed(Output::Text).await.starts_with("shop in prod: "));
+    let json: Value = serde_json::from_str(&printed(Output::Json).await).unwrap();
+    let yaml: Value = serde_saphyr::from_str(&printed(Output::Yaml).await).unwrap();
     assert_eq!((&json["cluster"], &yaml["cluster"]), (&json!("shop"), &json!("shop")));
 }
 
 #[test]
 fn acknowledged_failover_shows_no_cooldown() {
-    let mut noted = succeeded();
-    noted["metadata"]["annotations"] = json!({ "mysql.baton.dev/acknowledged-by": "ada" });
-    assert!(!explained(healthy(), &[noted]).contains("holds"));
+    let mut acknowledged = succeeded();
+    acknowledged["metadata"]["annotations"] = json!({ "mysql.baton.dev/acknowledged-by": "ada" });
+    assert!(!explained(healthy(), &[acknowledged]).contains("holds"));
     assert!(
         explained(healthy(), &[succeeded()]).contains("shop-7 holds the next automatic failover back for 42m more")
     );

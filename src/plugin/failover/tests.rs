@@ -10,7 +10,7 @@ use crate::plugin::tests::{failing_over, healthy, refused, session, succeeded, w
 
 const NAME: &str = "shop-forced-00003";
 
-fn asked() -> Ask {
+fn args() -> Ask {
     Ask {
         cluster: "shop".to_owned(),
         reason: "its disk dies".to_owned(),
@@ -38,8 +38,8 @@ async fn followed(status: &Value) -> (Ended, String) {
             sleep(Duration::from_secs(1)).await;
         }
     };
-    let asked = asked();
-    let (ended, ()) = tokio::join!(run(&mut session, &asked), operate);
+    let args = args();
+    let (ended, ()) = tokio::join!(run(&mut session, &args), operate);
     (ended.unwrap(), screen.text())
 }
 
@@ -57,8 +57,8 @@ async fn progress_is_printed_until_the_failover_finishes() {
 async fn failover_is_created_only_after_confirmation() {
     let server = with(&healthy());
     let (mut session, _) = session(&server);
-    let asked = Ask { yes: false, ..asked() };
-    let error = run(&mut session, &asked).await.unwrap_err();
+    let args = Ask { yes: false, ..args() };
+    let error = run(&mut session, &args).await.unwrap_err();
     assert_eq!((error.code(), error.to_string().contains("--yes")), (2, true), "{error}");
     session.terminal.confirm = |question| {
         assert_eq!(
@@ -68,16 +68,16 @@ async fn failover_is_created_only_after_confirmation() {
         );
         Some(false)
     };
-    assert_eq!(run(&mut session, &asked).await.unwrap(), Ended::Refused);
+    assert_eq!(run(&mut session, &args).await.unwrap(), Ended::Refused);
     assert_eq!(server.writes().len(), 0);
     session.terminal.confirm = |question| {
         assert!(question.contains("what db-3:3306 alone had acknowledged is lost"), "{question}");
         Some(true)
     };
-    let asked = Ask { gone: vec!["db-3".to_owned()], wait: Wait { wait: false, timeout: None }, ..asked };
-    assert_eq!(run(&mut session, &asked).await.unwrap(), Ended::Done);
-    let made = server.object("mysqlfailovers", "prod", NAME).unwrap();
+    let args = Ask { gone: vec!["db-3".to_owned()], wait: Wait { wait: false, timeout: None }, ..args };
+    assert_eq!(run(&mut session, &args).await.unwrap(), Ended::Done);
+    let created = server.object("mysqlfailovers", "prod", NAME).unwrap();
     let cause = json!({ "analysis": "Forced", "reason": "its disk dies (ada)" });
-    assert_eq!((&made["spec"]["cause"], &made["spec"]["skipHooks"]), (&cause, &json!(true)));
-    assert_eq!(made["spec"]["goneServers"], json!(["db-3:3306"]));
+    assert_eq!((&created["spec"]["cause"], &created["spec"]["skipHooks"]), (&cause, &json!(true)));
+    assert_eq!(created["spec"]["goneServers"], json!(["db-3:3306"]));
 }

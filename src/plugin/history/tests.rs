@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::plugin::tests::{handed_over, healthy, now, record, refused, session, succeeded, with};
+use crate::plugin::tests::{healthy, now, record, refused, session, succeeded, switched_over, with};
 
 fn asked_and_refused() -> serde_json::Value {
     json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
@@ -24,27 +24,27 @@ fn history_is_listed_newest_first() {
         json!({ "phase": "Succeeded", "record": "shop-3", "from": "db-2:3306", "to": "db-3:3306", "writeBlockMs": 84 });
     let mut dry = asked_and_refused();
     dry["spec"]["dryRun"] = json!(true);
-    let asked = [asked_and_refused(), carried_out, gone, dry].map(switchover);
-    let mut noted = succeeded();
-    noted["metadata"]["annotations"] =
+    let switchovers = [asked_and_refused(), carried_out, gone, dry].map(switchover);
+    let mut acknowledged = succeeded();
+    acknowledged["metadata"]["annotations"] =
         json!({ "mysql.baton.dev/acknowledged-by": "ada", "mysql.baton.dev/acknowledged-comment": "new disk" });
-    let records = [handed_over(), noted].map(record);
-    insta::assert_snapshot!("list", list(&records, &asked, &PodNames::default(), now(), false));
-    insta::assert_snapshot!("list_wide", list(&records, &asked, &PodNames::default(), now(), true));
+    let records = [switched_over(), acknowledged].map(record);
+    insta::assert_snapshot!("list", list(&records, &switchovers, &PodNames::default(), now(), false));
+    insta::assert_snapshot!("list_wide", list(&records, &switchovers, &PodNames::default(), now(), true));
     assert_eq!(list(&[], &[], &PodNames::default(), now(), false), "nothing yet: no failover and no switchover");
 }
 
 #[test]
 fn timeline_of_a_record_is_chronological() {
-    let mut noted = succeeded();
-    noted["metadata"]["annotations"] = json!({ "mysql.baton.dev/acknowledged-by": "ada" });
-    insta::assert_snapshot!("succeeded", time_line(&record(noted), now()));
-    insta::assert_snapshot!("refused", time_line(&record(refused()), now()));
-    insta::assert_snapshot!("handed_over", time_line(&record(handed_over()), now()));
+    let mut acknowledged = succeeded();
+    acknowledged["metadata"]["annotations"] = json!({ "mysql.baton.dev/acknowledged-by": "ada" });
+    insta::assert_snapshot!("succeeded", timeline(&record(acknowledged), now()));
+    insta::assert_snapshot!("refused", timeline(&record(refused()), now()));
+    insta::assert_snapshot!("handed_over", timeline(&record(switched_over()), now()));
     let mut moved = succeeded();
     moved["spec"]["role"] = json!("IntermediatePrimary");
     moved["spec"]["cause"]["analysis"] = json!("DeadIntermediatePrimary");
-    insta::assert_snapshot!("relocation", time_line(&record(moved), now()));
+    insta::assert_snapshot!("relocation", timeline(&record(moved), now()));
 }
 
 #[tokio::test]
@@ -52,17 +52,17 @@ async fn target_resolves_to_a_cluster_or_a_record() {
     let server = with(&healthy());
     server.put("mysqlfailovers", &succeeded());
     server.put("mysqlswitchovers", &asked_and_refused());
-    let told = async |target: &str| {
+    let printed = async |target: &str| {
         let (mut session, screen) = session(&server);
         let ended = run(&mut session, target, Output::Text).await;
         ended.map(|_| screen.text()).unwrap_or_else(|error| error.to_string())
     };
-    assert!(told("shop").await.starts_with("RECORD"));
-    assert!(told("shop-7").await.starts_with("shop-7, "));
-    assert_eq!(told("shop-8").await, "there is no MysqlCluster and no MysqlFailover shop-8 in namespace prod");
+    assert!(printed("shop").await.starts_with("RECORD"));
+    assert!(printed("shop-7").await.starts_with("shop-7, "));
+    assert_eq!(printed("shop-8").await, "there is no MysqlCluster and no MysqlFailover shop-8 in namespace prod");
     let mut same = succeeded();
     same["metadata"]["name"] = json!("shop");
     server.put("mysqlfailovers", &same);
-    assert_eq!(told("shop").await, "both a cluster and a record are called shop: say myc/shop or myf/shop");
-    assert!(told("myf/shop").await.starts_with("shop, ") && told("myc/shop").await.starts_with("RECORD"));
+    assert_eq!(printed("shop").await, "both a cluster and a record are called shop: say myc/shop or myf/shop");
+    assert!(printed("myf/shop").await.starts_with("shop, ") && printed("myc/shop").await.starts_with("RECORD"));
 }

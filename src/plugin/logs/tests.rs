@@ -28,7 +28,7 @@ fn pod(server: &ApiServer, namespace: &str, name: &str, labels: &serde_json::Val
 }
 
 /// Returns a fake API server with a cluster, a failover record, and the logs of two operator pods and one hook Job.
-pub(in crate::plugin) fn spoken() -> ApiServer {
+pub(in crate::plugin) fn server_with_logs() -> ApiServer {
     let server = with(&healthy());
     server.put("mysqlfailovers", &succeeded());
     let operator = json!({ "app": "baton" });
@@ -40,29 +40,29 @@ pub(in crate::plugin) fn spoken() -> ApiServer {
     server
 }
 
-fn asked(target: &str) -> Ask {
+fn args(target: &str) -> Ask {
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
     Ask { target: target.to_owned(), operator, since: SignedDuration::from_hours(1), follow: false }
 }
 
 #[tokio::test]
 async fn pod_logs_are_merged_by_timestamp() {
-    let server = spoken();
+    let server = server_with_logs();
     for target in ["shop", "shop-7"] {
         let (mut session, screen) = session(&server);
-        assert_eq!(run(&mut session, &asked(target)).await.unwrap(), Ended::Done);
+        assert_eq!(run(&mut session, &args(target)).await.unwrap(), Ended::Done);
         insta::assert_snapshot!("merged", screen.text());
     }
 }
 
 #[tokio::test]
 async fn unreadable_pod_log_does_not_hide_other_pods() {
-    let server = spoken();
+    let server = server_with_logs();
     server.set_faults(|call| {
         (call.name == "baton-a" && call.subresource.is_some()).then_some(api_server::Fault::Refuse(500))
     });
     let (mut session, screen) = session(&server);
-    run(&mut session, &asked("shop")).await.unwrap();
+    run(&mut session, &args("shop")).await.unwrap();
     let text = screen.text();
     assert!(
         text.starts_with("baton-a: cannot read the log") && text.contains("two") && !text.contains("four"),
@@ -72,7 +72,7 @@ async fn unreadable_pod_log_does_not_hide_other_pods() {
 
 #[tokio::test(start_paused = true)]
 async fn follow_retries_after_server_errors_and_stops_when_forbidden() {
-    let server = spoken();
+    let server = server_with_logs();
     let (mut session, screen) = session(&server);
     let fail = |status| {
         server.set_faults(move |call| (call.verb == Verb::List).then_some(api_server::Fault::Refuse(status)));
@@ -87,9 +87,9 @@ async fn follow_retries_after_server_errors_and_stops_when_forbidden() {
         fail(403);
         sleep(Duration::from_secs(5)).await;
     };
-    let asked = Ask { follow: true, ..asked("shop") };
+    let args = Ask { follow: true, ..args("shop") };
     let ended = tokio::select! {
-        ended = run(&mut session, &asked) => ended,
+        ended = run(&mut session, &args) => ended,
         () = story => panic!("it went on"),
     };
     assert!(ended.unwrap_err().to_string().starts_with("cannot list the operator's pods"));
@@ -99,7 +99,7 @@ async fn follow_retries_after_server_errors_and_stops_when_forbidden() {
 
 #[tokio::test(start_paused = true)]
 async fn follow_prints_each_line_once() {
-    let server = spoken();
+    let server = server_with_logs();
     let (mut session, screen) = session(&server);
     let more = async {
         sleep(Duration::from_millis(2500)).await;
@@ -107,9 +107,9 @@ async fn follow_prints_each_line_once() {
         server.set_log("baton", "baton-b", &(old + &line("2026-12-20T10:00:09Z", "prod/shop", "five")));
         sleep(Duration::from_secs(2)).await;
     };
-    let asked = Ask { follow: true, ..asked("shop") };
+    let args = Ask { follow: true, ..args("shop") };
     tokio::select! {
-        ended = run(&mut session, &asked) => panic!("{ended:?}"),
+        ended = run(&mut session, &args) => panic!("{ended:?}"),
         () = more => {}
     }
     let text = screen.text();

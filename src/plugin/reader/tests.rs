@@ -10,7 +10,7 @@ use crate::{
     engine::foresee,
     plugin::{
         Session, Wait, ack, doctor, explain, failover, history,
-        logs::{self, Operator, tests::spoken},
+        logs::{self, Operator, tests::server_with_logs},
         maintenance, pause, report, simulate, status, switchover,
         tests::{degraded, paused, quarantined, session, succeeded},
         topology,
@@ -41,7 +41,7 @@ const COMMANDS: [&str; 17] = [
 ];
 
 /// Appends the hostile text to every free-text field.
-fn spoil(value: &mut Value) {
+fn inject(value: &mut Value) {
     const FREE: &str = "reason message zone region alias environment owner saw domain version place executor detail \
         mysql.baton.dev/pause problems instructions notes";
     let append = |value: &mut Value| {
@@ -50,14 +50,14 @@ fn spoil(value: &mut Value) {
         }
     };
     match value {
-        Value::Array(items) => items.iter_mut().for_each(spoil),
+        Value::Array(items) => items.iter_mut().for_each(inject),
         Value::Object(fields) => {
             for (name, field) in fields {
                 if FREE.split_whitespace().any(|free| free == name) {
                     append(field);
                     field.as_array_mut().into_iter().flatten().for_each(append);
                 }
-                spoil(field);
+                inject(field);
             }
         }
         _ => {}
@@ -65,7 +65,7 @@ fn spoil(value: &mut Value) {
 }
 
 fn api_server() -> ApiServer {
-    let server = spoken();
+    let server = server_with_logs();
     let (mut cluster, mut record) = (paused(), succeeded());
     cluster["spec"]["maintenance"][0]["until"] = json!("2030-01-01T00:00:00Z");
     cluster["status"]["analyses"] = degraded()["status"]["analyses"].take();
@@ -73,7 +73,7 @@ fn api_server() -> ApiServer {
     record["spec"]["cause"]["reason"] = json!("");
     let what = foresee::kill(&simulate::tests::picture(|_| {}), &snapshot::addr("p")).unwrap();
     let mut prognosis = json!(Told { operator: "baton-a".to_owned(), version: String::new(), leads: true, what });
-    [&mut cluster, &mut record, &mut prognosis].into_iter().for_each(spoil);
+    [&mut cluster, &mut record, &mut prognosis].into_iter().for_each(inject);
     server.put("mysqlclusters", &cluster);
     server.put("mysqlfailovers", &record);
     server.set_proxied(move |_, path| match path.contains("/kill/") {
@@ -110,8 +110,8 @@ async fn run(command: &str, session: &mut Session, output: Output, folder: &Fold
         }
         "ack" => ack::run(session, &ack::Ask { target: cluster, comment: Some(reason), wait, output }).await,
         "pause" | "resume" => {
-            let asked = pause::Ask { cluster, paused: command == "pause", reason: Some(reason), wait, output };
-            pause::run(session, &asked).await
+            let args = pause::Ask { cluster, paused: command == "pause", reason: Some(reason), wait, output };
+            pause::run(session, &args).await
         }
         "maintenance" => {
             let rest = Some((Duration::from_ms(60_000), reason));
@@ -119,14 +119,14 @@ async fn run(command: &str, session: &mut Session, output: Output, folder: &Fold
         }
         "switchover" => {
             let (to, max_write_block, not_before, reason) = (None, None, None, Some(reason));
-            let asked =
+            let args =
                 switchover::Ask { cluster, to, dry_run: false, reason, max_write_block, not_before, wait, output };
-            switchover::run(session, &asked).await
+            switchover::run(session, &args).await
         }
         _ => {
             let (candidate, gone) = (None, Vec::new());
-            let asked = failover::Ask { cluster, reason, candidate, gone, skip_hooks: false, yes: true, wait, output };
-            failover::run(session, &asked).await
+            let args = failover::Ask { cluster, reason, candidate, gone, skip_hooks: false, yes: true, wait, output };
+            failover::run(session, &args).await
         }
     };
     ended.unwrap_or_else(|error| panic!("{command}: {error}"));

@@ -7,21 +7,21 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    plugin::{logs::tests::spoken, tests::session},
+    plugin::{logs::tests::server_with_logs, tests::session},
     testing::{
         api_server::{self, ApiServer, Verb},
         folder::Folder,
     },
 };
 
-fn asked(to: &Path, anonymise: bool) -> Ask {
+fn args(to: &Path, anonymise: bool) -> Ask {
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
     let since = SignedDuration::from_hours(1);
     Ask { cluster: "shop".to_owned(), operator, since, anonymise, to: Some(to.to_owned()) }
 }
 
 fn server() -> ApiServer {
-    let server = spoken();
+    let server = server_with_logs();
     let mut cluster = server.object("mysqlclusters", "prod", "shop").unwrap();
     cluster["spec"]["hooks"] = json!([{ "name": "tell", "on": ["PostFailover"],
         "job": { "image": "tell:1", "env": [{ "name": "KEY", "value": "hunter2" }] } }]);
@@ -52,13 +52,13 @@ async fn bundle_is_complete_and_contains_no_secrets() {
     let folder = Folder::new().unwrap();
     let (mut session, screen) = session(&server());
     let to = folder.path().join("report.tar.gz");
-    run(&mut session, &asked(&to, false)).await.unwrap();
+    run(&mut session, &args(&to, false)).await.unwrap();
     insta::assert_snapshot!("said", screen.text().replace(&folder.path().display().to_string(), "FOLDER"));
     let files = unpacked(&to);
     let all: String = files.iter().map(|(path, text)| format!("=== {path}\n{text}\n")).collect();
     assert!(!all.contains("hunter2"), "{all}");
     insta::assert_snapshot!("bundle", all);
-    let again = run(&mut session, &asked(&to, false)).await.unwrap_err();
+    let again = run(&mut session, &args(&to, false)).await.unwrap_err();
     assert!(again.to_string().starts_with("cannot write"), "nothing is overwritten: {again}");
 }
 
@@ -71,7 +71,7 @@ async fn forbidden_reads_are_noted_and_the_rest_of_the_bundle_is_written() {
     });
     let (mut session, _) = session(&server);
     let to = folder.path().join("report");
-    run(&mut session, &asked(&to, false)).await.unwrap();
+    run(&mut session, &args(&to, false)).await.unwrap();
     for path in ["events.txt", "log.txt", "recording.json"] {
         let text = fs::read_to_string(to.join(path)).unwrap();
         assert!(text.starts_with("not here: cannot list"), "{path}: {text}");
@@ -84,7 +84,7 @@ async fn anonymise_replaces_hosts_consistently_across_files() {
     let folder = Folder::new().unwrap();
     let (mut session, _) = session(&server());
     let to = folder.path().join("report");
-    run(&mut session, &asked(&to, true)).await.unwrap();
+    run(&mut session, &args(&to, true)).await.unwrap();
     let read = |path: &str| fs::read_to_string(to.join(path)).unwrap();
     let (cluster, record, events) = (read("clusters/shop.yaml"), read("failovers/shop-7.yaml"), read("events.txt"));
     for text in [&cluster, &record, &events] {

@@ -45,20 +45,19 @@ pub(in crate::plugin) fn picture(change: impl Fn(&mut Policy)) -> Picture {
 #[test]
 fn prediction_is_printed_for_each_server_role() {
     let usual = picture(|_| {});
-    let told = |picture: &Picture, server: &str| {
-        foretold(&foresee::kill(picture, &addr(server)).unwrap(), &PodNames::default())
-    };
-    insta::assert_snapshot!("primary", told(&usual, "p"));
-    insta::assert_snapshot!("intermediate", told(&usual, "r2"));
-    insta::assert_snapshot!("replica", told(&usual, "r1"));
-    insta::assert_snapshot!("paused", told(&picture(|policy| policy.paused = true), "p"));
+    let predicted =
+        |picture: &Picture, server: &str| render(&foresee::kill(picture, &addr(server)).unwrap(), &PodNames::default());
+    insta::assert_snapshot!("primary", predicted(&usual, "p"));
+    insta::assert_snapshot!("intermediate", predicted(&usual, "r2"));
+    insta::assert_snapshot!("replica", predicted(&usual, "r1"));
+    insta::assert_snapshot!("paused", predicted(&picture(|policy| policy.paused = true), "p"));
     let kept = picture(|policy| policy.failover.intermediate = Mode::DetectOnly);
-    insta::assert_snapshot!("kept", told(&kept, "r2"));
+    insta::assert_snapshot!("kept", predicted(&kept, "r2"));
 }
 
 #[test]
 fn blocked_failover_chooses_no_candidate() {
-    let text = |picture: Picture| foretold(&foresee::kill(&picture, &addr("p")).unwrap(), &PodNames::default());
+    let text = |picture: Picture| render(&foresee::kill(&picture, &addr("p")).unwrap(), &PodNames::default());
     assert!(text(picture(|_| {})).contains("r1:3306 would be chosen: "));
     let paused = text(picture(|policy| policy.paused = true));
     assert!(paused.contains("r1:3306 would be chosen once the block is lifted: "), "{paused}");
@@ -73,16 +72,16 @@ async fn json_output_is_the_prediction_from_the_operator() {
     let prognosis = foresee::kill(&picture(|_| {}), &addr("p")).unwrap();
     server.set_proxied(move |pod, path| {
         assert_eq!((pod, path), ("baton-a:8080", "clusters/prod/shop/kill/u/db-1:3306"));
-        let told =
+        let predicted =
             Told { operator: "baton-a".to_owned(), version: "0.1.0".to_owned(), leads: true, what: prognosis.clone() };
-        (200, json!(told).to_string())
+        (200, json!(predicted).to_string())
     });
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
-    let asked = Ask { cluster: "shop".to_owned(), server: "db-1".to_owned(), operator, output: Output::Json };
+    let args = Ask { cluster: "shop".to_owned(), server: "db-1".to_owned(), operator, output: Output::Json };
     let (mut session, screen) = session(&server);
-    kill(&mut session, &asked).await.unwrap();
+    kill(&mut session, &args).await.unwrap();
     insta::assert_snapshot!("json", screen.text());
     server.set_proxied(|_, _| (403, "ann may not".to_owned()));
-    let refused = kill(&mut session, &asked).await.unwrap_err().to_string();
+    let refused = kill(&mut session, &args).await.unwrap_err().to_string();
     assert!(refused.contains("pods/proxy") && refused.contains("ann may not"), "{refused}");
 }

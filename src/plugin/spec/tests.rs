@@ -10,7 +10,7 @@ use crate::{
     api::ANNOTATION_PAUSE,
     plugin::{
         ack, maintenance, pause,
-        tests::{handed_over, healthy, session, set, succeeded, with},
+        tests::{healthy, session, set, succeeded, switched_over, with},
     },
     testing::api_server::{Fault as Broken, Verb},
 };
@@ -59,8 +59,8 @@ async fn resume_lists_what_still_blocks_automatic_failover() {
     pause::run(&mut session, &pause(false, NO_WAIT)).await.unwrap();
     let text = screen.text();
     let (all, own) = ("all clusters are paused since yesterday by ann", "db-2:3306: under maintenance for ");
-    let held = format!("shop is resumed. What still holds Baton back:\n  {all}\n  {own}");
-    assert!(text.starts_with(&held) && text.ends_with(": disk (bob)\n"), "{text}");
+    let expected = format!("shop is resumed. What still holds Baton back:\n  {all}\n  {own}");
+    assert!(text.starts_with(&expected) && text.ends_with(": disk (bob)\n"), "{text}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -74,8 +74,8 @@ async fn wait_returns_once_the_operator_observes_the_generation() {
         object["status"]["observedGeneration"] = object["metadata"]["generation"].clone();
         server.put("mysqlclusters", &object);
     };
-    let asked = pause(true, wait);
-    let (ended, ()) = tokio::join!(pause::run(&mut session, &asked), operate);
+    let args = pause(true, wait);
+    let (ended, ()) = tokio::join!(pause::run(&mut session, &args), operate);
     assert_eq!((ended.unwrap(), screen.text().ends_with("the operator of shop knows\n")), (Ended::Done, true));
     assert_eq!(pause::run(&mut session, &pause(false, wait)).await.unwrap(), Ended::TimedOut);
 }
@@ -96,21 +96,21 @@ async fn maintenance_preserves_a_concurrent_update() {
         None::<Broken>
     });
     let rest = Some(("2h".parse().unwrap(), "new disk".to_owned()));
-    let asked = |server: &str, rest| maintenance::Ask {
+    let args = |server: &str, rest| maintenance::Ask {
         cluster: "shop".to_owned(),
         server: server.to_owned(),
         rest,
         wait: NO_WAIT,
         output: Output::Text,
     };
-    maintenance::run(&mut session, &asked("db-2:3306", rest.clone())).await.unwrap();
+    maintenance::run(&mut session, &args("db-2:3306", rest.clone())).await.unwrap();
     let entries = || server.object("mysqlclusters", "prod", "shop").unwrap()["spec"]["maintenance"].clone();
     let ours =
         json!({ "servers": ["db-2:3306"], "until": "2026-01-01T02:00:02Z", "reason": "new disk", "owner": "ada" });
     assert_eq!((entries()[0]["servers"][0].as_str(), &entries()[1]), (Some("db-3:3306"), &ours));
-    maintenance::run(&mut session, &asked("db-2:3306", None)).await.unwrap();
+    maintenance::run(&mut session, &args("db-2:3306", None)).await.unwrap();
     assert_eq!(entries().as_array().unwrap().len(), 1);
-    let error = maintenance::run(&mut session, &asked("db-7:3306", rest)).await.unwrap_err();
+    let error = maintenance::run(&mut session, &args("db-7:3306", rest)).await.unwrap_err();
     assert!(error.to_string().starts_with("db-7:3306 is no server of shop"), "{error}");
 }
 
@@ -121,14 +121,15 @@ async fn ending_maintenance_also_ends_registered_downtimes() {
     server.put("mysqlregistrations", &registered(&rests));
     let (mut session, screen) = session(&server);
     let (cluster, host, output) = ("shop".to_owned(), "db-2".to_owned(), Output::Text);
-    let asked = maintenance::Ask { cluster, server: host, rest: None, wait: NO_WAIT, output };
-    maintenance::run(&mut session, &asked).await.unwrap();
+    let args = maintenance::Ask { cluster, server: host, rest: None, wait: NO_WAIT, output };
+    maintenance::run(&mut session, &args).await.unwrap();
     assert_eq!(screen.text(), "maintenance of db-2 has ended\n");
     let left = server.object("mysqlregistrations", "prod", "shop").unwrap();
     assert_eq!((&left["spec"]["downtimes"], &left["spec"]["maintenance"]), (&json!([rest("db-3:3306")]), &json!(null)));
-    let deeds = left["spec"]["changes"].as_array().unwrap().iter();
-    let deeds: Vec<_> = deeds.map(|deed| format!("{} {} {}", deed["what"], deed["server"], deed["by"])).collect();
-    assert_eq!(deeds, [r#""end-downtime" "db-2:3306" "ada""#, r#""end-maintenance" "db-2:3306" "ada""#]);
+    let entries = left["spec"]["changes"].as_array().unwrap().iter();
+    let entries: Vec<_> =
+        entries.map(|entry| format!("{} {} {}", entry["what"], entry["server"], entry["by"])).collect();
+    assert_eq!(entries, [r#""end-downtime" "db-2:3306" "ada""#, r#""end-maintenance" "db-2:3306" "ada""#]);
 }
 
 #[tokio::test]
@@ -138,16 +139,16 @@ async fn ack_of_a_cluster_annotates_its_unacknowledged_failovers() {
     let mut known = succeeded();
     known["metadata"]["name"] = json!("shop-5");
     known["status"]["acknowledged"] = json!(true);
-    [succeeded(), handed_over(), known].iter().for_each(|record| drop(server.put("mysqlfailovers", record)));
+    [succeeded(), switched_over(), known].iter().for_each(|record| drop(server.put("mysqlfailovers", record)));
     let comment = Some("new disk".to_owned());
-    let asked = ack::Ask { target: "shop".to_owned(), comment, wait: NO_WAIT, output: Output::Text };
-    ack::run(&mut session, &asked).await.unwrap();
-    let noted = server.object("mysqlfailovers", "prod", "shop-7").unwrap()["metadata"]["annotations"].clone();
+    let args = ack::Ask { target: "shop".to_owned(), comment, wait: NO_WAIT, output: Output::Text };
+    ack::run(&mut session, &args).await.unwrap();
+    let annotations = server.object("mysqlfailovers", "prod", "shop-7").unwrap()["metadata"]["annotations"].clone();
     assert_eq!(
-        noted,
+        annotations,
         json!({ "mysql.baton.dev/acknowledged-by": "ada", "mysql.baton.dev/acknowledged-comment": "new disk" })
     );
-    ack::run(&mut session, &asked).await.unwrap();
+    ack::run(&mut session, &args).await.unwrap();
     assert_eq!(
         screen.text(),
         "shop-7 acknowledged: DeadPrimary of db-1:3306\nshop has no failover that nobody took note of\n"

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::plugin::tests::{
-    after_failover, cluster, degraded, failing_over, handed_over, healthy, now, paused, quarantined, record, session,
-    succeeded, with,
+    after_failover, cluster, degraded, failing_over, healthy, now, paused, quarantined, record, session, succeeded,
+    switched_over, with,
 };
 
 fn shown(value: Value, records: &[Value]) -> String {
@@ -19,10 +19,10 @@ fn cluster_details_are_printed_with_advice() {
         "metadata": { "name": "new", "namespace": "prod" },
         "spec": { "credentials": { "secretName": "s" }, "servers": [{ "host": "db-1" }] } });
     insta::assert_snapshot!("fresh", shown(fresh, &[]));
-    insta::assert_snapshot!("healthy", shown(healthy(), &[handed_over()]));
+    insta::assert_snapshot!("healthy", shown(healthy(), &[switched_over()]));
     insta::assert_snapshot!("degraded", shown(degraded(), &[]));
     insta::assert_snapshot!("failing_over", shown(failing_over(), &[]));
-    insta::assert_snapshot!("after_failover", shown(after_failover(), &[succeeded(), handed_over()]));
+    insta::assert_snapshot!("after_failover", shown(after_failover(), &[succeeded(), switched_over()]));
     insta::assert_snapshot!("quarantined", shown(quarantined(), &[succeeded()]));
     insta::assert_snapshot!("paused", shown(paused(), &[]));
 }
@@ -35,28 +35,28 @@ fn list_has_one_row_per_cluster() {
     };
     let all = [named(healthy(), "shop"), named(degraded(), "crm"), named(after_failover(), "billing")];
     let pods = vec![PodNames::default(); all.len()];
-    let asked = |everywhere, output| Ask { cluster: None, everywhere, output };
-    insta::assert_snapshot!("list", list(&all, &pods, &asked(false, Output::Text), now()));
-    insta::assert_snapshot!("list_everywhere_wide", list(&all, &pods, &asked(true, Output::Wide), now()));
+    let args = |everywhere, output| Ask { cluster: None, everywhere, output };
+    insta::assert_snapshot!("list", list(&all, &pods, &args(false, Output::Text), now()));
+    insta::assert_snapshot!("list_everywhere_wide", list(&all, &pods, &args(true, Output::Wide), now()));
 }
 
 #[tokio::test]
 async fn machine_readable_formats_print_the_resource() {
     let server = with(&healthy());
-    let told = async |cluster: Option<&str>, output| {
+    let printed = async |cluster: Option<&str>, output| {
         let (mut session, screen) = session(&server);
-        let asked = Ask { cluster: cluster.map(str::to_owned), everywhere: false, output };
-        assert_eq!(run(&mut session, &asked).await.unwrap(), Ended::Done);
+        let args = Ask { cluster: cluster.map(str::to_owned), everywhere: false, output };
+        assert_eq!(run(&mut session, &args).await.unwrap(), Ended::Done);
         screen.text()
     };
     for cluster in [Some("shop"), None] {
-        assert_eq!(told(cluster, Output::Name).await, "mysqlcluster.mysql.baton.dev/shop\n");
+        assert_eq!(printed(cluster, Output::Name).await, "mysqlcluster.mysql.baton.dev/shop\n");
     }
-    let yaml = told(Some("shop"), Output::Yaml).await;
+    let yaml = printed(Some("shop"), Output::Yaml).await;
     assert!(yaml.starts_with("apiVersion: mysql.baton.dev/v1alpha1\nkind: MysqlCluster\n"), "{yaml}");
     let (mut session, screen) = session(&server);
-    let asked = Ask { cluster: None, everywhere: true, output: Output::Json };
-    run(&mut session, &asked).await.unwrap();
+    let args = Ask { cluster: None, everywhere: true, output: Output::Json };
+    run(&mut session, &args).await.unwrap();
     let list: Value = serde_json::from_str(&screen.text()).unwrap();
     assert_eq!((&list["kind"], &list["items"][0]["status"]["epoch"]), (&json!("List"), &json!(6)));
 }
@@ -65,8 +65,8 @@ async fn machine_readable_formats_print_the_resource() {
 async fn missing_cluster_and_empty_namespace_are_reported() {
     let server = with(&healthy());
     let (mut session, screen) = session(&server);
-    let asked = Ask { cluster: Some("shpo".to_owned()), ..Ask::default() };
-    let error = run(&mut session, &asked).await.unwrap_err();
+    let args = Ask { cluster: Some("shpo".to_owned()), ..Ask::default() };
+    let error = run(&mut session, &args).await.unwrap_err();
     assert_eq!(error.to_string(), "there is no MysqlCluster shpo in namespace prod");
     session.access.namespace = "other".to_owned();
     assert_eq!(run(&mut session, &Ask::default()).await.unwrap(), Ended::Done);

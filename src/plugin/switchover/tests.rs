@@ -8,14 +8,14 @@ use tokio::time::sleep;
 
 use super::*;
 use crate::{
-    plugin::tests::{handed_over, healthy, session, with},
+    plugin::tests::{healthy, session, switched_over, with},
     testing::api_server::{ApiServer, Fault as Broken, Verb},
 };
 
 /// Name that the fake API server generates for the `MysqlSwitchover`.
 const NAME: &str = "shop-switchover-00003";
 
-fn asked() -> Ask {
+fn args() -> Ask {
     Ask {
         cluster: "shop".to_owned(),
         to: Some("db-2".to_owned()),
@@ -46,9 +46,9 @@ async fn operate(server: &ApiServer, statuses: &[Value]) {
     }
 }
 
-async fn followed(server: &ApiServer, asked: &Ask, statuses: &[Value]) -> (Result<Ended, Fault>, String) {
+async fn followed(server: &ApiServer, args: &Ask, statuses: &[Value]) -> (Result<Ended, Fault>, String) {
     let (mut session, screen) = session(server);
-    let (ended, ()) = tokio::join!(run(&mut session, asked), operate(server, statuses));
+    let (ended, ()) = tokio::join!(run(&mut session, args), operate(server, statuses));
     (ended, screen.text())
 }
 
@@ -63,15 +63,15 @@ async fn progress_is_printed_until_the_switchover_finishes() {
     over["writeBlockMs"] = json!(84);
     let record = async {
         sleep(Duration::from_millis(1500)).await;
-        server.put("mysqlfailovers", &handed_over());
+        server.put("mysqlfailovers", &switched_over());
     };
-    let (asked, statuses) = (asked(), [status("Prepared"), running, over]);
-    let ((ended, text), ()) = tokio::join!(followed(&server, &asked, &statuses), record);
+    let (args, statuses) = (args(), [status("Prepared"), running, over]);
+    let ((ended, text), ()) = tokio::join!(followed(&server, &args, &statuses), record);
     assert_eq!(ended.unwrap(), Ended::Done);
     insta::assert_snapshot!("succeeded", text);
-    let made = server.object("mysqlswitchovers", "prod", NAME).unwrap();
+    let created = server.object("mysqlswitchovers", "prod", NAME).unwrap();
     assert_eq!(
-        made["spec"],
+        created["spec"],
         json!({ "clusterName": "shop", "to": "db-2:3306", "dryRun": false, "maxWriteBlock": "3s", "reason": "replace a disk",
             "requestedBy": "ada" })
     );
@@ -82,7 +82,7 @@ async fn refused_rolled_back_and_failed_are_reported_differently() {
     for (phase, wanted) in [("Refused", Ended::Refused), ("RolledBack", Ended::Failed), ("Failed", Ended::Failed)] {
         let message = "db-2:3306 is more than 3 s behind";
         let status = json!({ "phase": phase, "from": "db-1:3306", "to": "db-2:3306", "checks": checks(false), "message": message });
-        let (ended, text) = followed(&with(&healthy()), &asked(), &[status]).await;
+        let (ended, text) = followed(&with(&healthy()), &args(), &[status]).await;
         assert_eq!(ended.unwrap(), wanted);
         insta::assert_snapshot!(phase, text);
     }
@@ -90,10 +90,10 @@ async fn refused_rolled_back_and_failed_are_reported_differently() {
 
 #[tokio::test(start_paused = true)]
 async fn dry_run_prints_the_expected_write_block() {
-    let asked = Ask { dry_run: true, ..asked() };
+    let args = Ask { dry_run: true, ..args() };
     let status = json!({ "phase": "Succeeded", "from": "db-1:3306", "to": "db-2:3306", "checks": checks(true),
         "expectedWriteBlockMs": 120 });
-    let (ended, text) = followed(&with(&healthy()), &asked, &[status]).await;
+    let (ended, text) = followed(&with(&healthy()), &args, &[status]).await;
     assert_eq!(ended.unwrap(), Ended::Done);
     let last =
         "dry run: db-1:3306 could hand over to db-2:3306 now; in the last ones nobody could write for 120 ms at most\n";
@@ -102,8 +102,8 @@ async fn dry_run_prints_the_expected_write_block() {
 
 #[tokio::test(start_paused = true)]
 async fn timeout_stops_waiting_without_canceling_the_switchover() {
-    let asked = Ask { wait: Wait { wait: true, timeout: Some(Duration::from_secs(5)) }, ..asked() };
-    let (ended, text) = followed(&with(&healthy()), &asked, &[]).await;
+    let args = Ask { wait: Wait { wait: true, timeout: Some(Duration::from_secs(5)) }, ..args() };
+    let (ended, text) = followed(&with(&healthy()), &args, &[]).await;
     assert_eq!(ended.unwrap(), Ended::TimedOut);
     insta::assert_snapshot!("timed_out", text);
 }
@@ -113,7 +113,7 @@ async fn ctrl_c_stops_waiting_without_canceling_the_switchover() {
     let server = with(&healthy());
     let (mut session, screen) = session(&server);
     session.terminal.interrupted = || sleep(Duration::from_secs(2)).boxed();
-    assert_eq!(run(&mut session, &asked()).await.unwrap(), Ended::Interrupted);
+    assert_eq!(run(&mut session, &args()).await.unwrap(), Ended::Interrupted);
     let text = screen.text();
     assert!(
         text.contains("following ends here; the switchover goes on: kubectl get mys shop-switchover-00003 -n prod"),
@@ -127,26 +127,26 @@ async fn transient_api_errors_are_reported_once_and_retried() {
     let server = with(&healthy());
     let reads = |call: &crate::testing::api_server::Call| call.resource == "mysqlswitchovers" && call.verb == Verb::Get;
     server.set_faults(move |call| reads(call).then_some(Broken::Refuse(503)));
-    let calm = async {
+    let recover = async {
         sleep(Duration::from_secs(3)).await;
         server.clear_faults();
         operate(&server, &[json!({ "phase": "Succeeded", "from": "db-1:3306", "to": "db-2:3306" })]).await;
     };
     let (mut session, screen) = session(&server);
-    let asked = asked();
-    let (ended, ()) = tokio::join!(run(&mut session, &asked), calm);
+    let args = args();
+    let (ended, ()) = tokio::join!(run(&mut session, &args), recover);
     assert_eq!((ended.unwrap(), screen.text().matches("trying on").count()), (Ended::Done, 1), "{}", screen.text());
 }
 
 #[test]
 fn warns_if_no_operator_picks_up_the_switchover() {
-    let made = "2026-12-20T10:00:00Z";
+    let created = "2026-12-20T10:00:00Z";
     let mut object: MysqlSwitchover = serde_json::from_value(json!({ "apiVersion": "mysql.baton.dev/v1alpha1",
-        "kind": "MysqlSwitchover", "metadata": { "name": NAME, "creationTimestamp": made }, "spec": { "clusterName": "shop" } }))
+        "kind": "MysqlSwitchover", "metadata": { "name": NAME, "creationTimestamp": created }, "spec": { "clusterName": "shop" } }))
     .unwrap();
     let after = |object: &MysqlSwitchover, seconds: i64| {
-        let now = made.parse::<Timestamp>().unwrap() + jiff::SignedDuration::from_secs(seconds);
-        sight(object, None, now).lines
+        let now = created.parse::<Timestamp>().unwrap() + jiff::SignedDuration::from_secs(seconds);
+        progress(object, None, now).lines
     };
     assert_eq!(after(&object, 10), Vec::<String>::new());
     assert!(after(&object, 11)[0].starts_with("nobody has taken it up yet"));
@@ -159,8 +159,8 @@ fn warns_if_no_operator_picks_up_the_switchover() {
 async fn unknown_target_server_is_a_usage_error() {
     let server = with(&healthy());
     let (mut session, _) = session(&server);
-    let asked = Ask { to: Some("db-9".to_owned()), ..asked() };
-    let error = run(&mut session, &asked).await.unwrap_err();
+    let args = Ask { to: Some("db-9".to_owned()), ..args() };
+    let error = run(&mut session, &args).await.unwrap_err();
     assert_eq!(error.to_string(), "db-9 is no server of shop, which has db-1:3306, db-2:3306, db-3:3306");
     assert_eq!((error.code(), server.writes().len()), (2, 0));
 }
@@ -171,9 +171,9 @@ async fn json_output_contains_only_the_object() {
     let (mut session, _) = session(&server);
     let out = crate::plugin::tests::Screen::default();
     session.terminal.out = Box::new(out.clone());
-    let asked = Ask { output: Output::Json, ..asked() };
+    let args = Ask { output: Output::Json, ..args() };
     let refused = [json!({ "phase": "Refused" })];
-    let (ended, ()) = tokio::join!(run(&mut session, &asked), operate(&server, &refused));
+    let (ended, ()) = tokio::join!(run(&mut session, &args), operate(&server, &refused));
     let object: Value = serde_json::from_str(&out.text()).unwrap();
     assert_eq!((ended.unwrap(), &object["status"]["phase"]), (Ended::Refused, &json!("Refused")));
 }

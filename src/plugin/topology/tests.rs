@@ -61,11 +61,11 @@ fn rings_unknown_sources_and_detached_servers_are_drawn() {
     );
 }
 
-async fn asked(server: &ApiServer) -> String {
+async fn printed(server: &ApiServer) -> String {
     let (mut session, screen) = session(server);
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
-    let asked = Ask { cluster: "shop".to_owned(), operator, output: Output::Text };
-    run(&mut session, &asked).await.unwrap();
+    let printed = Ask { cluster: "shop".to_owned(), operator, output: Output::Text };
+    run(&mut session, &printed).await.unwrap();
     screen.text()
 }
 
@@ -77,7 +77,7 @@ async fn live_columns_come_from_the_leader_and_are_omitted_on_error() {
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name, "namespace": "baton", "labels": { "app": "baton" } },
             "spec": { "containers": [{ "name": "main", "ports": ports }] } })
     };
-    assert!(asked(&server).await.ends_with("--operator-selector and --operator-namespace say where it runs\n"));
+    assert!(printed(&server).await.ends_with("--operator-selector and --operator-namespace say where it runs\n"));
     ["baton-a", "baton-b"].into_iter().for_each(|name| drop(server.put("pods", &pod(name))));
     server.set_proxied(|pod, path| {
         assert_eq!(path, "clusters/prod/shop/live/u");
@@ -88,7 +88,7 @@ async fn live_columns_come_from_the_leader_and_are_omitted_on_error() {
         });
         (200, json!({ "operator": pod, "version": "0.1.0", "leads": leads, "servers": servers }).to_string())
     });
-    insta::assert_snapshot!("live", asked(&server).await);
+    insta::assert_snapshot!("live", printed(&server).await);
     server.set_proxied(|_, _| (403, "ann may not".to_owned()));
-    insta::assert_snapshot!("from_status", asked(&server).await);
+    insta::assert_snapshot!("from_status", printed(&server).await);
 }

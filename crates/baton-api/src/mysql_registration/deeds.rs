@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{Deed, MysqlRegistrationSpec, Rest};
 
 /// Maximum number of audit entries. The oldest are dropped first.
-const KEPT: usize = 100;
+const ENTRIES_MAX: usize = 100;
 /// Maximum length of an entry's `by` and `said` fields, in characters.
 const TEXT_LEN_MAX: usize = 256;
 /// Separator between the details of an entry and its expiry time.
@@ -27,7 +27,7 @@ impl Deed {
     /// Appends `new` to `all` and drops the oldest entries beyond the limit.
     pub fn add(all: &mut Vec<Self>, new: impl IntoIterator<Item = Self>) {
         all.extend(new);
-        let over = all.len().saturating_sub(KEPT);
+        let over = all.len().saturating_sub(ENTRIES_MAX);
         all.drain(..over);
     }
 }
@@ -37,9 +37,9 @@ impl Deed {
 /// Candidates and pools omit their expiry time. Scripts renew them constantly, and renewals should not fill the audit
 /// log.
 #[derive(Debug, PartialEq)]
-struct Fact<'a> {
+struct Item<'a> {
     /// Audit types for adding and for removing the item.
-    calls: (&'static str, &'static str),
+    audit_types: (&'static str, &'static str),
     server: Option<&'a str>,
     /// Key of the item among those of the same type and server, such as a tag's name.
     name: String,
@@ -48,16 +48,16 @@ struct Fact<'a> {
     until: String,
 }
 
-impl Fact<'_> {
+impl Item<'_> {
     /// Returns the item's identity. A new item with the same identity replaces the old one.
-    fn place(&self) -> ((&str, &str), Option<&str>, &str) {
-        (self.calls, self.server, self.name.as_str())
+    fn identity(&self) -> ((&str, &str), Option<&str>, &str) {
+        (self.audit_types, self.server, self.name.as_str())
     }
 }
 
-fn resting<'a>(calls: (&'static str, &'static str), rests: &'a [Rest]) -> impl Iterator<Item = Fact<'a>> {
-    rests.iter().map(move |rest| Fact {
-        calls,
+fn window_items<'a>(audit_types: (&'static str, &'static str), rests: &'a [Rest]) -> impl Iterator<Item = Item<'a>> {
+    rests.iter().map(move |rest| Item {
+        audit_types,
         server: Some(&rest.server),
         name: String::new(),
         value: format!("owner: {}, reason: {}", rest.owner, rest.reason),
@@ -65,34 +65,34 @@ fn resting<'a>(calls: (&'static str, &'static str), rests: &'a [Rest]) -> impl I
     })
 }
 
-fn facts(registered: &MysqlRegistrationSpec) -> Vec<Fact<'_>> {
+fn items(registered: &MysqlRegistrationSpec) -> Vec<Item<'_>> {
     // Destructures every field, so that a new field fails to compile until its auditing is defined here.
     let MysqlRegistrationSpec { alias, downtimes, maintenance, candidates, tags, pools, changes: _ } = registered;
-    let downtimes = resting(("begin-downtime", "end-downtime"), downtimes);
-    let maintenance = resting(("begin-maintenance", "end-maintenance"), maintenance);
-    let candidates = candidates.iter().map(|one| Fact {
-        calls: ("register-candidate", "register-candidate"),
+    let downtimes = window_items(("begin-downtime", "end-downtime"), downtimes);
+    let maintenance = window_items(("begin-maintenance", "end-maintenance"), maintenance);
+    let candidates = candidates.iter().map(|one| Item {
+        audit_types: ("register-candidate", "register-candidate"),
         server: Some(&one.server),
         name: String::new(),
         value: format!("{:?}", one.rule),
         until: String::new(),
     });
-    let tags = tags.iter().map(|tag| Fact {
-        calls: ("put-instance-tag", "delete-instance-tag"),
+    let tags = tags.iter().map(|tag| Item {
+        audit_types: ("put-instance-tag", "delete-instance-tag"),
         server: Some(&tag.server),
         name: tag.name.clone(),
         value: if tag.value.is_empty() { String::new() } else { format!("={}", tag.value) },
         until: String::new(),
     });
-    let pools = pools.iter().map(|pool| Fact {
-        calls: ("submit-pool-instances", "submit-pool-instances"),
+    let pools = pools.iter().map(|pool| Item {
+        audit_types: ("submit-pool-instances", "submit-pool-instances"),
         server: None,
         name: format!("{}=", pool.name),
         value: pool.servers.join(","),
         until: String::new(),
     });
-    let alias = alias.iter().map(|alias| Fact {
-        calls: ("set-cluster-alias", "set-cluster-alias"),
+    let alias = alias.iter().map(|alias| Item {
+        audit_types: ("set-cluster-alias", "set-cluster-alias"),
         server: None,
         name: String::new(),
         value: alias.clone(),
@@ -116,33 +116,33 @@ impl MysqlRegistrationSpec {
         let before = self.clone().at(now);
         let mut after = before.clone();
         change(&mut after)?;
-        let (old, new) = (facts(&before), facts(&after));
-        let gone = old.iter().filter(|fact| !new.iter().any(|other| other.place() == fact.place()));
-        let gone = gone.map(|fact| Deed::new(now, fact.calls.1, fact.server, by, &fact.name));
-        let come = new.iter().filter(|fact| !old.contains(fact));
-        let come = come.map(|fact| {
-            let said = format!("{}{}{}", fact.name, fact.value, fact.until);
-            Deed::new(now, fact.calls.0, fact.server, by, &said)
+        let (old, new) = (items(&before), items(&after));
+        let removed = old.iter().filter(|item| !new.iter().any(|other| other.identity() == item.identity()));
+        let removed = removed.map(|item| Deed::new(now, item.audit_types.1, item.server, by, &item.name));
+        let added = new.iter().filter(|item| !old.contains(item));
+        let added = added.map(|item| {
+            let said = format!("{}{}{}", item.name, item.value, item.until);
+            Deed::new(now, item.audit_types.0, item.server, by, &said)
         });
-        let deeds: Vec<_> = gone.chain(come).collect();
-        let renews = |fact: &&Fact<'_>| {
-            let same = |other: &Fact<'_>| other.place() == fact.place() && other.value == fact.value;
-            !fact.until.is_empty() && !old.contains(fact) && old.iter().any(same)
+        let entries: Vec<_> = removed.chain(added).collect();
+        let renews = |item: &&Item<'_>| {
+            let same = |other: &Item<'_>| other.identity() == item.identity() && other.value == item.value;
+            !item.until.is_empty() && !old.contains(item) && old.iter().any(same)
         };
         // The prefix includes the `, until ` separator, so that the reason "disk" does not match an entry with the
         // reason "disk 2".
-        let said = |fact: &Fact<'_>| format!("{}{UNTIL}", fact.value);
+        let said = |item: &Item<'_>| format!("{}{UNTIL}", item.value);
         let renewed = new.iter().filter(renews);
         let renewed =
-            renewed.map(|fact| Deed::new(now, fact.calls.0, fact.server, by, &said(fact))).collect::<Vec<_>>();
+            renewed.map(|item| Deed::new(now, item.audit_types.0, item.server, by, &said(item))).collect::<Vec<_>>();
         // Scripts renew downtimes every few minutes. Keep only the latest entry for a renewed downtime or maintenance
         // window.
-        let before = |deed: &Deed| {
-            let same = |new: &Deed| (&new.what, &new.server, &new.by) == (&deed.what, &deed.server, &deed.by);
-            renewed.iter().any(|new| same(new) && deed.said.starts_with(&new.said))
+        let before = |entry: &Deed| {
+            let same = |new: &Deed| (&new.what, &new.server, &new.by) == (&entry.what, &entry.server, &entry.by);
+            renewed.iter().any(|new| same(new) && entry.said.starts_with(&new.said))
         };
-        after.changes.retain(|deed| !before(deed));
-        Deed::add(&mut after.changes, deeds);
+        after.changes.retain(|entry| !before(entry));
+        Deed::add(&mut after.changes, entries);
         Ok(after)
     }
 }
@@ -172,21 +172,21 @@ mod tests {
     }
 
     /// Returns the audit entries that replacing `before` with `after` produces, one line each.
-    fn told(before: &MysqlRegistrationSpec, after: &MysqlRegistrationSpec) -> Vec<String> {
+    fn audit_lines(before: &MysqlRegistrationSpec, after: &MysqlRegistrationSpec) -> Vec<String> {
         let replace = |all: &mut MysqlRegistrationSpec| {
             *all = after.clone();
             Ok(())
         };
-        let deeds = before.changed(now(), "ann", replace).unwrap().changes;
-        let line = |deed: Deed| format!("{} {} {}", deed.what, deed.server.unwrap_or_default(), deed.said);
-        deeds.into_iter().map(line).collect()
+        let entries = before.changed(now(), "ann", replace).unwrap().changes;
+        let line = |entry: Deed| format!("{} {} {}", entry.what, entry.server.unwrap_or_default(), entry.said);
+        entries.into_iter().map(line).collect()
     }
 
     #[test]
     fn adding_or_removing_any_item_creates_an_audit_entry() {
         let (none, rested) = (MysqlRegistrationSpec::default(), "owner: ada, reason: disk, until 2999-01-01T00:00:00Z");
         let mut fields = BTreeSet::from(["changes".to_owned()]);
-        for (field, value, come, gone) in [
+        for (field, value, added, removed) in [
             ("alias", json!("web"), "set-cluster-alias  web", "set-cluster-alias  "),
             (
                 "downtimes",
@@ -220,7 +220,10 @@ mod tests {
             ),
         ] {
             let spec = spec(field, &value);
-            assert_eq!((told(&none, &spec), told(&spec, &none)), (vec![come.to_owned()], vec![gone.to_owned()]));
+            assert_eq!(
+                (audit_lines(&none, &spec), audit_lines(&spec, &none)),
+                (vec![added.to_owned()], vec![removed.to_owned()])
+            );
             fields.insert(field.to_owned());
         }
         let crd = serde_json::to_value(MysqlRegistration::crd()).unwrap();
@@ -232,11 +235,11 @@ mod tests {
     fn renewals_and_expiry_do_not_grow_the_audit_log() {
         let rule =
             |until: &str| spec("candidates", &json!([{ "server": "db-1:3306", "rule": "Must", "until": until }]));
-        assert_eq!(told(&rule("2998-01-01T00:00:00Z"), &rule(LATER)), Vec::<String>::new());
+        assert_eq!(audit_lines(&rule("2998-01-01T00:00:00Z"), &rule(LATER)), Vec::<String>::new());
         let downtime = |owner: &str, until: &str| spec("downtimes", &rest(owner, until));
         let (before, longer, over) =
             (downtime("ada", "2998-01-01T00:00:00Z"), downtime("ada", LATER), downtime("ada", "2025-01-01T00:00:00Z"));
-        assert_eq!(told(&before, &longer).len(), 1);
+        assert_eq!(audit_lines(&before, &longer).len(), 1);
         let mut renewed = before.clone();
         for year in 2500..2520 {
             let longer = downtime("ada", &format!("{year}-01-01T00:00:00Z")).downtimes;
@@ -247,8 +250,8 @@ mod tests {
             renewed = renewed.changed(now(), "ann", renew).unwrap();
         }
         assert_eq!((renewed.changes.len(), renewed.changes[0].said.ends_with("until 2519-01-01T00:00:00Z")), (1, true));
-        assert_eq!(told(&before, &downtime("bob", LATER)).len(), 1, "it begins anew, and does not end");
-        assert_eq!(told(&over, &MysqlRegistrationSpec::default()).len(), 0, "nobody ended it");
+        assert_eq!(audit_lines(&before, &downtime("bob", LATER)).len(), 1, "it begins anew, and does not end");
+        assert_eq!(audit_lines(&over, &MysqlRegistrationSpec::default()).len(), 0, "nobody ended it");
     }
 
     #[test]
@@ -263,7 +266,7 @@ mod tests {
             };
             registered = registered.changed(now(), "ann", register).unwrap();
         }
-        let said: Vec<_> = registered.changes.iter().map(|deed| &*deed.said).collect();
+        let said: Vec<_> = registered.changes.iter().map(|entry| &*entry.said).collect();
         let line = |reason: &str, year: u16| format!("owner: ada, reason: {reason}, until {year}-01-01T00:00:00Z");
         assert_eq!(said, [line("disk 2", 2500), line("disk", 2502)]);
     }
@@ -278,8 +281,8 @@ mod tests {
             };
             registered = registered.changed(now(), &"a".repeat(1000), name).unwrap();
         }
-        let (first, last) = (&registered.changes[0], &registered.changes[KEPT - 1]);
-        assert_eq!((registered.changes.len(), &*first.said, &*last.said), (KEPT, "web-150", "web-249"));
+        let (first, last) = (&registered.changes[0], &registered.changes[ENTRIES_MAX - 1]);
+        assert_eq!((registered.changes.len(), &*first.said, &*last.said), (ENTRIES_MAX, "web-150", "web-249"));
         assert_eq!(last.by.len(), TEXT_LEN_MAX);
         let refused = registered.changed(now(), "ann", |_| Err("no".to_owned()));
         assert_eq!(refused, Err("no".to_owned()));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{Print, back};
+use super::{OutputFlag, lookback};
 use crate::{
     api::common::Duration,
     plugin::{logs, report, simulate, topology},
@@ -26,8 +26,8 @@ pub(in crate::cli::plugin) struct Operator {
 }
 
 impl From<Operator> for logs::Operator {
-    fn from(place: Operator) -> Self {
-        Self { namespace: place.operator_namespace, selector: place.operator_selector }
+    fn from(flags: Operator) -> Self {
+        Self { namespace: flags.operator_namespace, selector: flags.operator_selector }
     }
 }
 
@@ -38,12 +38,12 @@ pub(in crate::cli::plugin) struct Topology {
     #[command(flatten)]
     operator: Operator,
     #[command(flatten)]
-    print: Print,
+    print: OutputFlag,
 }
 
 impl From<Topology> for topology::Ask {
-    fn from(asked: Topology) -> Self {
-        Self { cluster: asked.cluster, operator: asked.operator.into(), output: asked.print.output() }
+    fn from(args: Topology) -> Self {
+        Self { cluster: args.cluster, operator: args.operator.into(), output: args.print.output() }
     }
 }
 
@@ -63,13 +63,13 @@ pub(in crate::cli::plugin) struct Kill {
     #[command(flatten)]
     operator: Operator,
     #[command(flatten)]
-    print: Print,
+    print: OutputFlag,
 }
 
 impl From<Kill> for simulate::Ask {
-    fn from(asked: Kill) -> Self {
-        let (operator, output) = (asked.operator.into(), asked.print.output());
-        Self { cluster: asked.cluster, server: asked.server, operator, output }
+    fn from(args: Kill) -> Self {
+        let (operator, output) = (args.operator.into(), args.print.output());
+        Self { cluster: args.cluster, server: args.server, operator, output }
     }
 }
 
@@ -88,8 +88,8 @@ pub(in crate::cli::plugin) struct Logs {
 }
 
 impl From<Logs> for logs::Ask {
-    fn from(asked: Logs) -> Self {
-        Self { target: asked.target, operator: asked.operator.into(), since: back(asked.since), follow: asked.follow }
+    fn from(args: Logs) -> Self {
+        Self { target: args.target, operator: args.operator.into(), since: lookback(args.since), follow: args.follow }
     }
 }
 
@@ -112,13 +112,13 @@ pub(in crate::cli::plugin) struct Report {
 }
 
 impl From<Report> for report::Ask {
-    fn from(asked: Report) -> Self {
+    fn from(args: Report) -> Self {
         Self {
-            cluster: asked.cluster,
-            operator: asked.operator.into(),
-            since: back(asked.since),
-            anonymise: asked.anonymise,
-            to: asked.to,
+            cluster: args.cluster,
+            operator: args.operator.into(),
+            since: lookback(args.since),
+            anonymise: args.anonymise,
+            to: args.to,
         }
     }
 }

@@ -42,57 +42,57 @@ let held;
 /** @type {number | undefined} Timer that runs after the user has selected text. */
 let copying;
 /** @type {Update[]} Updates that were received and are not shown yet. */
-const news = [];
+const updates = [];
 /** @type {Map<string, Element>} New parts by ID, held back while the user interacts with the old ones. */
 const waiting = new Map();
 
 function follow() {
   stream?.close();
   clearTimeout(again);
-  soon();
+  cancelWarning();
   // Browsers allow few connections: pages that nobody sees give theirs back.
   if (document.hidden) return;
-  const asked = new URLSearchParams(location.search);
-  asked.set("page", `/web/${here}`);
-  asked.set("sum", main.dataset.sum ?? "");
-  stream = new EventSource(`${web}events?${asked}`);
+  const input = new URLSearchParams(location.search);
+  input.set("page", `/web/${here}`);
+  input.set("sum", main.dataset.sum ?? "");
+  stream = new EventSource(`${web}events?${input}`);
   stream.onopen = () => {
-    soon();
-    tell(true);
+    cancelWarning();
+    showConnection(true);
   };
   stream.onmessage = (event) => {
     main.dataset.sum = event.lastEventId;
-    news.push(JSON.parse(event.data));
-    settle();
+    updates.push(JSON.parse(event.data));
+    applyUpdates();
   };
   stream.onerror = () => {
     // Each connection ends after a minute, and the next one follows.
-    late ??= setTimeout(() => tell(false), 2000);
+    late ??= setTimeout(() => showConnection(false), 2000);
     if (stream.readyState === EventSource.CLOSED) again = setTimeout(follow, 5000);
   };
 }
 
 /** There is a connection, or one is tried anew: nobody is told yet that there is none. */
-function soon() {
+function cancelWarning() {
   clearTimeout(late);
   late = undefined;
 }
 
 /** @param {boolean} connected */
-function tell(connected) {
+function showConnection(connected) {
   live.textContent = connected ? "live" : "not live";
   live.className = connected ? "on" : "off";
 }
 
 /** @param {Update} update */
-function take({ title, parts, rows }) {
+function applyUpdate({ title, parts, rows }) {
   document.title = `${title} · Baton`;
   const fresh = new Map(parts.map((html) => nodes(html).children[0]).map((part) => [part.id, part]));
   for (const [id, part] of fresh) {
     const old = document.getElementById(id);
     if (old) waiting.set(id, part);
   }
-  place();
+  replaceParts();
   const body = document.getElementById("rows");
   if (rows && body) arrange(body, rows, fresh);
   // The first cluster, or one that somebody looks for, has no table to go into yet.
@@ -100,10 +100,10 @@ function take({ title, parts, rows }) {
 }
 
 /** Shows what is new. What moves under a mouse is clicked by mistake, and what is replaced there not at all. */
-function settle() {
+function applyUpdates() {
   if (held || dragged) return;
-  place();
-  for (const one of news.splice(0)) take(one);
+  replaceParts();
+  for (const one of updates.splice(0)) applyUpdate(one);
 }
 
 /**
@@ -116,7 +116,7 @@ function used(part) {
 }
 
 /** Puts parts into their places, but for those that somebody is using. */
-function place() {
+function replaceParts() {
   for (const [id, part] of waiting) {
     const old = document.getElementById(id);
     if (old && used(old)) continue;
@@ -149,15 +149,15 @@ function arrange(body, ids, fresh) {
 }
 
 /** Nobody holds or selects anything for longer, as far as a page may grow old because of it. */
-const PATIENCE = 10_000;
+const HOLD_MAX_MS = 10_000;
 function release() {
   clearTimeout(held);
   held = undefined;
-  settle();
+  applyUpdates();
 }
 for (const down of ["pointerdown", "keydown"]) {
   addEventListener(down, () => {
-    held ??= setTimeout(release, PATIENCE);
+    held ??= setTimeout(release, HOLD_MAX_MS);
   });
 }
 // The click comes after them, and a menu of the browser instead of them.
@@ -168,8 +168,8 @@ document.addEventListener("selectionchange", () => {
   clearTimeout(copying);
   copying = setTimeout(() => {
     copying = undefined;
-    settle();
-  }, PATIENCE);
+    applyUpdates();
+  }, HOLD_MAX_MS);
 });
 
 document.addEventListener("visibilitychange", follow);
@@ -187,17 +187,17 @@ query.addEventListener("input", () => {
 
 /** The clusters that answer to what is typed, in place. */
 async function search() {
-  const asked = query.value;
-  const path = asked ? `${web}?q=${encodeURIComponent(asked)}` : web;
-  const answer = await fetch(path).catch(() => null);
-  const text = answer?.ok ? await answer.text().catch(() => "") : "";
+  const input = query.value;
+  const path = input ? `${web}?q=${encodeURIComponent(input)}` : web;
+  const response = await fetch(path).catch(() => null);
+  const text = response?.ok ? await response.text().catch(() => "") : "";
   // Somebody who goes on typing is not shown what they looked for before.
-  if (!text || query.value !== asked) return;
+  if (!text || query.value !== input) return;
   const page = new DOMParser().parseFromString(text, "text/html");
   const found = /** @type {HTMLElement} */ (page.getElementById("main"));
   history.replaceState(null, "", path);
   main.dataset.sum = found.dataset.sum;
-  news.length = 0;
+  updates.length = 0;
   waiting.clear();
   main.replaceChildren(...[...found.childNodes].map((node) => document.importNode(node, true)));
   follow();
@@ -215,15 +215,15 @@ document.addEventListener("keydown", (event) => {
 // --- What people have done ---
 
 /** Answers to older questions are not shown any more. */
-let question = 0;
+let latestRequest = 0;
 
 /**
  * Sends an action to the server and shows the response in the dialog.
  * @param {"plan" | "do"} what `plan` previews the action, and `do` executes it.
  * @param {Values} values
  */
-async function answer(what, values) {
-  const mine = ++question;
+async function send(what, values) {
+  const mine = ++latestRequest;
   // Of a recovery its cluster is asked.
   const about = here.split("/").slice(0, 3).join("/");
   const post = { method: "POST", headers: { "content-type": "application/json", "x-baton": "page" } };
@@ -231,12 +231,12 @@ async function answer(what, values) {
   try {
     const got = await fetch(`${web}${about}/${what}`, { ...post, body: JSON.stringify(values) });
     const text = await got.text();
-    shown = got.ok ? nodes(text) : said(`The operator refuses: ${text}`);
+    shown = got.ok ? nodes(text) : messageForm(`The operator refuses: ${text}`);
   } catch {
-    shown = said("The operator does not answer. Whether anything was done is to be seen on this page.");
+    shown = messageForm("The operator does not answer. Whether anything was done is to be seen on this page.");
   }
   // Browsers tell of a dialog that was closed when the next one may be open already.
-  if (mine === question && dialog.open) show(shown);
+  if (mine === latestRequest && dialog.open) show(shown);
 }
 
 /**
@@ -252,18 +252,18 @@ function show(content) {
  * Builds a message with a Close button.
  * @param {string} text
  */
-function said(text) {
+function messageForm(text) {
   const form = nodes('<form method="dialog"><p></p><p class="acts"><button>Close</button></p></form>');
   form.querySelectorAll("p")[0].textContent = text;
   return form;
 }
 
 /** @param {Values} values */
-function ask(values) {
+function showPlan(values) {
   closeMenus(null);
   if (!dialog.open) dialog.showModal();
-  show(said("Checking …"));
-  answer("plan", values);
+  show(messageForm("Checking …"));
+  send("plan", values);
 }
 
 /** @param {Element | null} but The menu to leave open. */
@@ -274,21 +274,21 @@ function closeMenus(but) {
 document.addEventListener("click", (event) => {
   const button = /** @type {HTMLElement | null} */ (targetOf(event).closest("[data-act]"));
   if (targetOf(event).closest("[data-close]")) dialog.close();
-  else if (button) ask({ ...button.dataset });
+  else if (button) showPlan({ ...button.dataset });
   else closeMenus(targetOf(event).closest(".menu"));
 });
-document.addEventListener("toggle", settle, true);
+document.addEventListener("toggle", applyUpdates, true);
 
 const values = () => Object.fromEntries(new FormData(dialog.getElementsByTagName("form")[0]));
 dialog.addEventListener("change", (event) => {
-  if ("again" in targetOf(event).dataset) ask(values());
+  if ("again" in targetOf(event).dataset) showPlan(values());
 });
 dialog.addEventListener("submit", (event) => {
   if (event.submitter?.getAttribute("value") !== "do") return;
   event.preventDefault();
-  const asked = values();
-  show(said("Under way. This page shows how it goes on, also when this is closed."));
-  answer("do", asked);
+  const input = values();
+  show(messageForm("Under way. This page shows how it goes on, also when this is closed."));
+  send("do", input);
 });
 
 // A replica is dragged onto the server that it is to replicate from.
@@ -309,10 +309,10 @@ document.addEventListener("drop", (event) => {
   const target = server(event);
   if (!dragged || !target || target === dragged) return;
   event.preventDefault();
-  ask({ act: "move", server: dragged.dataset.server, source: target.dataset.server });
+  showPlan({ act: "move", server: dragged.dataset.server, source: target.dataset.server });
 });
 document.addEventListener("dragend", () => {
   for (const row of document.querySelectorAll(".target, .dragged")) row.classList.remove("target", "dragged");
   dragged = null;
-  settle();
+  applyUpdates();
 });
