@@ -79,13 +79,13 @@ pub struct Wait {
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
     /// No API client could be created from the kubeconfig.
-    #[error("cannot use the kubeconfig: {0}")]
+    #[error("failed to load the kubeconfig: {0}")]
     Kubeconfig(String),
     /// A request to the API server failed.
     #[error(transparent)]
     Call(#[from] CallError),
     /// The named resource does not exist.
-    #[error("there is no {kind} {name} in namespace {namespace}")]
+    #[error("{kind} {name} not found in namespace {namespace}")]
     Missing {
         /// Kind of the resource.
         kind: String,
@@ -98,18 +98,16 @@ pub enum Fault {
     #[error("{0}")]
     Registration(String),
     /// No operator pod matches this label selector.
-    #[error(
-        "no pod of the operator has the labels {0}: --operator-selector and --operator-namespace say where it runs"
-    )]
+    #[error("no operator pod matches the selector {0}; set --operator-selector or --operator-namespace")]
     Silent(String),
     /// The arguments are invalid or ambiguous.
     #[error("{0}")]
     Usage(String),
     /// Writing the output or the support bundle failed.
-    #[error("cannot write: {0}")]
+    #[error("failed to write the output: {0}")]
     Write(#[from] io::Error),
     /// A resource could not be serialized, or the operator's response could not be parsed.
-    #[error("cannot express the resource: {0}")]
+    #[error("failed to encode or decode data: {0}")]
     Format(String),
 }
 

@@ -9,3 +9,8 @@ pub(crate) mod pods;
 pub mod record;
 pub mod times;
 pub mod tree;
+
+/// Formats a `kubectl baton` command for a message, in backticks and with its namespace.
+pub(crate) fn command(namespace: &str, arguments: &str) -> String {
+    format!("`kubectl baton -n {namespace} {arguments}`")
+}

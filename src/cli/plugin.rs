@@ -105,7 +105,7 @@ fn terminal() -> Terminal {
         now: Timestamp::now,
         interrupted: || tokio::signal::ctrl_c().map(drop).boxed(),
         confirm,
-        user: env::var("USER").unwrap_or_else(|_| "somebody".to_owned()),
+        user: env::var("USER").unwrap_or_else(|_| "unknown user".to_owned()),
     }
 }
 

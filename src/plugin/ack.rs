@@ -41,7 +41,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
         Named::Cluster(name) => unacknowledged(session.access.records(&name).await?),
     };
     let Some(first) = records.first() else {
-        session.note(&format!("{} has no failover that nobody took note of", args.target))?;
+        session.note(&format!("{} has no unacknowledged failovers", args.target))?;
         return Ok(Ended::Done);
     };
     let pods = session.access.pod_names_of(&first.spec.cluster_name).await;
@@ -63,7 +63,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
         let options = FollowOptions {
             wait: args.wait,
             to_stderr,
-            detach_hint: "it is written down; no operator has seen it yet",
+            detach_hint: "the acknowledgment is saved, but the operator has not observed it yet",
         };
         ended = follow(session, options, || poll(&access, &names)).await?;
     }
@@ -88,5 +88,5 @@ async fn poll(access: &Access, names: &[String]) -> Result<Progress, Fault> {
             return Ok(Progress::default());
         }
     }
-    Ok(Progress { lines: vec!["the operator knows".to_owned()], ended: Some(Ended::Done) })
+    Ok(Progress { lines: vec!["the operator has observed the acknowledgment".to_owned()], ended: Some(Ended::Done) })
 }

@@ -168,8 +168,8 @@ mod tests {
             "shop: host-2:3306, host-2, db-10, host-3:3306. host-4 at ip-5:3306, [ip-1]:3306, ip-1: no; ip-5. host-6; \
              host-7; 8.0.36; 127.0.0.1; baton::core::id 10:45:00 0f1e2d3c-0000-0000-0000-000000000001:1-5"
         );
-        let mut resource = json!({ "db-2": ["db-2 hears 10.0.0.7"] });
+        let mut resource = json!({ "db-2": ["db-2 reaches 10.0.0.7"] });
         anonymous.resource(&mut resource);
-        assert_eq!(resource, json!({ "db-2": ["host-3 hears ip-5"] }));
+        assert_eq!(resource, json!({ "db-2": ["host-3 reaches ip-5"] }));
     }
 }

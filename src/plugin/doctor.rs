@@ -23,7 +23,7 @@ const RUNBOOK: &str = include_str!("../../docs/analyses.md");
 const CHECKED_CONDITIONS: [&str; 2] = ["FailoverReady", "Durable"];
 /// Warning for a cluster whose discovery connects to any address that its servers report.
 const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a replica, and that host can obtain Baton's password.\n\
-    Set discovery.networks, tls.mode VerifyIdentity or discovery.follow false (docs/security.md).";
+    Set spec.discovery.networks, or spec.tls.mode: VerifyIdentity, or spec.discovery.follow: false (docs/security.md).";
 
 /// Checks the cluster `name`, or all clusters in the namespace. The outcome is `Failed` if any cluster has a problem.
 ///
@@ -66,7 +66,7 @@ fn examine(cluster: &MysqlCluster, pods: &PodNames, now: Timestamp) -> (String, 
         |(code, message): &(&str, String)| indented(&format!("warning {code}:\n{}", indented(&pods.in_text(message))));
     let warnings: Vec<String> = warnings(cluster).iter().map(warning).collect();
     if found.is_empty() {
-        return (format!("{name}: nothing to mend\n{}", warnings.join("\n")), true);
+        return (format!("{name}: no problems found\n{}", warnings.join("\n")), true);
     }
     (format!("{name}:\n{}", [found, warnings].concat().join("\n")), false)
 }
@@ -119,10 +119,10 @@ fn finding(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> Stri
         format!("{server}, for {}: {}\n", times::age(one.since.0, now), pods.in_text(&one.message))
     };
     let servers: String = analyses.iter().map(seen).collect();
-    let fix = remedy(code).unwrap_or_else(|| "see docs/analyses.md of the operator's version\n".to_owned());
+    let fix = remedy(code).unwrap_or_else(|| "See docs/analyses.md of the operator's version.\n".to_owned());
     format!(
         "{code}: {}\n{}",
-        description.unwrap_or("a newer operator says this."),
+        description.unwrap_or("Unknown to this plugin version."),
         indented(&format!("{servers}{fix}"))
     )
 }
@@ -179,7 +179,7 @@ mod tests {
         insta::assert_snapshot!(text);
         assert_eq!(
             examine(&cluster(healthy()), &PodNames::default(), now()),
-            ("shop: nothing to mend\n".to_owned(), true)
+            ("shop: no problems found\n".to_owned(), true)
         );
         let mut blocked = healthy();
         set(&mut blocked, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");

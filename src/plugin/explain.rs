@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     api::{MysqlCluster, MysqlFailover, mysql_failover::LostRole},
-    words::{cluster, pods::PodNames, record, times},
+    words::{cluster, command, pods::PodNames, record, times},
 };
 
 /// Maximum age of a record that `explain` shows, measured from its start.
@@ -70,8 +70,9 @@ fn holds(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Str
         return lines;
     }
     let (lines, name) = (indented(&lines), found.name_any());
-    let forced = format!("`kubectl baton failover {name} --reason ...`");
-    format!("What holds Baton back:\n{lines}None of this keeps a person from forcing a failover: {forced}\n")
+    let forced =
+        command(&found.namespace().unwrap_or_default(), &format!("failover {name} --reason 'manual failover'"));
+    format!("Restrictions on automatic failover:\n{lines}You can still force a failover with {forced}\n")
 }
 
 /// Returns the latest failover or switchover of the primary, if it started within the last 24 hours.
@@ -83,22 +84,25 @@ fn newest(records: &[MysqlFailover], now: Timestamp) -> Option<&MysqlFailover> {
 
 /// Formats a record's outcome, evidence, candidates and lost replicas.
 fn record_details(record: &MysqlFailover, now: Timestamp) -> String {
-    let mut text = format!("{}\n", record::brief(record, now));
+    let mut text = format!("Last failover or switchover: {}\n", record::brief(record, now));
     let Some(status) = &record.status else { return text };
     let evidence = status.evidence.iter();
     let evidence = evidence
         .map(|evidence| format!("{:>8}   {}: {}\n", times::took(evidence.at_ms), evidence.server, evidence.saw));
     let evidence: String = evidence.collect();
     if !evidence.is_empty() {
-        text += &format!("  seen, by the time since the first sign:\n{}", indented(&evidence));
+        text += &format!("  evidence (time since the first sign of failure):\n{}", indented(&evidence));
     }
     let candidates = status.candidates.iter().map(|candidate| format!("{}\n", record::judged(candidate)));
     let candidates: String = candidates.collect();
     if !candidates.is_empty() {
-        text += &format!("  candidates:\n{}", indented(&indented(&candidates)));
+        text += &format!("  candidates at that time:\n{}", indented(&indented(&candidates)));
     }
     if !status.lost_replicas.is_empty() {
-        text += &format!("  left behind, because they cannot follow: {}\n", status.lost_replicas.join(", "));
+        text += &format!(
+            "  replicas that could not be repointed to the new primary: {}\n",
+            status.lost_replicas.join(", ")
+        );
     }
     text
 }

@@ -17,7 +17,7 @@ use crate::{
             status::{FailoverPhase, StepStatus},
         },
     },
-    words::{cluster::condition, pods::PodNames, record, times},
+    words::{cluster::condition, command, pods::PodNames, record, times},
 };
 
 /// Arguments of `failover`.
@@ -55,17 +55,20 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
         match (session.terminal.confirm)(&question(&cluster, &pods, candidate.as_deref(), &gone)) {
             Some(true) => {}
             Some(false) => {
-                session.note("nothing was done")?;
+                session.note("canceled; no failover was requested")?;
                 return Ok(Ended::Refused);
             }
-            None => return Err(Fault::Usage("nobody can be asked here whether it is meant: add --yes".to_owned())),
+            None => return Err(Fault::Usage("cannot ask for confirmation without a terminal; pass --yes".to_owned())),
         }
     }
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
     let wanted = object(args, candidate, gone, &session.user().await);
     let created = api_call("create the MysqlFailover", session.access.api().create(&params, &wanted)).await?;
     let name = created.name_any();
-    let detach_hint = format!("the failover goes on: kubectl baton history {name} -n {}", session.access.namespace);
+    let detach_hint = format!(
+        "the failover continues; check it with {}",
+        command(&session.access.namespace, &format!("history {name}"))
+    );
     let (access, now) = (session.access.clone(), session.terminal.now);
     follow_created(session, &created, (args.wait, args.output), &detach_hint, || poll(&access, &name, &pods, now)).await
 }
@@ -77,18 +80,17 @@ fn question(cluster: &MysqlCluster, pods: &PodNames, candidate: Option<&str>, go
     let writable = condition(cluster, "Writable").is_some_and(|found| found.status == "True");
     let to = candidate.unwrap_or("the best candidate");
     let name = cluster.name_any();
+    let switchover = command(&cluster.namespace().unwrap_or_default(), &format!("switchover {name}"));
     let state = match writable {
-        true => format!(
-            "{primary} accepts writes: `kubectl baton switchover {name}` would lose nothing and can be taken back"
-        ),
-        false => format!("{primary} does not accept writes now"),
+        true => format!("{primary} is writable; prefer {switchover}, which loses no data and rolls back on failure"),
+        false => format!("{primary} is not writable"),
     };
     let lost = match gone {
         [] => String::new(),
-        gone => format!("\nwhat {} alone had acknowledged is lost", gone.join(" or ")),
+        gone => format!("\nconfirmed writes that exist only on {} will be lost", gone.join(" or ")),
     };
     let warning = pods.in_text(state + &lost);
-    format!("{warning}\nReplace {} of {name} by {}?", pods.label(primary), pods.label(to))
+    format!("{warning}\nForce a failover of {name} from {} to {}?", pods.label(primary), pods.label(to))
 }
 
 fn object(args: &Ask, candidate: Option<String>, gone_servers: Vec<String>, user: &str) -> MysqlFailover {

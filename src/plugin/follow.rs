@@ -54,7 +54,7 @@ pub(super) fn tolerate_transient<T>(
     match found {
         Err(Fault::Call(error)) if !error.is_refusal() => {
             if !*warned {
-                session.note(&format!("{error}; trying on"))?;
+                session.note(&format!("{error}; retrying"))?;
             }
             *warned = true;
             Ok(None)
@@ -98,11 +98,11 @@ where
         };
         tokio::select! {
             () = &mut interrupted => {
-                session.note(&format!("following ends here; {}", options.detach_hint))?;
+                session.note(&format!("stopped waiting; {}", options.detach_hint))?;
                 return Ok(Ended::Interrupted);
             }
             () = late => {
-                session.note(&format!("it has not ended in time; {}", options.detach_hint))?;
+                session.note(&format!("timed out waiting; {}", options.detach_hint))?;
                 return Ok(Ended::TimedOut);
             }
             () = sleep(POLL_INTERVAL) => {}
@@ -110,8 +110,8 @@ where
     }
 }
 
-/// Prints that `created` was created, and follows it if `wait` is set. For machine-readable output, then prints the latest
-/// version of the object.
+/// Prints that `created` was created, and follows it if `wait` is set. For machine-readable output, then prints the
+/// latest version of the object.
 pub(super) async fn follow_created<K, F>(
     session: &mut Session,
     created: &K,
@@ -145,6 +145,6 @@ pub(super) fn print_progress(session: &mut Session, to_stderr: bool, text: &str)
 /// Returns a warning if a request created at `created` has waited too long for an operator to pick it up.
 pub(super) fn pickup_warning(created: Option<Timestamp>, now: Timestamp) -> Option<String> {
     let waited_s = created.map(|created| now.as_second() - created.as_second())?;
-    let text = "nobody has taken it up yet: does an operator run that serves this namespace?";
+    let text = "no operator has picked up the request yet; check that Baton is running and watches this namespace";
     (waited_s > PICKUP_TIMEOUT_S).then(|| text.to_owned())
 }

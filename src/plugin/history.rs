@@ -61,9 +61,9 @@ fn list(
 ) -> String {
     let entries = history::named_entries(records, switchovers, pods);
     if entries.is_empty() {
-        return "nothing yet: no failover and no switchover".to_owned();
+        return "no failovers or switchovers found".to_owned();
     }
-    let mut heads = vec!["RECORD", "AGE", "CAUSE", "FROM", "TO", "NO-WRITES", "LOST", "OUTCOME"];
+    let mut heads = vec!["NAME", "AGE", "CAUSE", "FROM", "TO", "WRITE-DOWNTIME", "LOST", "OUTCOME"];
     if wide {
         heads.extend(["ACKNOWLEDGED", "REASON", "MESSAGE"]);
     }
@@ -84,7 +84,7 @@ fn timeline(found: &MysqlFailover, now: Timestamp) -> String {
     let status = found.status.clone().unwrap_or_default();
     let mut text = format!("{}\n", record::brief(found, now));
     if let Some(began) = found.began() {
-        text += &format!("began {began:.0}, epoch {}\n", status.epoch.unwrap_or_default());
+        text += &format!("started {began:.0}, epoch {}\n", status.epoch.unwrap_or_default());
     }
     let acknowledged = record::noted(found);
     if !acknowledged.is_empty() {
@@ -97,7 +97,7 @@ fn timeline(found: &MysqlFailover, now: Timestamp) -> String {
             vec![format!("{:>8}", times::took(moment.at_ms)), format!("{mark}{}", moment.what)]
         };
         let rows: Vec<_> = moments.into_iter().map(row).collect();
-        text += &format!("\n{}", table(&["   AFTER", "WHAT"], &rows));
+        text += &format!("\n{}", table(&[" ELAPSED", "EVENT"], &rows));
     }
     let hooks: String = status.hooks.iter().map(|hook| format!("{}\n", record::hook(hook))).collect();
     if !hooks.is_empty() {

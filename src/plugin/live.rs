@@ -59,7 +59,9 @@ pub(super) async fn query<T: DeserializeOwned>(
     what: &str,
 ) -> Result<Told<T>, Fault> {
     let text = text(access, operator, cluster, what).await?;
-    serde_json::from_str(&text).map_err(|error| Fault::Format(format!("the operator's answer is another one: {error}")))
+    serde_json::from_str(&text).map_err(|error| {
+        Fault::Format(format!("unexpected response from the operator, whose version may differ: {error}"))
+    })
 }
 
 /// Checks whether a response is authoritative. Only a standby sets `"leads": false`. A response without that field is
@@ -70,7 +72,7 @@ fn leads(text: &str) -> bool {
 }
 
 async fn proxied(access: &Access, pod: &Pod, path: &str) -> Result<String, CallError> {
-    const WHAT: &str = "ask the operator (that takes the right to get pods/proxy in its namespace)";
+    const WHAT: &str = "query the operator (requires get on pods/proxy in its namespace)";
     let mut ports =
         pod.spec.iter().flat_map(|spec| &spec.containers).flat_map(|container| container.ports.iter().flatten());
     let port = ports.find(|port| port.name.as_deref() == Some(PORT.0)).map_or(PORT.1, |port| port.container_port);

@@ -52,8 +52,8 @@ pub(super) fn lines(pod: &str, log: &str) -> Vec<Line> {
     log.lines().filter_map(line).collect()
 }
 
-/// Formats one of the operator's JSON log lines as time, level, message and `key=value` fields. Omits the `target` field,
-/// and the `cluster` field if it is `cluster`. Returns any other line unchanged.
+/// Formats one of the operator's JSON log lines as time, level, message and `key=value` fields. Omits the `target`
+/// field, and the `cluster` field if it is `cluster`. Returns any other line unchanged.
 pub(super) fn readable(text: &str, cluster: &str, pods: &PodNames) -> String {
     let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(text) else { return text.to_owned() };
     let mut take = |name: &str| fields.remove(name).as_ref().and_then(Value::as_str).map(str::to_owned);

@@ -120,7 +120,7 @@ pub(super) async fn read(
     let mut found = Found::default();
     let operators = operators(access, operator).await?;
     if operators.is_empty() {
-        found.problems.push(format!("no pod has the operator's labels: {}", operator.selector));
+        found.problems.push(Fault::Silent(operator.selector.clone()).to_string());
     }
     for pod in &operators {
         let own = |line: &Line| filter.matches(&line.text);
@@ -140,7 +140,9 @@ pub(super) async fn operators(access: &Access, operator: &Operator) -> Result<Ve
         None => Api::all(access.client.clone()),
     };
     let params = ListParams::default().labels(&operator.selector);
-    Ok(api_call("list the operator's pods (--operator-namespace says where they are)", api.list(&params)).await?.items)
+    Ok(api_call("list the operator's pods (set --operator-namespace to search one namespace)", api.list(&params))
+        .await?
+        .items)
 }
 
 /// Lists the pods of the Jobs that Baton created for the cluster, or for one record.

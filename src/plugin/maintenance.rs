@@ -49,7 +49,10 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     let label = pods.label(server);
     let done = match &entry {
         Some(entry) => {
-            format!("{label} is under maintenance until {:.0}: it is neither replaced nor promoted", entry.until.0)
+            format!(
+                "{label} is under maintenance until {:.0}, so it is excluded from promotion and automatic failover",
+                entry.until.0
+            )
         }
         None => format!("maintenance of {label} has ended"),
     };

@@ -29,11 +29,11 @@ pub(super) async fn find(access: &Access, text: &str) -> Result<Named, Fault> {
     match (cluster, record) {
         (Some(_), None) => Ok(Named::Cluster(text.to_owned())),
         (None, Some(record)) => Ok(Named::Record(Box::new(record))),
-        (Some(_), Some(_)) => {
-            Err(Fault::Usage(format!("both a cluster and a record are called {text}: say myc/{text} or myf/{text}")))
-        }
+        (Some(_), Some(_)) => Err(Fault::Usage(format!(
+            "a MysqlCluster and a MysqlFailover are both named {text}; use myc/{text} or myf/{text}"
+        ))),
         (None, None) => Err(Fault::Missing {
-            kind: "MysqlCluster and no MysqlFailover".to_owned(),
+            kind: "MysqlCluster or MysqlFailover".to_owned(),
             name: text.to_owned(),
             namespace: access.namespace.clone(),
         }),
@@ -56,7 +56,7 @@ pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Re
     if found.is_empty() {
         let all: Vec<_> = known.iter().map(|server| pods.label(&server.address)).collect();
         return Err(Fault::Usage(format!(
-            "{text} is no server of {}, which has {}",
+            "{text} is not a server of {}; use one of {}",
             cluster.name_any(),
             all.join(", ")
         )));
@@ -68,6 +68,6 @@ pub(super) fn servers(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Re
 pub(super) fn server(cluster: &MysqlCluster, pods: &PodNames, text: &str) -> Result<String, Fault> {
     match servers(cluster, pods, text)?.as_slice() {
         [one] => Ok(one.clone()),
-        several => Err(Fault::Usage(format!("{text} may be any of {}: say which", several.join(", ")))),
+        several => Err(Fault::Usage(format!("{text} matches several servers; use one of {}", several.join(", ")))),
     }
 }

@@ -7,7 +7,10 @@ use super::{
     spec::{Change, change},
     table::indented,
 };
-use crate::{k8s::changes, words::cluster::holds};
+use crate::{
+    k8s::changes,
+    words::{cluster::holds, command},
+};
 
 /// Arguments of `pause` and `resume`.
 #[derive(Debug, Clone)]
@@ -31,8 +34,11 @@ pub struct Ask {
 pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     let (cluster, now) = (&args.cluster, session.now());
     let pause = changes::pause(args.paused, &session.user().await, now, args.reason.as_deref());
+    let resume = command(&session.access.namespace, &format!("resume {cluster}"));
     let done = match args.paused {
-        true => format!("{cluster} is paused: Baton does nothing by itself until `kubectl baton resume {cluster}`"),
+        true => {
+            format!("{cluster} is paused: Baton takes no automatic action, including failover, until you run {resume}")
+        }
         false => resumed(session, cluster).await?,
     };
     let update =
@@ -49,9 +55,12 @@ async fn resumed(session: &Session, name: &str) -> Result<String, Fault> {
     let left = holds(&cluster, &records, session.now());
     let pods = session.access.pod_names(&cluster).await;
     Ok(match left.is_empty() {
-        true => format!("{name} is resumed: Baton acts again"),
+        true => format!("{name} is resumed: automatic actions are enabled"),
         false => {
-            format!("{name} is resumed. What still holds Baton back:\n{}", indented(&pods.in_text(left.join("\n"))))
+            format!(
+                "{name} is resumed. Remaining restrictions on automatic failover:\n{}",
+                indented(&pods.in_text(left.join("\n")))
+            )
         }
     })
 }

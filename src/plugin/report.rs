@@ -71,7 +71,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     } else {
         write_directory(&to, &files)?;
     }
-    session.print(&format!("{} written:\n{}", to.display(), files.first().map_or("", |contents| &contents.text)))?;
+    session.print(&format!("{} created:\n{}", to.display(), files.first().map_or("", |contents| &contents.text)))?;
     Ok(Ended::Done)
 }
 
@@ -104,26 +104,26 @@ async fn gather(session: &Session, args: &Ask) -> Result<(Vec<Found>, Vec<File>)
     add(&mut resources, "operations", &operations)?;
     add(&mut resources, "registrations", &registrations)?;
     let file = |path: &str, about: &str, text| File { path: path.to_owned(), about: about.to_owned(), text };
-    let missing = |error: Fault| format!("not here: {}\n", flattened(&error.to_string()));
+    let missing = |error: Fault| format!("not collected: {}\n", flattened(&error.to_string()));
     let since = session.now() - args.since;
     let about = LogFilter { cluster: format!("{}/{name}", access.namespace), record: None };
     let texts = vec![
-        file("versions.txt", "versions of this program, Kubernetes and the operator", versions(session, args).await),
-        file("events.txt", "Events of the cluster and its records", {
+        file("versions.txt", "versions of the plugin, Kubernetes and the operator", versions(session, args).await),
+        file("events.txt", "Events of the cluster and its failovers and switchovers", {
             let found = reader.all().await;
             found.map_or_else(missing, |found| events(found, &names))
         }),
-        file("log.txt", "the operator's log about this cluster, and the logs of its Jobs", {
+        file("log.txt", "operator log lines for this cluster, and the logs of its Jobs", {
             let found = logs::read(access, &args.operator, name, &about, since).await;
             found.map_or_else(missing, |found| {
                 // Keep addresses, so that the log matches the resources in the bundle.
                 let text = |line: &Line| flattened(&readable(&line.text, &about.cluster, &PodNames::default()));
                 let lines = found.lines.iter().map(|line| format!("{} {}\n", line.pod, text(line)));
-                let problems = found.problems.iter().map(|problem| format!("not here: {}\n", flattened(problem)));
+                let problems = found.problems.iter().map(|problem| format!("not collected: {}\n", flattened(problem)));
                 problems.chain(lines).collect()
             })
         }),
-        file("recording.json", "what the operator sees and decides: `baton replay` decides on it anew", {
+        file("recording.json", "the operator's probe results and decisions, as input for `baton replay`", {
             let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
             let response = live::text(access, &args.operator, &cluster, &format!("recording/{uid}")).await;
             response.unwrap_or_else(missing)
@@ -211,16 +211,16 @@ fn contents(files: &[File], args: &Ask, now: Timestamp) -> File {
     let files: String = files.iter().map(entry).collect();
     let names = match args.anonymise {
         true => {
-            "Hosts and addresses have other names, the same for the same one; names of clusters, zones and accounts stay."
+            "Host names and IP addresses are replaced by consistent placeholders. Cluster, zone and account names are kept."
         }
-        false => "Names and addresses of servers are in it; --anonymise replaces them.",
+        false => "The report contains host names and IP addresses; --anonymise replaces them.",
     };
     let text = format!(
-        "Report about {} of {now:.0}\n{files}Nothing was read from Secrets. What hooks send and run is replaced by REDACTED; so \
-         are passwords, tokens and keys in texts where they were recognised.\n{names}\nRead it before you pass it on.\n",
+        "Support report for {}, created {now:.0}\n{files}No Secret was read. Hook payloads and commands, and recognized \
+         passwords, tokens and keys, are replaced by REDACTED.\n{names}\nReview the report before you share it.\n",
         args.cluster
     );
-    File { path: "CONTENTS.txt".to_owned(), about: "this".to_owned(), text }
+    File { path: "CONTENTS.txt".to_owned(), about: "this file".to_owned(), text }
 }
 
 /// Writes the files to a new `.tar.gz` archive, under the directory `folder`. Fails if `to` exists.

@@ -151,7 +151,7 @@ impl Session {
     pub(super) async fn user(&self) -> String {
         let api: Api<SelfSubjectReview> = Api::all(self.access.client.clone());
         let (params, review) = (PostParams::default(), SelfSubjectReview::default());
-        let answer = api_call("ask who the user is", api.create(&params, &review)).await.ok();
+        let answer = api_call("look up the user name", api.create(&params, &review)).await.ok();
         let name = answer.and_then(|review| review.status?.user_info?.username);
         name.filter(|name| !name.is_empty()).unwrap_or_else(|| self.terminal.user.clone())
     }

@@ -49,17 +49,17 @@ pub async fn kill(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
 }
 
 fn render(found: &Prognosis, pods: &PodNames) -> String {
-    let analyses = found.analyses.iter().map(|it| format!("{} of {}: {}", it.code, it.server, it.message));
+    let analyses = found.analyses.iter().map(|it| format!("{} on {}: {}", it.code, it.server, it.message));
     let blocked = found.does == Deed::Nothing;
     let candidate_line =
         |one: &CandidateRecord| format!("{} {}: {}", one.server, record::predicted(one, blocked), one.reason);
     let parts = [
-        ("What would be wrong", analyses.collect()),
+        ("Expected problems", analyses.collect()),
         ("Candidates", found.candidates.iter().map(candidate_line).collect()),
-        ("Its replicas", found.replicas.iter().map(|one| format!("{} {}", one.server, one.fate)).collect()),
+        ("Replicas of this server", found.replicas.iter().map(|one| format!("{} {}", one.server, one.fate)).collect()),
         ("Hooks", found.hooks.iter().map(hook_line).collect()),
-        ("Led to the new primary, with their clients", found.clients.clone()),
-        ("Besides", found.notes.clone()),
+        ("Routes that would point to the new primary", found.clients.clone()),
+        ("Notes", found.notes.clone()),
     ];
     let part = |(head, lines): &(&str, Vec<String>)| format!("\n{head}:\n{}", indented(&lines.join("\n")));
     let parts: String = parts.iter().filter(|(_, lines)| !lines.is_empty()).map(part).collect();
@@ -71,16 +71,16 @@ fn verdict(found: &Prognosis, pods: &PodNames) -> String {
     let Prognosis { server, reason, .. } = found;
     let would = match (found.does, found.role) {
         (Deed::FailsOver, _) => "Baton would fail over".to_owned(),
-        (Deed::MovesReplicas, _) => "Baton would move its replicas".to_owned(),
-        (Deed::Nothing, Role::Primary) => format!("Baton would make nobody the primary by itself ({reason})"),
-        (Deed::Nothing, _) if Reason::NothingToDo.is(reason) => "Baton would have nothing to do".to_owned(),
-        (Deed::Nothing, _) => format!("Baton would leave its replicas where they are ({reason})"),
+        (Deed::MovesReplicas, _) => "Baton would repoint its replicas".to_owned(),
+        (Deed::Nothing, Role::Primary) => format!("Baton would not promote a replica automatically ({reason})"),
+        (Deed::Nothing, _) if Reason::NothingToDo.is(reason) => "Baton would not need to act".to_owned(),
+        (Deed::Nothing, _) => format!("Baton would not repoint its replicas ({reason})"),
     };
-    format!("If {:?} {} died now, {would}:", found.role, pods.label(server))
+    format!("If {} died now (role {:?}), {would}:", pods.label(server), found.role)
 }
 
 fn hook_line(hook: &Called) -> String {
-    let refuse = if hook.may_refuse { ", which may refuse it all" } else { "" };
+    let refuse = if hook.may_refuse { " (aborts the recovery if it fails)" } else { "" };
     format!("{:?}: {}{refuse}", hook.on, hook.hook)
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn change(
         let before: MysqlCluster = session.access.exact().get(change.cluster).await?;
         let patch = changes::spec(&before, change.field, &value(&before)?, change.pause.as_deref());
         let patch = Patch::Merge(patch);
-        match api_call("change the MysqlCluster", api.patch(change.cluster, &params, &patch)).await {
+        match api_call("update the MysqlCluster", api.patch(change.cluster, &params, &patch)).await {
             Ok(after) => break (before, after),
             Err(error) if error.is_conflict() && attempt < ATTEMPTS_MAX => attempt += 1,
             Err(error) => return Err(error.into()),
@@ -65,7 +65,7 @@ pub(super) async fn change(
         let options = FollowOptions {
             wait: change.wait,
             to_stderr,
-            detach_hint: "the change stays; no operator has seen it yet",
+            detach_hint: "the change is saved, but the operator has not observed it yet",
         };
         ended = follow(session, options, poll).await?;
     }
@@ -79,7 +79,7 @@ pub(super) async fn change(
 fn progress(cluster: &MysqlCluster, generation: Option<i64>) -> Progress {
     let seen = cluster.status.as_ref().and_then(|status| status.observed_generation);
     let known = seen >= generation;
-    let line = format!("the operator of {} knows", cluster.name_any());
+    let line = format!("the operator has observed the change to {}", cluster.name_any());
     Progress { lines: known.then_some(line).into_iter().collect(), ended: known.then_some(Ended::Done) }
 }
 

@@ -54,7 +54,14 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
             match output::objects(&clusters, args.output)? {
                 Some(text) => text,
                 None if clusters.is_empty() => {
-                    session.note("there is no MysqlCluster here; -A looks in all namespaces")?;
+                    let note = match args.everywhere {
+                        true => "no MysqlCluster found in any namespace".to_owned(),
+                        false => format!(
+                            "no MysqlCluster found in namespace {}; use -A for all namespaces",
+                            session.access.namespace
+                        ),
+                    };
+                    session.note(&note)?;
                     return Ok(Ended::Done);
                 }
                 None => list(&clusters, &session.access.pod_names_of_each(&clusters).await, args, session.now()),
@@ -68,7 +75,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
 /// Formats a table with one row per cluster. `pods` has one entry per cluster.
 fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &Ask, now: Timestamp) -> String {
     let wide = args.output == Output::Wide;
-    let mut heads = vec!["NAME", "PRIMARY", "SERVERS", "READY", "FAILOVER-READY", "EPOCH", "WRONG", "LAST-FAILOVER"];
+    let mut heads = vec!["NAME", "PRIMARY", "SERVERS", "READY", "FAILOVER-READY", "EPOCH", "PROBLEMS", "LAST-FAILOVER"];
     if args.everywhere {
         heads.insert(0, "NAMESPACE");
     }
@@ -111,12 +118,12 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &Ask, now: Timestamp
 pub(super) fn headline(cluster: &MysqlCluster, pods: &PodNames) -> String {
     let name = format!("{} in {}", cluster.name_any(), cluster.namespace().unwrap_or_default());
     let Some(status) = &cluster.status else {
-        return format!("{name}: no operator has looked at it yet; does one serve this namespace?\n");
+        return format!("{name}: no status yet; check that the operator is running and watches this namespace\n");
     };
     let primary = status
         .primary
         .as_deref()
-        .map_or("no primary is known".to_owned(), |primary| format!("primary {}", pods.label(primary)));
+        .map_or("primary unknown".to_owned(), |primary| format!("primary {}", pods.label(primary)));
     let epoch = status.epoch.map(|epoch| format!(", epoch {epoch}")).unwrap_or_default();
     let domain = status.domain.as_ref().map(|domain| format!(", clients write to {domain}")).unwrap_or_default();
     let pause = cluster.annotations().get(ANNOTATION_PAUSE).filter(|_| cluster.spec.paused);
@@ -165,7 +172,7 @@ fn servers(status: &MysqlClusterStatus, pods: &PodNames) -> String {
 /// Formats the analyses with advice. Consecutive analyses with the same code share one line of advice.
 pub(super) fn problem_list(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
     let entry = |(index, one): (usize, &AnalysisStatus)| {
-        let of = one.server.as_ref().map(|server| format!(" of {}", pods.label(server))).unwrap_or_default();
+        let of = one.server.as_ref().map(|server| format!(" on {}", pods.label(server))).unwrap_or_default();
         let message = if one.message.is_empty() { String::new() } else { format!(": {}", pods.in_text(&one.message)) };
         let what = format!("{}{of}, for {}{message}\n", one.code, times::age(one.since.0, now));
         if analyses.get(index + 1).is_some_and(|next| next.code == one.code) {
@@ -175,24 +182,26 @@ pub(super) fn problem_list(analyses: &[AnalysisStatus], pods: &PodNames, now: Ti
         format!("{what}  what to do: {next_steps}\n")
     };
     let entries: String = analyses.iter().enumerate().map(entry).collect();
-    if entries.is_empty() { entries } else { format!("Wrong now:\n{}", indented(&entries)) }
+    if entries.is_empty() { entries } else { format!("Problems:\n{}", indented(&entries)) }
 }
 
 fn quarantined(servers: &[QuarantineStatus], pods: &PodNames) -> String {
     let entry = |one: &QuarantineStatus| {
-        let export_line =
-            one.export.as_ref().map(|export| format!("  saving them: {:?}, {}\n", export.state, export.place));
+        let export_line = one
+            .export
+            .as_ref()
+            .map(|export| format!("  export of the errant transactions: {:?}, {}\n", export.state, export.place));
         let rebuild = one.rebuild.as_ref().map(|rebuild| {
             let message = rebuild.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
-            format!("  overwriting it: {:?}{message}\n", rebuild.state)
+            format!("  rebuild by clone: {:?}{message}\n", rebuild.state)
         });
         let next_steps: String = one.instructions.iter().map(|line| format!("    {line}\n")).collect();
-        let next_steps = if next_steps.is_empty() { next_steps } else { format!("  what to run:\n{next_steps}") };
+        let next_steps = if next_steps.is_empty() { next_steps } else { format!("  commands to run:\n{next_steps}") };
         let (export_line, rebuild) = (export_line.unwrap_or_default(), rebuild.unwrap_or_default());
         format!("{}\n{export_line}{}{next_steps}", pods.in_text(kept_out(one)), pods.in_text(rebuild))
     };
     let entries: String = servers.iter().map(entry).collect();
-    if entries.is_empty() { entries } else { format!("Kept out:\n{}", indented(&entries)) }
+    if entries.is_empty() { entries } else { format!("Quarantined servers:\n{}", indented(&entries)) }
 }
 
 /// Formats one line each for the latest failover and the latest switchover.

@@ -53,7 +53,10 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
     let created = api_call("create the MysqlSwitchover", session.access.api().create(&params, &wanted)).await?;
     let name = created.name_any();
-    let detach_hint = format!("the switchover goes on: kubectl get mys {name} -n {}", session.access.namespace);
+    let detach_hint = format!(
+        "the switchover continues; check it with `kubectl -n {} get mysqlswitchover {name}`",
+        session.access.namespace
+    );
     let (access, now) = (session.access.clone(), session.terminal.now);
     follow_created(session, &created, (args.wait, args.output), &detach_hint, || poll(&access, &name, &pods, now)).await
 }
@@ -98,7 +101,7 @@ fn progress(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: T
         lines.extend(waiting(switchover, now));
     }
     if let Some(record) = record {
-        lines.push(format!("under way, recorded in {}", record.name_any()));
+        lines.push(format!("in progress, recorded in MysqlFailover {}", record.name_any()));
         let steps = record.status.iter().flat_map(|status| &status.steps);
         lines.extend(steps.map(|step| format!("  {:>8}   {}", times::took(step.started_ms), record::step(step))));
     }
@@ -117,7 +120,7 @@ fn progress(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: T
 fn waiting(switchover: &MysqlSwitchover, now: Timestamp) -> Option<String> {
     let spec = &switchover.spec;
     if let Some(until) = spec.not_before.as_ref().filter(|until| until.0 > now) {
-        return Some(format!("it begins at {}", until.0));
+        return Some(format!("scheduled to start at {}", until.0));
     }
     let created = switchover.creation_timestamp().map(|time| time.0).max(spec.not_before.as_ref().map(|time| time.0));
     pickup_warning(created, now)

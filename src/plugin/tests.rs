@@ -45,9 +45,9 @@ pub(super) fn healthy() -> Value {
             "conditions": [
                 condition("Ready", "True", "Healthy", ""),
                 condition("FailoverReady", "True", "Ready", "db-2:3306 would be promoted; replication is asynchronous: \
-                    what no replica has received would be lost"),
+                    writes that no replica has received would be lost"),
                 condition("Replicating", "True", "Replicating", ""),
-                condition("Durable", "False", "Asynchronous", "a write is acknowledged before a replica has it"),
+                condition("Durable", "False", "Asynchronous", "commits do not wait for a semi-sync ACK"),
                 condition("Writable", "True", "Writable", "db-1:3306 accepts writes"),
                 condition("Paused", "False", "Running", ""),
                 condition("Reconciling", "False", "Idle", ""),
@@ -66,22 +66,22 @@ pub(super) fn set(cluster: &mut Value, kind: &str, status: &str, reason: &str, m
 /// Returns a writable cluster in which `db-3` has errant transactions and a stopped applier.
 pub(super) fn degraded() -> Value {
     let mut cluster = healthy();
-    let problem = "its applier is stopped with error 1062";
-    cluster["status"]["servers"][2]["problems"] = json!(["has 2 transactions that the primary lacks", problem]);
+    let problem = "applier thread is stopped with error 1062";
+    cluster["status"]["servers"][2]["problems"] = json!(["has 2 errant transactions", problem]);
     cluster["status"]["analyses"] = json!([
-        { "code": "ErrantTransactions", "server": "db-3:3306", "since": "2026-12-20T10:06:00Z", "message": "has 2 transactions that the primary lacks" },
+        { "code": "ErrantTransactions", "server": "db-3:3306", "since": "2026-12-20T10:06:00Z", "message": "has 2 errant transactions" },
         { "code": "DetectionDefeated", "server": "db-2:3306", "since": "2026-12-18T10:06:00Z", "message": "has a net timeout of 60 s" },
         { "code": "DetectionDefeated", "server": "db-3:3306", "since": "2026-12-18T10:06:00Z", "message": "has a net timeout of 60 s" },
     ]);
-    set(&mut cluster, "Ready", "True", "Degraded", "ErrantTransactions of db-3:3306");
+    set(&mut cluster, "Ready", "True", "Degraded", "ErrantTransactions on db-3:3306");
     set(&mut cluster, "Replicating", "False", "NotReplicating", &format!("db-3:3306: {problem}"));
     set(
         &mut cluster,
         "FailoverReady",
         "True",
         "Ready",
-        "db-2:3306 would be promoted; replication is asynchronous: what \
-        no replica has received would be lost; not candidates: db-3:3306: it has transactions that the others lack",
+        "db-2:3306 would be promoted; replication is asynchronous: writes that \
+        no replica has received would be lost; not candidates: db-3:3306: has errant transactions",
     );
     cluster
 }
@@ -91,13 +91,13 @@ pub(super) fn failing_over() -> Value {
     let mut cluster = healthy();
     cluster["status"]["answering"] = json!("2/3");
     cluster["status"]["servers"][0]["state"] = json!("Unreachable");
-    cluster["status"]["servers"][0]["problems"] = json!(["refuses connections (12 looks)"]);
+    cluster["status"]["servers"][0]["problems"] = json!(["refuses connections (12 probes)"]);
     cluster["status"]["analyses"] = json!([
-        { "code": "DeadPrimary", "server": "db-1:3306", "since": "2026-12-20T10:17:58Z", "message": "nobody hears it" },
+        { "code": "DeadPrimary", "server": "db-1:3306", "since": "2026-12-20T10:17:58Z", "message": "no replica receives heartbeats" },
     ]);
-    set(&mut cluster, "Ready", "False", "FailingOver", "failover 7 is under way");
-    set(&mut cluster, "Writable", "False", "FailingOver", "failover 7 is under way");
-    set(&mut cluster, "Reconciling", "True", "Recovering", "failover 7 is under way");
+    set(&mut cluster, "Ready", "False", "FailingOver", "failover 7 is in progress");
+    set(&mut cluster, "Writable", "False", "FailingOver", "failover 7 is in progress");
+    set(&mut cluster, "Reconciling", "True", "Recovering", "failover 7 is in progress");
     cluster
 }
 
@@ -121,8 +121,8 @@ pub(super) fn after_failover() -> Value {
         "FailoverReady",
         "False",
         "Blocked",
-        "shop-7 was less than 3600 s ago; acknowledge it or wait; \
-        until then a primary is replaced only if its process is gone or its commits hang",
+        "failover shop-7 started a 1h cooldown; \
+        until it ends, a primary is replaced only if its process is gone or its commits hang",
     );
     cluster
 }
@@ -146,7 +146,7 @@ pub(super) fn paused() -> Value {
     cluster["spec"]["paused"] = json!(true);
     cluster["spec"]["maintenance"] = json!([
         { "servers": ["db-3:3306"], "until": "2026-12-20T12:00:00Z", "reason": "new disk", "owner": "ada" },
-        { "servers": ["db-2:3306"], "until": "2026-12-20T09:00:00Z", "reason": "it is over" },
+        { "servers": ["db-2:3306"], "until": "2026-12-20T09:00:00Z", "reason": "expired" },
     ]);
     cluster["metadata"]["annotations"] =
         json!({ "mysql.baton.dev/pause": "paused by ada at 2026-12-20T10:00:00Z: move" });
@@ -169,11 +169,11 @@ pub(super) fn succeeded() -> Value {
         "status": {
             "phase": "Succeeded", "epoch": 7, "startedAt": "2026-12-20T10:00:00Z", "executor": "baton-0",
             "evidence": [
-                { "server": "db-2:3306", "saw": "its receiver tries to connect with error 2003", "atMs": -480 },
-                { "server": "db-1:3306", "saw": "refuses connections (3 looks)", "atMs": 0 },
+                { "server": "db-2:3306", "saw": "receiver thread is reconnecting after error 2003", "atMs": -480 },
+                { "server": "db-1:3306", "saw": "refuses connections (3 probes)", "atMs": 0 },
             ],
             "candidates": [
-                { "server": "db-2:3306", "verdict": "Chosen", "reason": "rule Neutral, has all that is known" },
+                { "server": "db-2:3306", "verdict": "Chosen", "reason": "rule Neutral, has all known transactions" },
                 { "server": "db-3:3306", "verdict": "Eligible", "reason": "rule Neutral, lacks 4 transactions" },
                 { "server": "db-4:3306", "verdict": "Excluded", "reason": "rule MustNot" },
             ],
@@ -193,8 +193,8 @@ pub(super) fn refused() -> Value {
     let mut record = succeeded();
     record["status"] = json!({
         "phase": "Refused", "epoch": 7, "startedAt": "2026-12-20T10:17:00Z", "oldPrimary": "db-1:3306",
-        "evidence": [{ "server": "db-1:3306", "saw": "does not answer in time (9 looks)", "atMs": 0 }],
-        "candidates": [{ "server": "db-2:3306", "verdict": "Excluded", "reason": "its binary log is off" }],
+        "evidence": [{ "server": "db-1:3306", "saw": "does not respond in time (9 probes)", "atMs": 0 }],
+        "candidates": [{ "server": "db-2:3306", "verdict": "Excluded", "reason": "binary logging is disabled" }],
         "message": "no replica can become the primary",
     });
     record

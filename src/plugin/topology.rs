@@ -39,7 +39,7 @@ pub async fn run(session: &mut Session, args: &Ask) -> Result<Ended, Fault> {
     let pods = session.access.pod_names(&cluster).await;
     session.print(&draw(&cluster, &pods, live, args.output == Output::Wide))?;
     if let Err(error) = response {
-        session.note(&format!("as the status has it, without lag and transactions: {error}"))?;
+        session.note(&format!("lag and transaction counts are omitted: {error}"))?;
     }
     Ok(Ended::Done)
 }

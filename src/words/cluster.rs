@@ -8,7 +8,7 @@ use serde::{
     de::value::{Error, StrDeserializer},
 };
 
-use super::times;
+use super::{command, times};
 use crate::{
     api::{
         MysqlCluster, MysqlClusterStatus, MysqlFailover,
@@ -53,13 +53,13 @@ pub fn problems(status: &MysqlClusterStatus, server: &ServerStatus) -> String {
     server.problems.iter().map(short).collect::<Vec<_>>().join("; ")
 }
 
-/// Describes a quarantined server's errant transactions, for example `3 transactions that the primary lacks`.
+/// Describes a quarantined server's errant transactions, for example `3 errant transactions`.
 #[must_use]
 pub fn extra(one: &QuarantineStatus) -> String {
     match one.extra.as_ref().map(|extra| extra.count) {
-        Some(1) => "1 transaction that the primary lacks".to_owned(),
-        Some(count) => format!("{count} transactions that the primary lacks"),
-        None => "transactions that the primary lacks".to_owned(),
+        Some(1) => "1 errant transaction".to_owned(),
+        Some(count) => format!("{count} errant transactions"),
+        None => "errant transactions".to_owned(),
     }
 }
 
@@ -67,8 +67,8 @@ pub fn extra(one: &QuarantineStatus) -> String {
 #[must_use]
 pub fn kept_out(one: &QuarantineStatus) -> String {
     let confirmed = match one.acknowledged {
-        AcknowledgedStatus::Impossible => "nobody was told that they are committed",
-        AcknowledgedStatus::Possible => "clients may have been told that they are committed",
+        AcknowledgedStatus::Impossible => "no client saw these writes succeed",
+        AcknowledgedStatus::Possible => "clients may have seen these writes succeed",
     };
     format!("{} has {}; {confirmed}: {}", one.address, extra(one), one.reason)
 }
@@ -77,7 +77,9 @@ pub fn kept_out(one: &QuarantineStatus) -> String {
 #[must_use]
 pub fn advice(code: &str) -> &'static str {
     let known = Code::ALL.iter().find(|known| known.name() == code);
-    known.map_or("see docs/analyses.md of the operator's version", |known| known.row().advice)
+    known.map_or("Unknown to this plugin version. See docs/analyses.md of the operator's version.", |known| {
+        known.row().advice
+    })
 }
 
 /// Prediction of what Baton would do if the primary died now.
@@ -97,7 +99,8 @@ const WAITS: [&str; 2] = [Reason::TooFewAckers.name(), "Locked"];
 const RISKS: [&str; 3] = ["MissingRights", "ReplicaCannotFollow", "Checking"];
 /// Reason of the `Reconciling` condition while a recovery is running.
 const RECOVERING: &str = "Recovering";
-const STALL_IGNORED: &str = "failover.stalledPrimary is DetectOnly: a primary whose commits hang is not replaced";
+const STALL_IGNORED: &str =
+    "spec.failover.stalledPrimary is DetectOnly: Baton does not replace a primary whose commits hang";
 
 /// The cases of a [`Verdict`].
 #[derive(Debug, Clone, Copy)]
@@ -211,13 +214,13 @@ pub fn holds(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) 
 
 /// Lists the same restrictions as [`holds`], each cooldown with its record.
 pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<Restriction> {
-    let (name, spec) = (cluster.name_any(), &cluster.spec);
+    let (namespace, name, spec) = (cluster.namespace().unwrap_or_default(), cluster.name_any(), &cluster.spec);
     let mut lines: Vec<_> = switched_off(cluster).into_iter().collect();
     if spec.paused {
-        lines.push(format!("the cluster is paused: `kubectl baton resume {name}` ends that"));
+        lines.push(format!("the cluster is paused; resume it with {}", command(&namespace, &format!("resume {name}"))));
     }
     if spec.failover.mode == Mode::DetectOnly {
-        lines.push("failover.mode is DetectOnly: Baton only says what it would do".to_owned());
+        lines.push("spec.failover.mode is DetectOnly: Baton reports failures but does not fail over".to_owned());
     }
     if spec.failover.stalled_primary == Mode::DetectOnly {
         lines.push(STALL_IGNORED.to_owned());
@@ -231,9 +234,8 @@ pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], no
             continue;
         }
         let (record, left) = (past.name, times::span(left_ms / 1000));
-        let text = format!(
-            "{record} holds the next automatic failover back for {left} more: `kubectl baton ack {record}` lifts that"
-        );
+        let ack = command(&namespace, &format!("ack {record}"));
+        let text = format!("failover {record} started a {period} cooldown ({left} left); clear it with {ack}");
         restrictions.push(Restriction { text, record: Some(record) });
     }
     restrictions
@@ -242,5 +244,8 @@ pub(crate) fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], no
 fn maintenance_line(entry: &Maintenance, now: Timestamp) -> String {
     let owner = entry.owner.as_ref().map(|owner| format!(" ({owner})")).unwrap_or_default();
     let (servers, left) = (entry.servers.join(", "), times::age(entry.until.0, now));
-    format!("{servers}: under maintenance for {left} more, neither replaced nor promoted: {}{owner}", entry.reason)
+    format!(
+        "{servers}: under maintenance ({left} left), so excluded from promotion and automatic failover: {}{owner}",
+        entry.reason
+    )
 }

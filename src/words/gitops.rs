@@ -31,12 +31,12 @@ pub fn hint(cluster: &MysqlCluster, field: &str) -> Option<String> {
     let applier = |manager: &str| APPLIERS.iter().find(|(name, _)| *name == manager).map(|(_, tool)| *tool);
     if let Some(tool) = owner.filter_map(|entry| applier(entry.manager.as_deref()?)).next() {
         return Some(format!(
-            "{tool} applies spec.{field} of {name} and will change it back: change it at its source too"
+            "{tool} owns spec.{field} of {name} and will revert this change; make the change in Git too"
         ));
     }
     let marked = |mark: &str| cluster.labels().contains_key(mark) || cluster.annotations().contains_key(mark);
     let (_, tool) = MARKS.iter().find(|(mark, _)| marked(mark))?;
-    Some(format!("{tool} manages {name}: it will change spec.{field} back if its source says anything about that"))
+    Some(format!("{tool} manages {name} and will revert this change if the manifest in Git sets spec.{field}"))
 }
 
 #[cfg(test)]
@@ -62,11 +62,11 @@ mod tests {
         };
         let paused = json!({ "f:spec": { "f:paused": {} } });
         let warning = hint(&managed("kustomize-controller", paused.clone()), "paused").unwrap();
-        assert_eq!(warning, "Flux applies spec.paused of shop and will change it back: change it at its source too");
+        assert_eq!(warning, "Flux owns spec.paused of shop and will revert this change; make the change in Git too");
         let other = hint(&managed("kustomize-controller", paused.clone()), "maintenance").unwrap();
-        assert!(other.contains("if its source says anything"), "{other}");
+        assert!(other.contains("if the manifest in Git sets"), "{other}");
         let ours = hint(&managed("kubectl-edit", paused), "paused").unwrap();
-        assert!(ours.contains("if its source says anything"), "{ours}");
+        assert!(ours.contains("if the manifest in Git sets"), "{ours}");
     }
 
     #[test]

@@ -173,12 +173,12 @@ fn milestones(timings: &TimingsStatus, role: LostRole) -> Vec<Moment> {
     // The recovery of an intermediate primary does not change the primary, so it lacks those milestones.
     let if_primary = |at_ms: Option<i64>| at_ms.filter(|_| role == LostRole::Primary);
     let milestones = [
-        (timings.detected, "certain enough to act"),
-        (timings.recorded, "written down in this record"),
-        (if_primary(timings.fenced), "the old primary can acknowledge nothing any more"),
-        (if_primary(timings.chosen), "the new primary is chosen"),
-        (timings.writable, "clients can write again"),
-        (if_primary(timings.routed), "clients are led to the new primary"),
+        (timings.detected, "decided to act"),
+        (timings.recorded, "recorded in the MysqlFailover"),
+        (if_primary(timings.fenced), "old primary fenced"),
+        (if_primary(timings.chosen), "new primary chosen"),
+        (timings.writable, "writes possible again"),
+        (if_primary(timings.routed), "clients routed to the new primary"),
         (timings.completed, completed),
     ];
     let moment = |(at_ms, what): (Option<i64>, &str)| {

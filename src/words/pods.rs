@@ -45,8 +45,8 @@ impl PodNames {
         Self(by_address.into_iter().filter_map(entry).collect())
     }
 
-    /// Builds the names from the operator's cached state. That state has the labels of pods but not their names, so only
-    /// the pods of a StatefulSet get one.
+    /// Builds the names from the operator's cached state. That state has the labels of pods but not their names, so
+    /// only the pods of a StatefulSet get one.
     pub(crate) fn from_cache(policy: &Policy, snapshot: &Snapshot) -> Self {
         let entries = policy.servers.iter().filter(|(_, facts)| facts.pod).filter_map(|(addr, facts)| {
             let name = facts.labels.get(LABEL_POD_NAME)?.clone();

@@ -25,6 +25,9 @@ const REASON_LEN_MAX: usize = 256;
 /// Maximum length of the requester's name within that reason, in characters.
 const REQUESTER_LEN_MAX: usize = 128;
 
+const NOT_STARTED: &str = "waiting for the operator to start";
+const NO_REASON: &str = "no reason was recorded";
+
 /// Builds `spec.cause.reason` for a forced failover, for example `new disk (ada)`. The requester is appended because
 /// the spec has no field for it.
 ///
@@ -87,14 +90,15 @@ pub fn noted(record: &MysqlFailover) -> String {
     record.acknowledger().map(|user| format!("{user}{comment}")).unwrap_or_default()
 }
 
-/// Describes the cause, for example `DeadPrimary of db-1:3306`.
+/// Describes the cause, for example `DeadPrimary on db-1:3306`.
 #[must_use]
 pub fn cause(record: &MysqlFailover) -> String {
     let cause = &record.spec.cause;
     let reason = cause.reason.as_deref().filter(|reason| !reason.is_empty());
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     let old = record.status.as_ref().and_then(|status| status.old_primary.as_ref());
-    let of = cause.server.as_ref().or(old).map(|server| format!(" of {server}")).unwrap_or_default();
+    let preposition = if kind(record).is_requested() { "of" } else { "on" };
+    let of = cause.server.as_ref().or(old).map(|server| format!(" {preposition} {server}")).unwrap_or_default();
     let what = if kind(record) == RecoveryKind::Forced { "Forced failover" } else { &cause.analysis };
     format!("{what}{of}{reason}")
 }
@@ -103,15 +107,15 @@ pub fn cause(record: &MysqlFailover) -> String {
 #[must_use]
 pub fn result(record: &MysqlFailover) -> String {
     let Some((status, phase)) = record.status.as_ref().zip(phase(record)) else {
-        return "nobody has taken it up yet".to_owned();
+        return NOT_STARTED.to_owned();
     };
-    let message = status.message.as_deref().unwrap_or("no reason is written down");
+    let message = status.message.as_deref().unwrap_or(NO_REASON);
     match phase {
-        FailoverPhase::Refused => format!("refused, everything is as it was: {message}"),
-        FailoverPhase::Failed => format!("given up: {message}"),
+        FailoverPhase::Refused => format!("refused, the primary is unchanged: {message}"),
+        FailoverPhase::Failed => format!("failed: {message}"),
         FailoverPhase::Pending | FailoverPhase::Fencing | FailoverPhase::Choosing | FailoverPhase::Promoting => {
             let waits = status.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
-            format!("under way, {}{waits}", doing(phase))
+            format!("in progress, {}{waits}", doing(phase))
         }
         FailoverPhase::Writable | FailoverPhase::Completing => {
             format!("{}; {}", promoted(record, status), doing(phase))
@@ -124,37 +128,37 @@ pub fn result(record: &MysqlFailover) -> String {
 /// the replicas' new source.
 fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
     let (old, new) = (status.old_primary.as_deref(), status.new_primary.as_deref());
-    let (old, new) = (old.unwrap_or("the old primary"), new.unwrap_or("nobody"));
+    let (old, new) = (old.unwrap_or("the old primary"), new.unwrap_or("an unknown server"));
     if record.spec.role == LostRole::IntermediatePrimary {
-        return format!("replicas of {old} follow {new}");
+        return format!("replicas of {old} were repointed to {new}");
     }
     let block = block_ms(record).map(times::took);
     if hands_over(record) {
-        let block = block.map(|block| format!("; nobody could write for {block}")).unwrap_or_default();
-        return format!("{old} handed over to {new}{block}");
+        let block = block.map(|block| format!("; writes were blocked for {block}")).unwrap_or_default();
+        return format!("switched over from {old} to {new}{block}");
     }
     let after = block.map(|block| format!(" after {block}")).unwrap_or_default();
     let lost = status.lost.as_ref().map(|lost| match (lost.known, lost.count) {
-        (LossKind::None, _) => "; nothing acknowledged was lost".to_owned(),
+        (LossKind::None, _) => "; no confirmed write was lost".to_owned(),
         (LossKind::AtLeast, Some(count)) => format!("; at least {count} transactions were lost"),
         (LossKind::AtLeast, None) => "; transactions were lost".to_owned(),
-        (LossKind::Unknown, _) => "; nothing proves that no acknowledged transaction was lost".to_owned(),
+        (LossKind::Unknown, _) => "; confirmed writes may have been lost".to_owned(),
     });
-    format!("{new} accepted writes{after}{}", lost.unwrap_or_default())
+    format!("{new} became the writable primary{after}{}", lost.unwrap_or_default())
 }
 
 /// Returns a short description of a phase.
 #[must_use]
 pub fn doing(phase: FailoverPhase) -> &'static str {
     match phase {
-        FailoverPhase::Pending => "written down",
+        FailoverPhase::Pending => "starting",
         FailoverPhase::Fencing => "fencing the old primary",
         FailoverPhase::Choosing => "choosing a new primary",
         FailoverPhase::Promoting => "promoting the new primary",
-        FailoverPhase::Writable => "leading clients to the new primary",
-        FailoverPhase::Completing => "bringing the other servers in line",
+        FailoverPhase::Writable => "routing clients to the new primary",
+        FailoverPhase::Completing => "reconfiguring the remaining servers",
         FailoverPhase::Succeeded => "complete",
-        FailoverPhase::Failed => "given up",
+        FailoverPhase::Failed => "failed",
         FailoverPhase::Refused => "refused",
     }
 }
@@ -173,19 +177,19 @@ pub fn step(step: &StepStatus) -> String {
     let ended = match step.outcome {
         StepOutcome::Done => format!("done in {took}"),
         StepOutcome::Failed => {
-            format!("failed after {took}: {}", step.reason.as_deref().unwrap_or("no reason is written down"))
+            format!("failed after {took}: {}", step.reason.as_deref().unwrap_or(NO_REASON))
         }
     };
     format!("{} on {} {ended}", step.step, step.server)
 }
 
-/// Describes the verdict on a candidate, for example `db-2:3306 was chosen: it is the most advanced`.
+/// Describes the verdict on a candidate, for example `db-2:3306 was chosen: rule Prefer`.
 #[must_use]
 pub fn judged(candidate: &CandidateStatus) -> String {
     let verdict = match candidate.verdict {
         CandidateVerdict::Chosen => "was chosen",
-        CandidateVerdict::Eligible => "could have become the primary",
-        CandidateVerdict::Excluded => "could not become the primary",
+        CandidateVerdict::Eligible => "was eligible",
+        CandidateVerdict::Excluded => "was not eligible",
     };
     format!("{} {verdict}: {}", candidate.server, candidate.reason)
 }
@@ -195,8 +199,8 @@ pub fn judged(candidate: &CandidateStatus) -> String {
 pub fn foretold(candidate: &CandidateRecord) -> &'static str {
     match candidate.verdict {
         Verdict::Chosen => "would be chosen",
-        Verdict::Eligible => "could become the primary",
-        Verdict::Excluded => "could not become the primary",
+        Verdict::Eligible => "is eligible",
+        Verdict::Excluded => "is not eligible",
     }
 }
 
@@ -226,26 +230,26 @@ pub fn failed(step: &StepStatus) -> bool {
 #[must_use]
 pub fn handover(switchover: &MysqlSwitchover) -> String {
     let Some((status, phase)) = switchover.status.as_ref().and_then(|status| Some((status, status.phase?))) else {
-        return "nobody has taken it up yet".to_owned();
+        return NOT_STARTED.to_owned();
     };
-    let message = status.message.as_deref().unwrap_or("no reason is written down");
-    let (from, to) = (status.from.as_deref().unwrap_or("nobody"), status.to.as_deref().unwrap_or("nobody"));
+    let message = status.message.as_deref().unwrap_or(NO_REASON);
+    let (from, to) = (status.from.as_deref().unwrap_or("the primary"), status.to.as_deref().unwrap_or("a replica"));
     match phase {
         SwitchoverPhase::Succeeded if switchover.spec.dry_run => {
             let usual = status.expected_write_block_ms.map(times::took);
-            let usual = usual.map(|usual| format!("; in the last ones nobody could write for {usual} at most"));
-            format!("dry run: {from} could hand over to {to} now{}", usual.unwrap_or_default())
+            let usual = usual.map(|usual| format!("; recent switchovers blocked writes for at most {usual}"));
+            format!("dry run passed: Baton can switch over from {from} to {to} now{}", usual.unwrap_or_default())
         }
         SwitchoverPhase::Succeeded => {
             let block = status.write_block_ms.map(times::took);
-            let block = block.map(|block| format!("; nobody could write for {block}")).unwrap_or_default();
+            let block = block.map(|block| format!("; writes were blocked for {block}")).unwrap_or_default();
             let message = status.message.as_ref().map(|message| format!(" ({message})")).unwrap_or_default();
-            format!("{to} is the primary{block}{message}")
+            format!("{to} is the new primary{block}{message}")
         }
-        SwitchoverPhase::Refused => format!("refused, nothing was touched: {message}"),
-        SwitchoverPhase::RolledBack => format!("taken back, {from} accepts writes again: {message}"),
+        SwitchoverPhase::Refused => format!("refused, no server was changed: {message}"),
+        SwitchoverPhase::RolledBack => format!("rolled back, {from} is writable again: {message}"),
         SwitchoverPhase::Failed => format!("failed: {message}"),
-        SwitchoverPhase::Pending => format!("waits: {message}"),
-        SwitchoverPhase::Prepared | SwitchoverPhase::Running => "under way".to_owned(),
+        SwitchoverPhase::Pending => format!("waiting: {message}"),
+        SwitchoverPhase::Prepared | SwitchoverPhase::Running => "in progress".to_owned(),
     }
 }

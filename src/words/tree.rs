@@ -46,10 +46,10 @@ pub fn notes(status: &MysqlClusterStatus, node: &Node<'_>) -> String {
     let alone = node.server.source.is_none() && cluster::role(node.server) != Role::Primary;
     let from = match node.also {
         Some(source) => Some(format!("replicates from {source}")),
-        None => (alone && node.branch.is_empty()).then(|| "replicates from nobody".to_owned()),
+        None => (alone && node.branch.is_empty()).then(|| "no replication source".to_owned()),
     };
     let quarantine = status.quarantined.iter().filter(|one| one.address == node.server.address);
-    let quarantine = quarantine.map(|one| format!("kept out: it has {}", cluster::extra(one)));
+    let quarantine = quarantine.map(|one| format!("quarantined with {}", cluster::extra(one)));
     let problems = Some(cluster::problems(status, node.server)).filter(|problems| !problems.is_empty());
     from.into_iter().chain(quarantine).chain(problems).collect::<Vec<_>>().join("; ")
 }

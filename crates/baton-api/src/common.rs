@@ -23,7 +23,7 @@ pub struct Duration {
 
 /// Error for a string that is not a valid duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not a duration like 500ms, 10s or 1h30m (the units are ms, s, m and h; a day is 24h): {0:?}")]
+#[error("invalid duration {0:?}; use the units ms, s, m and h, as in 500ms, 10s or 1h30m (a day is 24h)")]
 pub struct DurationError(String);
 
 impl Duration {

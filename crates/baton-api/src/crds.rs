@@ -16,10 +16,10 @@ use super::{
 #[derive(Debug, thiserror::Error)]
 pub enum RenderError {
     /// Conversion to or from JSON failed.
-    #[error("cannot express the object as json")]
+    #[error("failed to serialize the object as JSON")]
     Json(#[from] serde_json::Error),
     /// Serialization to YAML failed.
-    #[error("cannot express the object as yaml: {0}")]
+    #[error("failed to serialize the object as YAML: {0}")]
     Yaml(String),
 }
 

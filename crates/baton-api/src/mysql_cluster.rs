@@ -50,7 +50,7 @@ pub(crate) fn mysql_port() -> u16 {
     derive = "PartialEq",
     doc = "A MySQL replication cluster that Baton monitors and keeps writable by failing over when the primary fails.",
     status = "MysqlClusterStatus",
-    validation = ("self.metadata.name.size() <= 52", "metadata.name must not be longer than 52 characters: it is part of the names of Services, records and Jobs"),
+    validation = ("self.metadata.name.size() <= 52", "metadata.name must not be longer than 52 characters, because it is part of the names of Services, MysqlFailovers and Jobs"),
     printcolumn(name = "Primary", type_ = "string", json_path = ".status.primary"),
     printcolumn(name = "Servers", type_ = "string", json_path = ".status.answering", description = "Number of servers that respond to probes, out of all known servers"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
@@ -61,11 +61,11 @@ pub(crate) fn mysql_port() -> u16 {
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.servers) != has(self.podSelector)", "exactly one of servers and podSelector must be given"))]
+#[x_kube(validation = ("has(self.servers) != has(self.podSelector)", "exactly one of servers and podSelector must be set"))]
 #[x_kube(validation = ("!has(self.podSelector) || (has(self.podSelector.matchLabels) && size(self.podSelector.matchLabels) > 0) || (has(self.podSelector.matchExpressions) && size(self.podSelector.matchExpressions) > 0)", "podSelector must not be empty: it would select every pod of the namespace"))]
-#[x_kube(validation = ("!has(self.servers) || self.servers.exists(s, !has(s.promotion) || s.promotion != 'MustNot')", "at least one server must be allowed to become primary: not all of them may be MustNot"))]
-#[x_kube(validation = ("!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)", "promotion.maxLag needs promotion.lagQuery"))]
-#[x_kube(validation = ("!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)", "routing.dns needs a name, or the cluster a domain"))]
+#[x_kube(validation = ("!has(self.servers) || self.servers.exists(s, !has(s.promotion) || s.promotion != 'MustNot')", "at least one server must have a promotion rule other than MustNot"))]
+#[x_kube(validation = ("!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)", "promotion.maxLag requires promotion.lagQuery"))]
+#[x_kube(validation = ("!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)", "routing.dns requires routing.dns.name or spec.domain"))]
 pub struct MysqlClusterSpec {
     /// Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
     /// second MysqlCluster with the same name is not managed and reports DuplicateClusterName. Default: the result of

@@ -52,9 +52,9 @@ pub const SWITCHOVER: &str = "Switchover";
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("self == oldSelf", "spec is immutable: make a new MysqlFailover"))]
-#[x_kube(validation = ("self.role == 'Primary' || self.cause.analysis != 'Forced'", "a forced failover is one of the primary: role must be Primary"))]
-#[x_kube(validation = ("!has(self.goneServers) || self.cause.analysis == 'Forced'", "goneServers is for a failover that you force: cause.analysis must be Forced"))]
+#[x_kube(validation = ("self == oldSelf", "spec is immutable; create a new MysqlFailover"))]
+#[x_kube(validation = ("self.role == 'Primary' || self.cause.analysis != 'Forced'", "role must be Primary for a forced failover"))]
+#[x_kube(validation = ("!has(self.goneServers) || self.cause.analysis == 'Forced'", "goneServers is allowed only if cause.analysis is Forced"))]
 pub struct MysqlFailoverSpec {
     /// Name of the MysqlCluster in this namespace.
     #[schemars(length(min = 1, max = 52), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
@@ -133,8 +133,8 @@ pub enum LostRole {
 /// Cause of a failover.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("self.analysis != 'Forced' || (has(self.reason) && self.reason != '')", "cause.reason must be given when a failover is forced"))]
-#[x_kube(validation = ("self.analysis == 'Forced' || has(self.server)", "cause.server must be given unless the failover is forced"))]
+#[x_kube(validation = ("self.analysis != 'Forced' || (has(self.reason) && self.reason != '')", "cause.reason is required for a forced failover"))]
+#[x_kube(validation = ("self.analysis == 'Forced' || has(self.server)", "cause.server is required unless the failover is forced"))]
 pub struct FailoverCause {
     /// Code of the detected problem, for example DeadPrimary, or Switchover for the record of a switchover. In an
     /// object that you create, it must be Forced.

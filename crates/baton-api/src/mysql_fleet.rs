@@ -24,7 +24,7 @@ pub const INTERVAL: Duration = Duration::from_ms(60_000);
     derive = "PartialEq",
     doc = "An inventory of MySQL clusters. Baton maintains one MysqlCluster in this namespace for each listed cluster.",
     status = "MysqlFleetStatus",
-    validation = ("self.metadata.name.size() <= 63", "metadata.name must not be longer than 63 characters: it is a label of its clusters"),
+    validation = ("self.metadata.name.size() <= 63", "metadata.name must not be longer than 63 characters, because it is used as a label value on the fleet's MysqlClusters"),
     printcolumn(
         name = "Clusters",
         type_ = "integer",
@@ -76,7 +76,7 @@ fn anything(_: &mut SchemaGenerator) -> Schema {
 /// `port`, `domain`, `zone`, `region` and `promotion`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("[has(self.sql), has(self.http), has(self.seeds)].filter(x, x).size() == 1", "exactly one of sql, http and seeds must be given"))]
+#[x_kube(validation = ("[has(self.sql), has(self.http), has(self.seeds)].filter(x, x).size() == 1", "exactly one of sql, http and seeds must be set"))]
 pub struct Source {
     /// Reads the rows with an SQL query from a MySQL-compatible database.
     #[serde(default, skip_serializing_if = "Option::is_none")]

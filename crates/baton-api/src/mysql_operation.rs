@@ -28,11 +28,11 @@ use super::{common::Duration, mysql_failover::status::StepStatus};
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("self == oldSelf", "spec is immutable: make a new MysqlOperation"))]
-#[x_kube(validation = ("!has(self.source) || self.action in ['Relocate', 'RelocateReplicas']", "source is for Relocate and RelocateReplicas"))]
-#[x_kube(validation = ("has(self.binaryLog) ? self.action in ['PurgeBinaryLogs', 'FlushBinaryLogs'] : self.action != 'PurgeBinaryLogs'", "binaryLog is for PurgeBinaryLogs, which needs it, and for FlushBinaryLogs"))]
-#[x_kube(validation = ("has(self.delay) == (self.action == 'DelayReplication')", "delay is for DelayReplication, which needs it"))]
-#[x_kube(validation = ("!has(self.source) || self.source != self.server", "a server cannot replicate from itself"))]
+#[x_kube(validation = ("self == oldSelf", "spec is immutable; create a new MysqlOperation"))]
+#[x_kube(validation = ("!has(self.source) || self.action in ['Relocate', 'RelocateReplicas']", "source is allowed only for Relocate and RelocateReplicas"))]
+#[x_kube(validation = ("has(self.binaryLog) ? self.action in ['PurgeBinaryLogs', 'FlushBinaryLogs'] : self.action != 'PurgeBinaryLogs'", "binaryLog is required for PurgeBinaryLogs, optional for FlushBinaryLogs, and not allowed for other actions"))]
+#[x_kube(validation = ("has(self.delay) == (self.action == 'DelayReplication')", "delay is required for DelayReplication, and not allowed for other actions"))]
+#[x_kube(validation = ("!has(self.source) || self.source != self.server", "source must differ from server: a server cannot replicate from itself"))]
 pub struct MysqlOperationSpec {
     /// Name of the MysqlCluster in this namespace.
     #[schemars(length(min = 1, max = 52), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]

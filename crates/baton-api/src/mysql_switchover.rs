@@ -39,7 +39,7 @@ pub const MAX_WRITE_BLOCK: Duration = Duration::from_ms(3000);
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("self == oldSelf", "spec is immutable: make a new MysqlSwitchover"))]
+#[x_kube(validation = ("self == oldSelf", "spec is immutable; create a new MysqlSwitchover"))]
 #[x_kube(validation = ("!has(self.notBefore) || !has(self.deadline) || self.notBefore < self.deadline", "deadline must be after notBefore"))]
 #[x_kube(validation = ("(!has(self.notBefore) || self.notBefore < timestamp('9999-01-01T00:00:00Z')) && (!has(self.deadline) || self.deadline < timestamp('9999-01-01T00:00:00Z'))", "notBefore and deadline must be before the year 9999"))]
 pub struct MysqlSwitchoverSpec {

@@ -17,11 +17,11 @@ pub struct Unserved {
 pub const UNSERVED: &[Unserved] = &[
     Unserved {
         rule: "self.discovery.addresses != 'Resolve'",
-        message: "discovery.addresses Resolve is not served by this version yet: name servers by IP address",
+        message: "discovery.addresses Resolve is not supported yet; list the servers by IP address",
     },
     Unserved {
         rule: "self.failover.detachLost",
-        message: "failover.detachLost false is not served by this version yet: \
-                  the receivers of replicas that cannot follow the new primary stay stopped",
+        message: "failover.detachLost false is not supported yet: \
+                  replicas that cannot replicate from the new primary always keep their receiver threads stopped",
     },
 ];

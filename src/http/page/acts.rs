@@ -49,7 +49,7 @@ const MINUTES_MAX: i64 = 40_320;
 /// Timeout for the checks of a switchover.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Success message for an action that only updates an existing resource.
-const SAVED: &str = "it is written down; the operator acts by it from now on";
+const SAVED: &str = "The change is saved and takes effect as soon as the operator observes it.";
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
@@ -67,10 +67,10 @@ async fn read_body(request: Request, next: Next) -> Response {
     match timeout(BODY_TIMEOUT, to_bytes(body, BODY_LEN_MAX)).await {
         Ok(Ok(body)) => next.run(Request::from_parts(parts, body.into())).await,
         Ok(Err(_)) => {
-            (StatusCode::PAYLOAD_TOO_LARGE, format!("the request is too long: the limit is {BODY_LEN_MAX} bytes"))
+            (StatusCode::PAYLOAD_TOO_LARGE, format!("the request body exceeds the limit of {BODY_LEN_MAX} bytes"))
                 .into_response()
         }
-        Err(_) => (StatusCode::REQUEST_TIMEOUT, "the request did not arrive").into_response(),
+        Err(_) => (StatusCode::REQUEST_TIMEOUT, "timed out reading the request body").into_response(),
     }
 }
 
@@ -112,7 +112,7 @@ async fn plan(
             plan.sentences.extend(hint);
             respond(&plan)
         }
-        None => respond(&Outcome { done: false, what: "there is no such cluster".to_owned() }),
+        None => respond(&Outcome { done: false, what: "cluster not found".to_owned() }),
     }
 }
 
@@ -128,44 +128,54 @@ async fn planned<'a>(shared: &Shared, cluster: &'a Cluster, form: &'a ActionForm
             let mut sentences = forced(cluster, primary.unwrap_or("the primary"), server);
             let checks = vec![check_failover(shared, cluster, &failover(cluster, form)).await];
             if checks.iter().any(|check| !check.passed) {
-                let anyway = "You can go on although the check fails: the replica of the operator that leads decides.";
+                let anyway =
+                    "You can submit despite the failed check. The leading operator pod makes the final decision.";
                 sentences.push(anyway.to_owned());
             }
             let forced = plan(format!("Force a failover of {name}"), &sentences, "Force the failover");
             Plan { reason: Reason::Required, dangerous: true, checks, ..forced }
         }
         PageAction::Move => {
-            let sentences =
-                ["It replicates from another server of the cluster, by GTID; the primary stays.".to_owned()];
+            let sentences = [format!(
+                "{server} is repointed to another source in the cluster, using GTIDs. The primary does not change."
+            )];
             let choices = cluster.object.status.as_ref().map(|status| choices(status, Some(server), &form.source));
             let checks = match form.source.as_str() {
                 "" => Vec::new(),
                 _ => vec![check_operation(shared, cluster, &operation(cluster, form, OperationAction::Relocate)).await],
             };
-            let moved = plan(format!("Move {label}"), &sentences, "Move it");
+            let moved = plan(format!("Change the replication source of {label}"), &sentences, "Change source");
             Plan { selection: Selection::Source, choices: choices.unwrap_or_default(), checks, ..moved }
         }
         PageAction::Maintain => {
-            let sentences = [format!("{server} is neither replaced nor promoted meanwhile, whatever happens to it.")];
-            let dialog = plan(format!("Maintenance of {label}"), &sentences, "Begin maintenance");
+            let sentences = [format!(
+                "During maintenance, Baton does not promote {server}, and does not replace it automatically if it fails."
+            )];
+            let dialog = plan(format!("Maintenance of {label}"), &sentences, "Start maintenance");
             Plan { reason: Reason::Required, minutes: true, ..dialog }
         }
         PageAction::Serve => {
-            let sentences = ["Baton replaces it and promotes it again where that is called for.".to_owned()];
+            let sentences = [format!("Baton can again promote {server}, and replace it if it fails.")];
             plan(format!("End the maintenance of {label}"), &sentences, "End maintenance")
         }
         PageAction::Pause => {
-            let sentences = ["Baton looks on and does nothing by itself, also when the primary dies.".to_owned()];
+            let sentences =
+                ["Baton keeps monitoring but takes no automatic action, even if the primary fails.".to_owned()];
             Plan { dangerous: true, ..plan(format!("Pause {name}"), &sentences, "Pause") }
         }
         PageAction::Resume => {
             let left = restrictions(cluster, false, Timestamp::now());
-            let acts = if left.is_empty() { "Baton acts again." } else { "This still holds Baton back:" };
+            let acts = if left.is_empty() {
+                "Automatic actions are enabled again."
+            } else {
+                "Remaining restrictions on automatic failover:"
+            };
             let sentences: Vec<_> = [acts.to_owned()].into_iter().chain(left.into_iter().map(|one| one.text)).collect();
             plan(format!("Resume {name}"), &sentences, "Resume")
         }
         PageAction::Acknowledge => {
-            let sentences = ["It holds the next automatic failover back no longer.".to_owned()];
+            let sentences =
+                ["Acknowledging this failover ends its cooldown, which limits further automatic failovers.".to_owned()];
             plan(format!("Acknowledge {}", form.record), &sentences, "Acknowledge")
         }
         PageAction::Operate(offer) => {
@@ -178,15 +188,20 @@ async fn planned<'a>(shared: &Shared, cluster: &'a Cluster, form: &'a ActionForm
 
 /// Builds the plan of a switchover, with the results of the leader's dry-run checks.
 async fn switchover<'a>(shared: &Shared, cluster: &'a Cluster, form: &'a ActionForm) -> Plan<'a> {
-    let title = format!("Switch {} over", cluster.key.name);
+    let title = format!("Switch over {}", cluster.key.name);
     let checked = timeout(CHECK_TIMEOUT, shared.source.check(&cluster.key, switchover_spec(cluster, form, true))).await;
-    let late = |_| Err(format!("nobody has checked it within {} s: does an operator lead?", CHECK_TIMEOUT.as_secs()));
+    let late = |_| {
+        Err(format!(
+            "no result within {} s; check on the Operator page that there is a leader",
+            CHECK_TIMEOUT.as_secs()
+        ))
+    };
     let (sentences, checks) = match checked.unwrap_or_else(late) {
         Ok(checked) => (record::handover(&checked), checked.status.map(|status| status.checks).unwrap_or_default()),
-        Err(reason) => ("whether it can be done is not known".to_owned(), vec![check("checks", Some(reason), "")]),
+        Err(reason) => ("The switchover checks could not be run.".to_owned(), vec![check("checks", Some(reason), "")]),
     };
     let block = MAX_WRITE_BLOCK.as_ms() / 1000;
-    let taken_back = format!("If nobody can write for more than {block} s, it is taken back.");
+    let taken_back = format!("Baton rolls the switchover back if writes are blocked for more than {block} s.");
     let primary = cluster.object.status.as_ref().and_then(|status| status.primary.as_deref());
     let choices = cluster.object.status.as_ref().map(|status| choices(status, primary, &form.server));
     let plan = Plan::new(form, title, &[sentences, taken_back], "Switch over");
@@ -217,7 +232,7 @@ async fn act(
     Json(form): Json<ActionForm>,
 ) -> Response {
     let Some(cluster) = shared.source.one(ClusterKey { namespace, name }).await else {
-        return respond(&Outcome { done: false, what: "there is no such cluster".to_owned() });
+        return respond(&Outcome { done: false, what: "cluster not found".to_owned() });
     };
     let done = execute(&shared, &cluster, &form).await;
     respond(&Outcome { done: done.is_ok(), what: cluster.pod_names().in_text(done.unwrap_or_else(|reason| reason)) })
@@ -248,7 +263,7 @@ async fn execute(shared: &Shared, cluster: &Cluster, form: &ActionForm) -> Resul
     let known = |status: &MysqlClusterStatus| status.servers.iter().any(|server| server.address == form.server);
     // Reject an unknown server. A misspelled name would otherwise be accepted and protect no server.
     if form.act == PageAction::Maintain && !cluster.object.status.as_ref().is_some_and(known) {
-        return Err(format!("{} is no server of {}", form.server, cluster.key.name));
+        return Err(format!("{} is not a server of {}", form.server, cluster.key.name));
     }
     // End the server's registered downtime and maintenance first, so that neither still applies once the
     // `spec.maintenance` entry is removed.
@@ -272,11 +287,12 @@ async fn plan_all(Json(form): Json<ActionForm>) -> Response {
     };
     match form.act {
         PageAction::Pause => {
-            let sentences = "Baton looks on and does nothing by itself in any cluster, also when a primary dies.";
+            let sentences =
+                "Baton keeps monitoring but takes no automatic action in any cluster, even if a primary fails.";
             respond(&plan("Pause all clusters", sentences, "Pause all"))
         }
         PageAction::Resume => {
-            let sentences = "Baton acts again, but for clusters that are paused themselves.";
+            let sentences = "Automatic actions are enabled again, except in clusters that are paused individually.";
             respond(&plan("Resume all clusters", sentences, "Resume all"))
         }
         _ => respond(&unsupported_for_all()),
@@ -292,7 +308,7 @@ async fn act_all(State(shared): State<Shared>, Json(form): Json<ActionForm>) -> 
 }
 
 fn unsupported_for_all() -> Outcome {
-    Outcome { done: false, what: "all clusters at once can only be paused and resumed".to_owned() }
+    Outcome { done: false, what: "only pause and resume can be applied to all clusters".to_owned() }
 }
 
 fn failover(cluster: &Cluster, form: &ActionForm) -> MysqlFailoverSpec {
@@ -331,8 +347,8 @@ fn operation(cluster: &Cluster, form: &ActionForm, action: OperationAction) -> M
 
 fn maintenance_window(form: &ActionForm) -> Result<Rest, String> {
     let minutes = form.minutes.parse().ok().filter(|minutes| (1..=MINUTES_MAX).contains(minutes));
-    let minutes = minutes.ok_or_else(|| format!("for how many minutes? 1 to {MINUTES_MAX}"))?;
-    let reason = non_empty(&form.reason).ok_or("maintenance needs a reason")?;
+    let minutes = minutes.ok_or_else(|| format!("the duration must be from 1 to {MINUTES_MAX} minutes"))?;
+    let reason = non_empty(&form.reason).ok_or("a reason is required for maintenance")?;
     let until = Timestamp::now().checked_add(SignedDuration::from_mins(minutes)).unwrap_or(Timestamp::MAX);
     Ok(Rest { until, reason, by: requester() })
 }

@@ -189,13 +189,13 @@ pub(super) fn entries(found: &Cluster, data: &PageData) -> Vec<Entry> {
 /// Converts an operation to a history entry. The requester follows the reason in parentheses, as for a forced failover.
 fn operation(object: &MysqlOperation) -> Entry {
     let (spec, status) = (&object.spec, object.status.clone().unwrap_or_default());
-    let below = spec.source.as_ref().map(|source| format!(" below {source}")).unwrap_or_default();
+    let below = spec.source.as_ref().map(|source| format!(" to source {source}")).unwrap_or_default();
     let why = status.message.or_else(|| spec.reason.clone());
     Entry {
         name: format!("myo/{}", object.metadata.name.as_deref().unwrap_or_default()),
         recorded: false,
         began: object.metadata.creation_timestamp.as_ref().map(|created| created.0),
-        cause: format!("{:?} of {}{below}", spec.action, spec.server),
+        cause: format!("{:?} on {}{below}", spec.action, spec.server),
         from: String::new(),
         to: String::new(),
         block_ms: None,
@@ -233,11 +233,14 @@ impl<'a> Problem<'a> {
 
 fn problem_section<'a>(status: &'a MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> Problems<'a> {
     let kept = status.quarantined.iter().map(|one| {
-        let exporting = one.export.as_ref().map(|export| format!("saving them: {:?}, {}", export.state, export.place));
+        let exporting = one
+            .export
+            .as_ref()
+            .map(|export| format!("Export of the errant transactions: {:?}, {}", export.state, export.place));
         let rebuilding = one.rebuild.as_ref().map(|rebuild| {
             let message =
                 rebuild.message.as_ref().map(|message| format!(": {}", pods.in_text(message))).unwrap_or_default();
-            format!("overwriting it: {:?}{message}", rebuild.state)
+            format!("Rebuild by clone: {:?}{message}", rebuild.state)
         });
         let progress = exporting.into_iter().chain(rebuilding).collect();
         Quarantined { why: pods.in_text(cluster::kept_out(one)), progress, instructions: &one.instructions }

@@ -26,7 +26,7 @@ pub(super) fn analyses<'a>(data: &'a PageData) -> Page {
     };
     let mut problems: Vec<_> = data.clusters.iter().flat_map(of).collect();
     problems.sort_by_key(|(_, problems)| (problems.level, std::cmp::Reverse(problems.analysis.since.0)));
-    let title = if problems.is_empty() { "Nothing is wrong".to_owned() } else { format!("{} wrong", problems.len()) };
+    let title = if problems.is_empty() { "No problems".to_owned() } else { format!("Problems ({})", problems.len()) };
     Page { title, parts: vec![Part::new("analyses", &Analyses { problems })], rows: Vec::new() }
 }
 
@@ -68,11 +68,11 @@ pub(super) fn operator(data: &PageData) -> Page {
 
 #[derive(Template)]
 #[template(
-    source = "<section id=\"missing\"><h1>Not here</h1><p>There is no such cluster or recovery, or it is not served by this operator.</section>",
+    source = "<section id=\"missing\"><h1>Not found</h1><p>The cluster or failover does not exist, or this operator does not manage it.</section>",
     ext = "html"
 )]
 struct Missing;
 
 pub(super) fn missing() -> Page {
-    Page { title: "Not here".to_owned(), parts: vec![Part::new("missing", &Missing)], rows: Vec::new() }
+    Page { title: "Not found".to_owned(), parts: vec![Part::new("missing", &Missing)], rows: Vec::new() }
 }

@@ -159,10 +159,10 @@ async fn watch_page(
     headers: HeaderMap,
 ) -> Response {
     let Some(route) = Route::read(&watched.page, search) else {
-        return (StatusCode::NOT_FOUND, "there is no such page").into_response();
+        return (StatusCode::NOT_FOUND, "page not found").into_response();
     };
     let Ok(permit) = Arc::clone(&shared.streams).try_acquire_owned() else {
-        return (StatusCode::SERVICE_UNAVAILABLE, "too many pages are open").into_response();
+        return (StatusCode::SERVICE_UNAVAILABLE, "too many live update connections; retry later").into_response();
     };
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok()).map(str::to_owned);
     let published = shared.published.subscribe();

@@ -33,32 +33,44 @@ const fn dangerous(action: Action, button: &'static str, description: &'static s
 
 /// All offered operations, in menu order.
 static OFFERS: [Offer; 9] = [
-    offer(Action::StartReplica, "Start replication", "Its replication threads run again."),
-    offer(Action::StopReplica, "Stop replication", "Its threads stop, and it keeps its source."),
-    offer(Action::Relocate, "Reattach to the primary", "It replicates from the primary again, by GTID."),
-    offer(Action::Detach, "Detach", "It replicates from nobody, once all that it received is applied."),
-    offer(Action::Regroup, "Regroup replicas", "The most advanced of its replicas becomes the source of the others."),
+    offer(Action::StartReplica, "Start replication", "Starts the receiver and applier threads (`START REPLICA`)."),
+    offer(
+        Action::StopReplica,
+        "Stop replication",
+        "Stops the receiver and applier threads (`STOP REPLICA`). The source stays configured.",
+    ),
+    offer(
+        Action::Relocate,
+        "Reattach to the primary",
+        "Makes this server a replica of the primary again, using GTIDs.",
+    ),
+    offer(Action::Detach, "Detach", "Applies the relay log, then removes this server's replication source."),
+    offer(
+        Action::Regroup,
+        "Regroup replicas",
+        "Makes the most advanced replica of this server the source of its other replicas.",
+    ),
     offer(
         Action::SetReadOnly,
         "Set read-only",
-        "It refuses writes. While the primary does, no client of the cluster can write.",
+        "Makes this server read-only. If it is the primary, no client can write to the cluster.",
     ),
     offer(
         Action::SetWritable,
         "Set writable",
-        "The primary accepts writes again, once no other server can have more than it.",
+        "Makes the primary writable, after checking that no other server can have transactions that it lacks.",
     ),
     dangerous(
         Action::SkipTransaction,
         "Skip a transaction",
-        "It goes on without the transaction at which its applier stopped. Its rows differ from the primary's then, and \
-         nothing says so later.",
+        "Skips the transaction at which the applier thread stopped. This server's data will differ from the primary's, \
+         and the GTID sets will not show that.",
     ),
     dangerous(
         Action::InjectEmpty,
-        "Repair errant transactions",
-        "The primary gets empty transactions in place of those that only this server has. The rows of this server differ \
-         from the primary's then, and nothing says so later.",
+        "Inject empty transactions",
+        "Commits an empty transaction on the primary for each errant GTID of this server. This server's data will differ \
+         from the primary's, and the GTID sets will no longer show that.",
     ),
 ];
 
@@ -99,5 +111,8 @@ pub(super) fn offers(role: Role, state: &ServerState) -> Vec<&'static Offer> {
 /// Deserializes an action name. Fails if the page does not offer that operation.
 pub(super) fn named<'de, D: Deserializer<'de>>(name: D) -> Result<&'static Offer, D::Error> {
     let action = Action::deserialize(name)?;
-    OFFERS.iter().find(|offer| offer.action == action).ok_or_else(|| D::Error::custom("it is not offered here"))
+    OFFERS
+        .iter()
+        .find(|offer| offer.action == action)
+        .ok_or_else(|| D::Error::custom("the web page does not offer this operation"))
 }

@@ -47,7 +47,7 @@ pub(super) fn page(data: &PageData, query: &str) -> Page {
     let count = |level| found.iter().filter(|(state, ..)| state.level == level).count();
     let counts: Vec<_> = levels.map(|level| (level, count(level))).filter(|(_, count)| *count > 0).collect();
     let unhealthy: usize = counts.iter().filter(|(level, _)| *level < Level::Unknown).map(|(_, count)| count).sum();
-    let title = if unhealthy == 0 { "Clusters".to_owned() } else { format!("{unhealthy} wrong") };
+    let title = if unhealthy == 0 { "Clusters".to_owned() } else { format!("{unhealthy} unhealthy") };
     let summary = Summary { query: typed, all: data.clusters.len(), shown: found.len(), counts };
     let parts = vec![Part::new("summary", &summary)];
     let rows = found.into_iter().map(|(state, cluster, found)| row(cluster, state, found, data.now)).collect();

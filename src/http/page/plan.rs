@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// Check result for a cluster whose state this operator replica does not have.
-const NOT_PROBED: &str = "this replica of the operator does not look at the cluster";
+const NOT_PROBED: &str = "this operator pod is not probing the cluster";
 /// Maximum wait for new probe results before a check fails. The operator itself refuses a request sooner than this.
 const PROBE_WAIT: Duration = Duration::from_secs(6);
 /// Interval between reads of the cluster state while a check is undecided.
@@ -134,14 +134,11 @@ pub(super) fn choices<'a>(status: &'a MysqlClusterStatus, without: Option<&str>,
 pub(super) fn forced(cluster: &Cluster, primary: &str, to: &str) -> Vec<String> {
     let writable = condition(&cluster.object, "Writable").is_some_and(|found| found.status == "True");
     let state = match writable {
-        true => format!("{primary} accepts writes: a switchover would lose nothing and can be taken back."),
-        false => format!("{primary} does not accept writes now."),
+        true => format!("{primary} is writable. Prefer a switchover, which loses no data and rolls back on failure."),
+        false => format!("{primary} is not writable."),
     };
     let to = if to.is_empty() { "the best candidate" } else { to };
-    let plan = format!(
-        "{primary} would be cut off from its replicas, {to} would become the primary, and clients and the other \
-         servers would follow it."
-    );
+    let plan = format!("Baton would fence {primary}, promote {to}, and point clients and replicas to the new primary.");
     let ready = verdict(&cluster.object).map(|verdict| format!("{} {}", verdict.would, verdict.reasons.join("; ")));
     [Some(state), Some(plan), ready].into_iter().flatten().collect()
 }
@@ -157,8 +154,8 @@ pub(super) fn check(name: &str, objection: Option<String>, fine: &str) -> CheckS
 fn busy(shared: &Shared, Picture { history, view, .. }: &Picture) -> Option<&'static str> {
     let recovers = history.unfinished.is_some() || view.as_ref().is_some_and(|view| view.recovering.is_some());
     match shared.source.node().leader {
-        None => Some("no replica of the operator leads now: nothing is done until one does"),
-        Some(_) => recovers.then_some("another recovery is under way"),
+        None => Some("the operator has no leader, so no action can start"),
+        Some(_) => recovers.then_some("another failover or switchover is in progress"),
     }
 }
 
@@ -220,8 +217,8 @@ pub(super) async fn check_failover(shared: &Shared, cluster: &Cluster, spec: &My
         let open_ms = u64::try_from(open.as_millis()).unwrap_or(u64::MAX);
         match answer(&request, open_ms, snapshot, policy, &analyse(snapshot, policy)) {
             Answer::Refuse(reason) => Reply::No(reason),
-            Answer::Wait => Reply::NotYet("not every server was looked at yet".to_owned()),
-            _ => Reply::Yes("it can begin now".to_owned()),
+            Answer::Wait => Reply::NotYet("not all servers have been probed yet".to_owned()),
+            _ => Reply::Yes("ready to start".to_owned()),
         }
     };
     predict(shared, cluster, "failover", evaluate).await
@@ -239,10 +236,10 @@ pub(super) async fn check_operation(shared: &Shared, cluster: &Cluster, spec: &M
             Next::Do(due) => {
                 let first = due.iter().map(|step| format!("{} on {}", step.action.name(), step.server));
                 let first = first.collect::<Vec<_>>().join(", ");
-                let first = if first.is_empty() { first } else { format!(", first {first}") };
-                Reply::Yes(format!("it can begin now{first}"))
+                let first = if first.is_empty() { first } else { format!(", beginning with {first}") };
+                Reply::Yes(format!("ready to start{first}"))
             }
-            Next::Done(_) => Reply::Yes("it is so already".to_owned()),
+            Next::Done(_) => Reply::Yes("the server is already in the requested state".to_owned()),
             Next::Wait(reason) => Reply::NotYet(reason),
             Next::Never(reason) => Reply::No(reason),
         }

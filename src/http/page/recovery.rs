@@ -53,6 +53,14 @@ impl Event {
         }
     }
 
+    fn label(&self) -> &'static str {
+        match self.moment.kind {
+            Kind::Seen => "observed",
+            Kind::Reached => "milestone",
+            Kind::Done | Kind::Failed => self.class(),
+        }
+    }
+
     fn after(&self) -> String {
         times::took(self.moment.at_ms)
     }
@@ -67,6 +75,7 @@ struct Line {
 #[derive(Template)]
 #[template(path = "judged.html")]
 struct Candidates<'a> {
+    namespace: &'a str,
     name: &'a str,
     candidates: &'a [CandidateStatus],
     hooks: &'a [HookStatus],
@@ -106,7 +115,16 @@ pub(super) fn page(cluster: &Cluster, name: &str, now: Timestamp) -> Option<Page
     let parts = vec![
         Part::new("head", &head),
         Part::new("line", &line(found, pods)),
-        Part::new("judged", &Candidates { name, candidates: &status.candidates, hooks: &status.hooks, pods }),
+        Part::new(
+            "judged",
+            &Candidates {
+                namespace: &cluster.key.namespace,
+                name,
+                candidates: &status.candidates,
+                hooks: &status.hooks,
+                pods,
+            },
+        ),
     ];
     Some(Page { title: name.to_owned(), parts, rows: Vec::new() })
 }

@@ -34,7 +34,16 @@ pub(super) enum Level {
 }
 
 impl Level {
-    /// Returns the level's label, which is also its CSS class.
+    /// Returns the level's label.
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::Disabled => "failover off",
+            Self::Healthy => "healthy",
+            _ => self.class(),
+        }
+    }
+
+    /// Returns the level's CSS class.
     pub(super) fn class(self) -> &'static str {
         match self {
             Self::Critical => "critical",
@@ -88,9 +97,9 @@ impl State {
     pub(super) fn of(cluster: &Cluster) -> Self {
         let unprobed = || Self {
             level: Level::Unknown,
-            what: "not looked at yet".to_owned(),
+            what: "no status yet".to_owned(),
             since: None,
-            detail: "no operator has looked at it; does one serve this namespace?".to_owned(),
+            detail: "check that the operator is running and watches this namespace".to_owned(),
         };
         let Some(status) = &cluster.object.status else { return unprobed() };
         if let Some(found) = running_recovery(cluster) {

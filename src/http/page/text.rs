@@ -31,7 +31,7 @@ pub(super) fn to_html(text: &str) -> String {
 
 #[derive(Template)]
 #[template(
-    source = "{% if left > 0 %}<p><a href=\"{{ page }}?q={{ only|urlencode }}&amp;skip={{ listed }}\">{{ left }} older ones</a></p>{% endif %}",
+    source = "{% if left > 0 %}<p><a href=\"{{ page }}?q={{ only|urlencode }}&amp;skip={{ listed }}\">Older entries ({{ left }})</a></p>{% endif %}",
     ext = "html"
 )]
 struct Older<'a> {
@@ -41,8 +41,8 @@ struct Older<'a> {
     left: usize,
 }
 
-/// Renders an HTML link to the entries after the first `listed` of a list that has `all` entries. Returns an empty string
-/// if no entries remain. `page` is the list's relative URL, and `only` is its search text.
+/// Renders an HTML link to the entries after the first `listed` of a list that has `all` entries. Returns an empty
+/// string if no entries remain. `page` is the list's relative URL, and `only` is its search text.
 pub(super) fn older(page: &str, only: &str, listed: usize, all: usize) -> String {
     Older { page, only, listed, left: all.saturating_sub(listed) }.render().unwrap_or_default()
 }
@@ -77,9 +77,9 @@ fn trouble(channel: &Channel) -> Option<String> {
         None => what.to_owned(),
     };
     match channel.receiver {
-        _ if !channel.applier_running => Some(describe("its applier is stopped", &channel.applier_error)),
-        Receiver::Stopped => Some(describe("its receiver is stopped", &channel.receiver_error)),
-        Receiver::Connecting => Some(describe("its receiver tries to connect", &channel.receiver_error)),
+        _ if !channel.applier_running => Some(describe("applier thread is stopped", &channel.applier_error)),
+        Receiver::Stopped => Some(describe("receiver thread is stopped", &channel.receiver_error)),
+        Receiver::Connecting => Some(describe("receiver thread is connecting", &channel.receiver_error)),
         Receiver::Running => None,
     }
 }

@@ -26,7 +26,7 @@ fn each_state_is_explained() {
     insta::assert_snapshot!("refused", explained(no_candidate, &[refused()]));
     let mut running = refused();
     running["status"]["phase"] = json!("Choosing");
-    running["status"]["message"] = json!("it waits for db-3:3306");
+    running["status"]["message"] = json!("waiting for db-3:3306");
     insta::assert_snapshot!("failing_over", explained(failing_over(), &[running]));
 }
 
@@ -36,7 +36,7 @@ fn json_output_has_readiness_blockers_and_the_last_failover() {
     let report = as_json(&cluster, &[switched_over(), succeeded()].map(record), now()).unwrap();
     let ready = &report["failoverReady"];
     assert_eq!((&ready["status"], &ready["reason"]), (&json!("False"), &json!("Blocked")));
-    let held = "shop-7 holds the next automatic failover back for 42m more: `kubectl baton ack shop-7` lifts that";
+    let held = "failover shop-7 started a 1h cooldown (42m left); clear it with `kubectl baton -n prod ack shop-7`";
     assert_eq!(
         (&report["cluster"], &report["holds"], &report["analyses"]),
         (&json!("shop"), &json!([held]), &json!([]))
@@ -65,10 +65,8 @@ async fn output_flag_selects_text_json_or_yaml() {
 fn acknowledged_failover_shows_no_cooldown() {
     let mut acknowledged = succeeded();
     acknowledged["metadata"]["annotations"] = json!({ "mysql.baton.dev/acknowledged-by": "ada" });
-    assert!(!explained(healthy(), &[acknowledged]).contains("holds"));
-    assert!(
-        explained(healthy(), &[succeeded()]).contains("shop-7 holds the next automatic failover back for 42m more")
-    );
+    assert!(!explained(healthy(), &[acknowledged]).contains("cooldown"));
+    assert!(explained(healthy(), &[succeeded()]).contains("failover shop-7 started a 1h cooldown (42m left)"));
 }
 
 #[test]
@@ -86,7 +84,8 @@ fn global_pause_is_listed_before_the_cluster_pause() {
     let mut both = paused();
     set(&mut both, "Paused", "True", "AllPaused", "all clusters are paused by ann");
     let text = explained(both, &[]);
-    let held = "What holds Baton back:\n  all clusters are paused by ann\n  the cluster is paused: `kubectl";
+    let held =
+        "on automatic failover:\n  all clusters are paused by ann\n  the cluster is paused; resume it with `kubectl";
     assert!(text.contains(held), "{text}");
 }
 

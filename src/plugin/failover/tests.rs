@@ -13,7 +13,7 @@ const NAME: &str = "shop-forced-00003";
 fn args() -> Ask {
     Ask {
         cluster: "shop".to_owned(),
-        reason: "its disk dies".to_owned(),
+        reason: "failing disk".to_owned(),
         candidate: None,
         gone: Vec::new(),
         skip_hooks: true,
@@ -63,21 +63,22 @@ async fn failover_is_created_only_after_confirmation() {
     session.terminal.confirm = |question| {
         assert_eq!(
             question,
-            "db-1:3306 accepts writes: `kubectl baton switchover shop` would lose nothing and can be taken back\n\
-             Replace db-1:3306 of shop by the best candidate?"
+            "db-1:3306 is writable; prefer `kubectl baton -n prod switchover shop`, which loses no data and rolls back \
+             on failure\n\
+             Force a failover of shop from db-1:3306 to the best candidate?"
         );
         Some(false)
     };
     assert_eq!(run(&mut session, &args).await.unwrap(), Ended::Refused);
     assert_eq!(server.writes().len(), 0);
     session.terminal.confirm = |question| {
-        assert!(question.contains("what db-3:3306 alone had acknowledged is lost"), "{question}");
+        assert!(question.contains("confirmed writes that exist only on db-3:3306 will be lost"), "{question}");
         Some(true)
     };
     let args = Ask { gone: vec!["db-3".to_owned()], wait: Wait { wait: false, timeout: None }, ..args };
     assert_eq!(run(&mut session, &args).await.unwrap(), Ended::Done);
     let created = server.object("mysqlfailovers", "prod", NAME).unwrap();
-    let cause = json!({ "analysis": "Forced", "reason": "its disk dies (ada)" });
+    let cause = json!({ "analysis": "Forced", "reason": "failing disk (ada)" });
     assert_eq!((&created["spec"]["cause"], &created["spec"]["skipHooks"]), (&cause, &json!(true)));
     assert_eq!(created["spec"]["goneServers"], json!(["db-3:3306"]));
 }

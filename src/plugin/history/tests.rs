@@ -31,7 +31,7 @@ fn history_is_listed_newest_first() {
     let records = [switched_over(), acknowledged].map(record);
     insta::assert_snapshot!("list", list(&records, &switchovers, &PodNames::default(), now(), false));
     insta::assert_snapshot!("list_wide", list(&records, &switchovers, &PodNames::default(), now(), true));
-    assert_eq!(list(&[], &[], &PodNames::default(), now(), false), "nothing yet: no failover and no switchover");
+    assert_eq!(list(&[], &[], &PodNames::default(), now(), false), "no failovers or switchovers found");
 }
 
 #[test]
@@ -57,12 +57,15 @@ async fn target_resolves_to_a_cluster_or_a_record() {
         let ended = run(&mut session, target, Output::Text).await;
         ended.map(|_| screen.text()).unwrap_or_else(|error| error.to_string())
     };
-    assert!(printed("shop").await.starts_with("RECORD"));
+    assert!(printed("shop").await.starts_with("NAME"));
     assert!(printed("shop-7").await.starts_with("shop-7, "));
-    assert_eq!(printed("shop-8").await, "there is no MysqlCluster and no MysqlFailover shop-8 in namespace prod");
+    assert_eq!(printed("shop-8").await, "MysqlCluster or MysqlFailover shop-8 not found in namespace prod");
     let mut same = succeeded();
     same["metadata"]["name"] = json!("shop");
     server.put("mysqlfailovers", &same);
-    assert_eq!(printed("shop").await, "both a cluster and a record are called shop: say myc/shop or myf/shop");
-    assert!(printed("myf/shop").await.starts_with("shop, ") && printed("myc/shop").await.starts_with("RECORD"));
+    assert_eq!(
+        printed("shop").await,
+        "a MysqlCluster and a MysqlFailover are both named shop; use myc/shop or myf/shop"
+    );
+    assert!(printed("myf/shop").await.starts_with("shop, ") && printed("myc/shop").await.starts_with("NAME"));
 }

@@ -90,11 +90,11 @@ async fn follow_retries_after_server_errors_and_stops_when_forbidden() {
     let args = Ask { follow: true, ..args("shop") };
     let ended = tokio::select! {
         ended = run(&mut session, &args) => ended,
-        () = story => panic!("it went on"),
+        () = story => panic!("--follow continued after a 403 response"),
     };
     assert!(ended.unwrap_err().to_string().starts_with("cannot list the operator's pods"));
     let text = screen.text();
-    assert_eq!((text.matches("trying on").count(), text.matches("five").count()), (1, 1), "{text}");
+    assert_eq!((text.matches("retrying").count(), text.matches("five").count()), (1, 1), "{text}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -30,7 +30,7 @@ fn server() -> ApiServer {
     for (name, about) in [("a", "shop"), ("b", "crm")] {
         server.put("events", &json!({ "apiVersion": "events.k8s.io/v1", "kind": "Event",
             "metadata": { "name": name, "namespace": "prod" }, "eventTime": "2026-12-20T10:00:01.000000Z", "type": "Warning",
-            "reason": "DeadPrimary", "note": format!("db-1:3306 of {about}: nobody hears it"),
+            "reason": "DeadPrimary", "note": format!("db-1:3306 of {about}: not responding"),
             "regarding": { "kind": "MysqlCluster", "name": about, "namespace": "prod" } }));
     }
     server
@@ -59,7 +59,7 @@ async fn bundle_is_complete_and_contains_no_secrets() {
     assert!(!all.contains("hunter2"), "{all}");
     insta::assert_snapshot!("bundle", all);
     let again = run(&mut session, &args(&to, false)).await.unwrap_err();
-    assert!(again.to_string().starts_with("cannot write"), "nothing is overwritten: {again}");
+    assert!(again.to_string().starts_with("failed to write"), "an existing file must not be overwritten: {again}");
 }
 
 #[tokio::test]
@@ -74,7 +74,7 @@ async fn forbidden_reads_are_noted_and_the_rest_of_the_bundle_is_written() {
     run(&mut session, &args(&to, false)).await.unwrap();
     for path in ["events.txt", "log.txt", "recording.json"] {
         let text = fs::read_to_string(to.join(path)).unwrap();
-        assert!(text.starts_with("not here: cannot list"), "{path}: {text}");
+        assert!(text.starts_with("not collected: cannot list"), "{path}: {text}");
     }
     assert!(fs::read_to_string(to.join("failovers/shop-7.yaml")).unwrap().contains("db-2:3306"));
 }
@@ -94,5 +94,5 @@ async fn anonymise_replaces_hosts_consistently_across_files() {
         let rest = text.split_once(before).unwrap().1.trim_start_matches([' ', '"']);
         rest.split(':').next().unwrap().to_owned()
     };
-    assert_eq!(name(&cluster, "\n  primary:"), name(&record, "oldPrimary:"), "the same server, the same name");
+    assert_eq!(name(&cluster, "\n  primary:"), name(&record, "oldPrimary:"), "a server must get one placeholder");
 }

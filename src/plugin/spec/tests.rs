@@ -58,8 +58,8 @@ async fn resume_lists_what_still_blocks_automatic_failover() {
     let (mut session, screen) = session(&server);
     pause::run(&mut session, &pause(false, NO_WAIT)).await.unwrap();
     let text = screen.text();
-    let (all, own) = ("all clusters are paused since yesterday by ann", "db-2:3306: under maintenance for ");
-    let expected = format!("shop is resumed. What still holds Baton back:\n  {all}\n  {own}");
+    let (all, own) = ("all clusters are paused since yesterday by ann", "db-2:3306: under maintenance (");
+    let expected = format!("shop is resumed. Remaining restrictions on automatic failover:\n  {all}\n  {own}");
     assert!(text.starts_with(&expected) && text.ends_with(": disk (bob)\n"), "{text}");
 }
 
@@ -76,7 +76,10 @@ async fn wait_returns_once_the_operator_observes_the_generation() {
     };
     let args = pause(true, wait);
     let (ended, ()) = tokio::join!(pause::run(&mut session, &args), operate);
-    assert_eq!((ended.unwrap(), screen.text().ends_with("the operator of shop knows\n")), (Ended::Done, true));
+    assert_eq!(
+        (ended.unwrap(), screen.text().ends_with("the operator has observed the change to shop\n")),
+        (Ended::Done, true)
+    );
     assert_eq!(pause::run(&mut session, &pause(false, wait)).await.unwrap(), Ended::TimedOut);
 }
 
@@ -111,7 +114,7 @@ async fn maintenance_preserves_a_concurrent_update() {
     maintenance::run(&mut session, &args("db-2:3306", None)).await.unwrap();
     assert_eq!(entries().as_array().unwrap().len(), 1);
     let error = maintenance::run(&mut session, &args("db-7:3306", rest)).await.unwrap_err();
-    assert!(error.to_string().starts_with("db-7:3306 is no server of shop"), "{error}");
+    assert!(error.to_string().starts_with("db-7:3306 is not a server of shop"), "{error}");
 }
 
 #[tokio::test]
@@ -149,8 +152,5 @@ async fn ack_of_a_cluster_annotates_its_unacknowledged_failovers() {
         json!({ "mysql.baton.dev/acknowledged-by": "ada", "mysql.baton.dev/acknowledged-comment": "new disk" })
     );
     ack::run(&mut session, &args).await.unwrap();
-    assert_eq!(
-        screen.text(),
-        "shop-7 acknowledged: DeadPrimary of db-1:3306\nshop has no failover that nobody took note of\n"
-    );
+    assert_eq!(screen.text(), "shop-7 acknowledged: DeadPrimary on db-1:3306\nshop has no unacknowledged failovers\n");
 }

@@ -67,8 +67,8 @@ async fn missing_cluster_and_empty_namespace_are_reported() {
     let (mut session, screen) = session(&server);
     let args = Ask { cluster: Some("shpo".to_owned()), ..Ask::default() };
     let error = run(&mut session, &args).await.unwrap_err();
-    assert_eq!(error.to_string(), "there is no MysqlCluster shpo in namespace prod");
+    assert_eq!(error.to_string(), "MysqlCluster shpo not found in namespace prod");
     session.access.namespace = "other".to_owned();
     assert_eq!(run(&mut session, &Ask::default()).await.unwrap(), Ended::Done);
-    assert_eq!(screen.text(), "there is no MysqlCluster here; -A looks in all namespaces\n");
+    assert_eq!(screen.text(), "no MysqlCluster found in namespace other; use -A for all namespaces\n");
 }

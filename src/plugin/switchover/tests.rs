@@ -95,8 +95,8 @@ async fn dry_run_prints_the_expected_write_block() {
         "expectedWriteBlockMs": 120 });
     let (ended, text) = followed(&with(&healthy()), &args, &[status]).await;
     assert_eq!(ended.unwrap(), Ended::Done);
-    let last =
-        "dry run: db-1:3306 could hand over to db-2:3306 now; in the last ones nobody could write for 120 ms at most\n";
+    let last = "dry run passed: Baton can switch over from db-1:3306 to db-2:3306 now; recent switchovers blocked \
+        writes for at most 120 ms\n";
     assert!(text.ends_with(last), "{text}");
 }
 
@@ -116,7 +116,10 @@ async fn ctrl_c_stops_waiting_without_canceling_the_switchover() {
     assert_eq!(run(&mut session, &args()).await.unwrap(), Ended::Interrupted);
     let text = screen.text();
     assert!(
-        text.contains("following ends here; the switchover goes on: kubectl get mys shop-switchover-00003 -n prod"),
+        text.contains(
+            "stopped waiting; the switchover continues; check it with \
+             `kubectl -n prod get mysqlswitchover shop-switchover-00003`"
+        ),
         "{text}"
     );
     assert!(server.object("mysqlswitchovers", "prod", NAME).is_some());
@@ -135,7 +138,7 @@ async fn transient_api_errors_are_reported_once_and_retried() {
     let (mut session, screen) = session(&server);
     let args = args();
     let (ended, ()) = tokio::join!(run(&mut session, &args), recover);
-    assert_eq!((ended.unwrap(), screen.text().matches("trying on").count()), (Ended::Done, 1), "{}", screen.text());
+    assert_eq!((ended.unwrap(), screen.text().matches("retrying").count()), (Ended::Done, 1), "{}", screen.text());
 }
 
 #[test]
@@ -149,9 +152,9 @@ fn warns_if_no_operator_picks_up_the_switchover() {
         progress(object, None, now).lines
     };
     assert_eq!(after(&object, 10), Vec::<String>::new());
-    assert!(after(&object, 11)[0].starts_with("nobody has taken it up yet"));
+    assert!(after(&object, 11)[0].starts_with("no operator has picked up the request yet"));
     object.spec.not_before = Some(Time("2026-12-20T11:00:00Z".parse().unwrap()));
-    assert_eq!(after(&object, 3599), ["it begins at 2026-12-20T11:00:00Z"]);
+    assert_eq!(after(&object, 3599), ["scheduled to start at 2026-12-20T11:00:00Z"]);
     assert_eq!(after(&object, 3605), Vec::<String>::new());
 }
 
@@ -161,7 +164,7 @@ async fn unknown_target_server_is_a_usage_error() {
     let (mut session, _) = session(&server);
     let args = Ask { to: Some("db-9".to_owned()), ..args() };
     let error = run(&mut session, &args).await.unwrap_err();
-    assert_eq!(error.to_string(), "db-9 is no server of shop, which has db-1:3306, db-2:3306, db-3:3306");
+    assert_eq!(error.to_string(), "db-9 is not a server of shop; use one of db-1:3306, db-2:3306, db-3:3306");
     assert_eq!((error.code(), server.writes().len()), (2, 0));
 }
 

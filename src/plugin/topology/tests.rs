@@ -18,7 +18,7 @@ fn drawn(servers: Value, primary: Option<&str>) -> String {
 #[test]
 fn trees_begin_with_the_primary() {
     let mut leaf = server("db-4:3306", "Replica", Some("db-3:3306"));
-    leaf["problems"] = json!(["its receiver is stopped", "it is under maintenance"]);
+    leaf["problems"] = json!(["receiver thread is stopped", "under maintenance"]);
     let servers = json!([
         leaf,
         server("db-2:3306", "Replica", Some("db-1:3306")),
@@ -57,7 +57,7 @@ fn rings_unknown_sources_and_detached_servers_are_drawn() {
             None,
             false
         )
-        .contains("no operator")
+        .contains("no status yet")
     );
 }
 
@@ -77,7 +77,7 @@ async fn live_columns_come_from_the_leader_and_are_omitted_on_error() {
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name, "namespace": "baton", "labels": { "app": "baton" } },
             "spec": { "containers": [{ "name": "main", "ports": ports }] } })
     };
-    assert!(printed(&server).await.ends_with("--operator-selector and --operator-namespace say where it runs\n"));
+    assert!(printed(&server).await.ends_with("set --operator-selector or --operator-namespace\n"));
     ["baton-a", "baton-b"].into_iter().for_each(|name| drop(server.put("pods", &pod(name))));
     server.set_proxied(|pod, path| {
         assert_eq!(path, "clusters/prod/shop/live/u");

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Destination for exported errant transactions.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.volumeClaimName) != has(self.s3)", "failover.export needs exactly one of volumeClaimName and s3"))]
+#[x_kube(validation = ("has(self.volumeClaimName) != has(self.s3)", "failover.export must have exactly one of volumeClaimName and s3"))]
 pub struct Export {
     /// Name of a PersistentVolumeClaim in this namespace to export to. The export Job writes as user and group 65532,
     /// unless the operator is configured with another security context for Jobs.
@@ -45,7 +45,7 @@ pub struct S3Export {
     /// Prefix of the object keys, for example mysql/shop. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
-    #[x_kube(validation = ("self.matches('^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$')", "export.s3.prefix must be names of letters, digits and _ . = - with a / between them"))]
+    #[x_kube(validation = ("self.matches('^[a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/[a-zA-Z0-9_][a-zA-Z0-9_.=-]*)*$')", "export.s3.prefix must be path segments of letters, digits and _ . = -, separated by /"))]
     pub prefix: Option<String>,
 
     /// Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:

@@ -10,8 +10,8 @@ use crate::common::Duration;
 /// Semi-synchronous replication settings.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("!has(self.zones) || self.zones <= (has(self.acks) ? self.acks : 1) + 1", "durability.zones must not be more than acks and the primary's zone: acks + 1"))]
-#[x_kube(validation = ("self.mode == 'SemiSync' || !(has(self.acks) || has(self.zones))", "durability.acks and durability.zones need durability.mode SemiSync"))]
+#[x_kube(validation = ("!has(self.zones) || self.zones <= (has(self.acks) ? self.acks : 1) + 1", "durability.zones must be at most durability.acks + 1: one zone per semi-sync ACK, plus the primary's zone"))]
+#[x_kube(validation = ("self.mode == 'SemiSync' || !(has(self.acks) || has(self.zones))", "durability.acks and durability.zones require durability.mode SemiSync"))]
 pub struct Durability {
     /// AsFound (default): Baton reports what the servers' semi-sync settings guarantee and does not change them.
     /// SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
@@ -125,7 +125,7 @@ pub enum ReplicationSettings {
 /// Failover policy.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')", "failover.rebuild Clone needs failover.export, because what is discarded is saved before, and failover.oldPrimary Rejoin"))]
+#[x_kube(validation = ("self.rebuild != 'Clone' || (has(self.export) && self.oldPrimary == 'Rejoin')", "failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export, which exports errant transactions before the clone overwrites them"))]
 pub struct Failover {
     /// Automatic (default): Baton promotes a replica when the primary fails. DetectOnly: Baton only reports the
     /// failure. You can still force a failover.

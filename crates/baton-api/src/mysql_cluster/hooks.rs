@@ -14,8 +14,8 @@ use crate::common::Duration;
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.http), has(self.sql), has(self.dns), has(self.job), has(self.podTemplateName)].filter(given, given).size() == 1", "a hook must have exactly one of http, sql, dns, job and podTemplateName"))]
-#[x_kube(validation = ("has(self.events) != has(self.on)", "a hook needs exactly one of events and on; prefer events, because YAML reads an unquoted on as true"))]
-#[x_kube(validation = ("!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))", "a hook with dns must have a name and be on PostPrimaryFailover or PostSwitchover: otherwise there is no new primary"))]
+#[x_kube(validation = ("has(self.events) != has(self.on)", "a hook must have exactly one of events and on; prefer events, because YAML reads an unquoted on as true"))]
+#[x_kube(validation = ("!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))", "a dns hook must set dns.rfc2136.name, and may run only on PostPrimaryFailover and PostSwitchover, because other events have no new primary"))]
 pub struct Hook {
     /// Name of the hook, unique in this MysqlCluster.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]

@@ -55,13 +55,13 @@ pub struct PromotionRuleEntry {
 /// Selects the servers that a promotion rule applies to. A server must match all fields that are set.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.host) || has(self.hostPattern) || has(self.zone) || has(self.region) || has(self.labels) || has(self.serverUuid)", "match must name at least one of host, hostPattern, zone, region, labels and serverUuid"))]
+#[x_kube(validation = ("has(self.host) || has(self.hostPattern) || has(self.zone) || has(self.region) || has(self.labels) || has(self.serverUuid)", "match must set at least one of host, hostPattern, zone, region, labels and serverUuid"))]
 pub struct PromotionMatch {
     /// Glob that must match the server's whole host name or IP address, for example db-backup-*. The wildcard * matches
     /// any text, and ? matches one character.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
-    #[x_kube(validation = ("self.matches('^[A-Za-z0-9._:*?-]+$')", "match.host must be a host name or IP address in which * and ? may stand for other characters"))]
+    #[x_kube(validation = ("self.matches('^[A-Za-z0-9._:*?-]+$')", "match.host must be a host name or IP address with optional * and ? wildcards"))]
     pub host: Option<String>,
 
     /// Case-insensitive, unanchored regular expression, for example ^db-(backup|report). Baton tries it on the server's

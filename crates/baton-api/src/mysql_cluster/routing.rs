@@ -54,7 +54,7 @@ pub struct Routing {
 /// A proxy to point at the primary. Set either haproxy or proxysql.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.haproxy) != has(self.proxysql)", "a proxy is either a haproxy or a proxysql"))]
+#[x_kube(validation = ("has(self.haproxy) != has(self.proxysql)", "a proxy must have exactly one of haproxy and proxysql"))]
 pub struct Proxy {
     /// Name of the proxy, unique in this MysqlCluster.
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]

@@ -145,8 +145,8 @@ pub struct Credentials {
 /// TLS settings for Baton's connections and for the replication channels that it creates.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("!(self.mode in ['VerifyCA', 'VerifyIdentity']) || has(self.caSecretName)", "tls.mode VerifyCA and VerifyIdentity need tls.caSecretName"))]
-#[x_kube(validation = ("self.mode != 'Disabled' || !(has(self.caSecretName) || has(self.clientSecretName))", "tls.mode Disabled excludes tls.caSecretName and tls.clientSecretName"))]
+#[x_kube(validation = ("!(self.mode in ['VerifyCA', 'VerifyIdentity']) || has(self.caSecretName)", "tls.mode VerifyCA and VerifyIdentity require tls.caSecretName"))]
+#[x_kube(validation = ("self.mode != 'Disabled' || !(has(self.caSecretName) || has(self.clientSecretName))", "tls.caSecretName and tls.clientSecretName must not be set if tls.mode is Disabled"))]
 pub struct Tls {
     /// Disabled: no TLS. Preferred (default): TLS, or plaintext if the server has no TLS or the handshake fails.
     /// Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.

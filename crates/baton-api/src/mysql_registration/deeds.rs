@@ -250,8 +250,8 @@ mod tests {
             renewed = renewed.changed(now(), "ann", renew).unwrap();
         }
         assert_eq!((renewed.changes.len(), renewed.changes[0].said.ends_with("until 2519-01-01T00:00:00Z")), (1, true));
-        assert_eq!(audit_lines(&before, &downtime("bob", LATER)).len(), 1, "it begins anew, and does not end");
-        assert_eq!(audit_lines(&over, &MysqlRegistrationSpec::default()).len(), 0, "nobody ended it");
+        assert_eq!(audit_lines(&before, &downtime("bob", LATER)).len(), 1, "a new owner adds only a begin entry");
+        assert_eq!(audit_lines(&over, &MysqlRegistrationSpec::default()).len(), 0, "expiry adds no entry");
     }
 
     #[test]

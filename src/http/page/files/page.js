@@ -1,4 +1,4 @@
-// Every page can be read without this. With it a page follows what happens, and what is asked for is shown with its plan first.
+// Every page is readable without this script. It adds live updates, and actions that show their plan before they run.
 "use strict";
 
 /**
@@ -11,7 +11,7 @@ const main = /** @type {HTMLElement} */ (document.getElementById("main"));
 const dialog = /** @type {HTMLDialogElement} */ (document.getElementById("ask"));
 const live = /** @type {HTMLElement} */ (document.getElementById("live"));
 document.documentElement.classList.add("scripted");
-/** Where the pages begin, which may be below a prefix, and what comes behind that here. */
+/** The base path of the pages, which may include a prefix, and the path of this page below it. */
 const web = new URL(".", /** @type {HTMLScriptElement} */ (document.currentScript).src).pathname;
 const here = location.pathname.slice(web.length);
 
@@ -27,7 +27,7 @@ function nodes(html) {
   return document.importNode(parsed.getElementsByTagName("template")[0].content, true);
 }
 
-// --- What happens ---
+// --- Live updates ---
 
 /** @type {EventSource} */
 let stream;
@@ -50,7 +50,7 @@ function follow() {
   stream?.close();
   clearTimeout(again);
   cancelWarning();
-  // Browsers allow few connections: pages that nobody sees give theirs back.
+  // Browsers allow few connections per host, so a hidden page releases its connection.
   if (document.hidden) return;
   const input = new URLSearchParams(location.search);
   input.set("page", `/web/${here}`);
@@ -72,7 +72,7 @@ function follow() {
   };
 }
 
-/** There is a connection, or one is tried anew: nobody is told yet that there is none. */
+/** Cancels the pending "not live" warning, because a connection is open or a new attempt is starting. */
 function cancelWarning() {
   clearTimeout(late);
   late = undefined;
@@ -95,11 +95,11 @@ function applyUpdate({ title, parts, rows }) {
   replaceParts();
   const body = document.getElementById("rows");
   if (rows && body) arrange(body, rows, fresh);
-  // The first cluster, or one that somebody looks for, has no table to go into yet.
+  // An empty list has no table, so reload the page when the first row appears.
   else if (rows?.length) location.reload();
 }
 
-/** Shows what is new. What moves under a mouse is clicked by mistake, and what is replaced there not at all. */
+/** Applies pending updates, except during a click or drag: a moved element would be misclicked, and a replaced one would miss the click. */
 function applyUpdates() {
   if (held || dragged) return;
   replaceParts();
@@ -115,7 +115,7 @@ function used(part) {
   return part.querySelector(".menu[open]") || (copying && text && !text.isCollapsed && part.contains(text.anchorNode));
 }
 
-/** Puts parts into their places, but for those that somebody is using. */
+/** Replaces the changed parts, except those that the user is interacting with. */
 function replaceParts() {
   for (const [id, part] of waiting) {
     const old = document.getElementById(id);
@@ -148,7 +148,7 @@ function arrange(body, ids, fresh) {
   }
 }
 
-/** Nobody holds or selects anything for longer, as far as a page may grow old because of it. */
+/** Maximum time for which a pressed button or a text selection delays updates. */
 const HOLD_MAX_MS = 10_000;
 function release() {
   clearTimeout(held);
@@ -160,7 +160,7 @@ for (const down of ["pointerdown", "keydown"]) {
     held ??= setTimeout(release, HOLD_MAX_MS);
   });
 }
-// The click comes after them, and a menu of the browser instead of them.
+// Release in a later task, because the click event follows these events. A context menu replaces the release event.
 for (const up of ["pointerup", "pointercancel", "keyup", "contextmenu", "blur"]) {
   addEventListener(up, () => setTimeout(release));
 }
@@ -175,7 +175,7 @@ document.addEventListener("selectionchange", () => {
 document.addEventListener("visibilitychange", follow);
 follow();
 
-// --- What is looked for ---
+// --- Search ---
 
 const query = /** @type {HTMLInputElement} */ (document.getElementById("q"));
 /** @type {number | undefined} */
@@ -185,13 +185,13 @@ query.addEventListener("input", () => {
   if (!here) typing = setTimeout(search, 200);
 });
 
-/** The clusters that answer to what is typed, in place. */
+/** Shows the clusters that match the search box, without reloading the page. */
 async function search() {
   const input = query.value;
   const path = input ? `${web}?q=${encodeURIComponent(input)}` : web;
   const response = await fetch(path).catch(() => null);
   const text = response?.ok ? await response.text().catch(() => "") : "";
-  // Somebody who goes on typing is not shown what they looked for before.
+  // Drop the result if the user has typed more since.
   if (!text || query.value !== input) return;
   const page = new DOMParser().parseFromString(text, "text/html");
   const found = /** @type {HTMLElement} */ (page.getElementById("main"));
@@ -212,9 +212,9 @@ document.addEventListener("keydown", (event) => {
   if (event.key === "Escape") closeMenus(null);
 });
 
-// --- What people have done ---
+// --- Actions ---
 
-/** Answers to older questions are not shown any more. */
+/** Number of the latest request. Responses to older requests are dropped. */
 let latestRequest = 0;
 
 /**
@@ -224,18 +224,18 @@ let latestRequest = 0;
  */
 async function send(what, values) {
   const mine = ++latestRequest;
-  // Of a recovery its cluster is asked.
+  // On a recovery's page, the request goes to the URL of its cluster.
   const about = here.split("/").slice(0, 3).join("/");
   const post = { method: "POST", headers: { "content-type": "application/json", "x-baton": "page" } };
   let shown;
   try {
     const got = await fetch(`${web}${about}/${what}`, { ...post, body: JSON.stringify(values) });
     const text = await got.text();
-    shown = got.ok ? nodes(text) : messageForm(`The operator refuses: ${text}`);
+    shown = got.ok ? nodes(text) : messageForm(`The operator rejected the request: ${text}`);
   } catch {
-    shown = messageForm("The operator does not answer. Whether anything was done is to be seen on this page.");
+    shown = messageForm("The operator did not respond. The action may have run; check this page before you retry.");
   }
-  // Browsers tell of a dialog that was closed when the next one may be open already.
+  // Compare request numbers: a dialog's close event can arrive after the next dialog has opened.
   if (mine === latestRequest && dialog.open) show(shown);
 }
 
@@ -287,11 +287,11 @@ dialog.addEventListener("submit", (event) => {
   if (event.submitter?.getAttribute("value") !== "do") return;
   event.preventDefault();
   const input = values();
-  show(messageForm("Under way. This page shows how it goes on, also when this is closed."));
+  show(messageForm("In progress. You can close this dialog; the action continues, and the page shows its progress."));
   send("do", input);
 });
 
-// A replica is dragged onto the server that it is to replicate from.
+// Dragging a replica onto a server makes that server its source.
 /** @type {(event: Event) => HTMLElement | null} */
 const server = (event) => targetOf(event).closest?.("tr[data-server]");
 document.addEventListener("dragstart", (event) => {
