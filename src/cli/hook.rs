@@ -236,9 +236,8 @@ async fn execute(given: Sql) -> Result<String, String> {
     let values = names.map(|name| known.get(name).cloned().ok_or_else(|| format!("there is no variable {name}")));
     let values = values.collect::<Result<Vec<_>, _>>()?;
     let limit = Duration::from_secs(given.limit.timeout_seconds);
-    // Error 1644 comes from a `SIGNAL` statement, whose author wrote the message. Show that message without the error
-    // number.
-    let words = |error: SessionError| error.to_string().trim_start_matches("error 1644: ").to_owned();
+    // The hook's author wrote the message of a `SIGNAL` statement, so show it without the error number.
+    let words = |error: SessionError| error.signal_text().unwrap_or(&error.message).to_owned();
     let redacted = |error| redact(&words(error), unlike_user(database.account.credentials()));
     let changed = database.run(&given.statement, values, limit).await.map_err(redacted)?;
     Ok(format!("{changed} rows changed"))

@@ -14,6 +14,8 @@ use baton_core::{
 
 /// Maximum length of an error message, in characters.
 const MESSAGE_MAX: usize = 300;
+/// MySQL error number of an unhandled `SIGNAL` statement.
+const ER_SIGNAL_EXCEPTION: u16 = 1644;
 
 /// Error from connecting to a server or running a statement on it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -64,6 +66,14 @@ impl SessionError {
         matches!(self.code, Some(1044 | 1142 | 1143 | 1227 | 1370 | 1095 | 1109 | 1146 | 1193 | 1235))
     }
 
+    /// Returns the `MESSAGE_TEXT` of a `SIGNAL` statement, if that is what raised the error.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn signal_text(&self) -> Option<&str> {
+        let code = self.code.filter(|code| *code == ER_SIGNAL_EXCEPTION)?;
+        self.message.strip_prefix(&code_prefix(code))
+    }
+
     /// Converts the error to the core's failure record.
     #[must_use]
     pub fn failure(&self, at: Mono) -> Failure {
@@ -77,7 +87,7 @@ impl From<Error> for SessionError {
             Error::Server(server) => Self {
                 kind: server_kind(server.code),
                 code: Some(server.code),
-                message: shorten(&format!("error {}: {}", server.code, server.message)),
+                message: shorten(&format!("{}{}", code_prefix(server.code), server.message)),
                 answered: 0,
             },
             Error::Io(IoError::Io(io)) => Self::new(io_kind(io), &io_words(io)),
@@ -87,6 +97,11 @@ impl From<Error> for SessionError {
             Error::Url(_) => Self::new(FailureKind::Address, "unusable address"),
         }
     }
+}
+
+/// Returns the text that precedes the server's own message in [`SessionError::message`].
+fn code_prefix(code: u16) -> String {
+    format!("error {code}: ")
 }
 
 /// Classifies a MySQL or MariaDB error number.
@@ -206,6 +221,12 @@ mod tests {
             assert_eq!(server(code, "x").kind, kind, "{code}");
             assert!(server(code, "x").kind.alive(), "{code}");
         }
+    }
+
+    #[test]
+    fn only_a_signal_has_a_signal_text() {
+        assert_eq!(server(1644, "stale epoch").signal_text(), Some("stale epoch"));
+        assert_eq!(server(1064, "syntax error").signal_text(), None);
     }
 
     #[test]
