@@ -81,7 +81,7 @@ enum LeaseTier {
 
 impl LeaseTier {
     /// Returns the value as written on the command line.
-    fn word(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Self::Fast => "Fast",
             Self::Standard => "Standard",
@@ -107,8 +107,8 @@ enum LogFormat {
 }
 
 impl From<LogFormat> for Format {
-    fn from(wish: LogFormat) -> Self {
-        match wish {
+    fn from(format: LogFormat) -> Self {
+        match format {
             LogFormat::Auto => Self::automatic(),
             LogFormat::Json => Self::Json,
             LogFormat::Text => Self::Text,
@@ -266,12 +266,12 @@ impl Signals {
 
     /// Cancels `stop` on the first signal, which starts a graceful shutdown. Returns on the second signal.
     async fn second(mut self, stop: &CancellationToken) {
-        for asked in [false, true] {
+        for stopping in [false, true] {
             let name = tokio::select! {
                 _ = self.term.recv() => "SIGTERM",
                 _ = self.int.recv() => "SIGINT",
             };
-            if asked {
+            if stopping {
                 return;
             }
             tracing::info!(signal = name, "{name}: stopping in order; a second signal ends at once");
@@ -281,12 +281,12 @@ impl Signals {
 }
 
 /// Prints one line.
-fn say(text: &str) {
-    let _unheard = writeln!(std::io::stdout(), "{}", printable::line(text));
+fn print_line(text: &str) {
+    let _ignored = writeln!(std::io::stdout(), "{}", printable::line(text));
 }
 
 /// Prints an error on one line.
 fn fail(error: &str, code: u8) -> ExitCode {
-    let _unheard = writeln!(std::io::stderr(), "error: {}", printable::line(error));
+    let _ignored = writeln!(std::io::stderr(), "error: {}", printable::line(error));
     ExitCode::from(code)
 }

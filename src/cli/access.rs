@@ -82,7 +82,7 @@ pub(super) struct Access {
 }
 
 /// Drops empty entries, so that an environment variable set to an empty string counts as unset.
-fn said(texts: Vec<String>) -> Vec<String> {
+fn non_empty(texts: Vec<String>) -> Vec<String> {
     texts.into_iter().filter(|text| !text.is_empty()).collect()
 }
 
@@ -103,7 +103,8 @@ impl Access {
             Authentication::None => Method::None,
             Authentication::Basic => Method::Basic(self.api_users.ok_or("Basic needs --api-users")?),
             Authentication::Proxy => {
-                let from: Result<Vec<_>, String> = said(self.api_proxies).iter().map(|proxy| proxy.parse()).collect();
+                let from: Result<Vec<_>, String> =
+                    non_empty(self.api_proxies).iter().map(|proxy| proxy.parse()).collect();
                 let from = from.map_err(|error| format!("--api-proxies: {error}"))?;
                 if from.is_empty() {
                     return Err("Proxy needs --api-proxies: anybody can send a header".to_owned());
@@ -125,7 +126,7 @@ impl Access {
             (None, Some(_)) => return Err("--api-client-ca needs --api-tls".to_owned()),
             (None, None) => None,
         };
-        let power = Power { users: said(self.api_power_users), groups: said(self.api_power_groups) };
+        let power = Power { users: non_empty(self.api_power_users), groups: non_empty(self.api_power_groups) };
         let timestamps = match self.api_timestamps {
             TimestampFormat::Mixed => Timestamps::Mixed,
             TimestampFormat::Mysql => Timestamps::Mysql,
@@ -156,7 +157,7 @@ mod tests {
     fn non_loopback_address_requires_complete_authentication_flags() {
         assert!(matches!(settings("").unwrap().method, Method::None));
         let open = "--api-address 0.0.0.0:3000";
-        for (line, why) in [
+        for (line, expected) in [
             (open.to_owned(), "anybody could use"),
             (format!("{open} --api-authentication Basic"), "--api-users"),
             (format!("{open} --api-authentication Proxy"), "--api-proxies"),
@@ -166,7 +167,7 @@ mod tests {
             (format!("{open} --api-authentication Certificate --api-client-ca /ca.crt"), "--api-tls"),
         ] {
             let error = settings(&line).unwrap_err();
-            assert!(error.contains(why), "{line}: {error}");
+            assert!(error.contains(expected), "{line}: {error}");
         }
         let proxy = settings(&format!("{open} --api-authentication proxy --api-proxies 10.0.0.0/8,ingress")).unwrap();
         assert!(matches!(proxy.method, Method::Proxy(proxies) if proxies.from.len() == 2));

@@ -113,26 +113,26 @@ pub(super) fn run(export: Export) -> ExitCode {
     }
 }
 
-fn order(given: Export) -> Result<Order, String> {
+fn order(args: Export) -> Result<Order, String> {
     let pem = |path: PathBuf| fs::read(&path).map(Pem).map_err(|error| format!("{}: {error}", path.display()));
-    let ca = given.tls_ca.map(pem).transpose()?;
-    let client = match given.tls_certificate.zip(given.tls_key) {
+    let ca = args.tls_ca.map(pem).transpose()?;
+    let client = match args.tls_certificate.zip(args.tls_key) {
         Some((certificate, key)) => Some((pem(certificate)?, pem(key)?)),
         None => None,
     };
     let account = Account { user: secret("BATON_USERNAME")?, password: SecretString::from(secret("BATON_PASSWORD")?) };
-    let names = given.tls_name.map(|name| (given.server.clone(), name)).into_iter().collect();
+    let names = args.tls_name.map(|name| (args.server.clone(), name)).into_iter().collect();
     Ok(Order {
-        tls: Tls::new(given.tls_mode.into(), ca, client, names),
-        server: given.server,
+        tls: Tls::new(args.tls_mode.into(), ca, client, names),
+        server: args.server,
         account,
-        extra: given.extra,
-        cluster: given.cluster,
-        record: given.record,
-        folder: given.folder,
-        name: given.file,
-        bucket: bucket(given.bucket)?,
-        deadline: Duration::from_secs(given.deadline_seconds),
+        extra: args.extra,
+        cluster: args.cluster,
+        record: args.record,
+        folder: args.folder,
+        name: args.file,
+        bucket: bucket(args.bucket)?,
+        deadline: Duration::from_secs(args.deadline_seconds),
     })
 }
 
@@ -140,13 +140,13 @@ fn secret(name: &str) -> Result<String, String> {
     env::var(name).map_err(|error| format!("{name}: {error}"))
 }
 
-fn bucket(given: Bucket) -> Result<Option<s3::Bucket>, String> {
-    let Some(name) = given.s3_bucket else { return Ok(None) };
+fn bucket(args: Bucket) -> Result<Option<s3::Bucket>, String> {
+    let Some(name) = args.s3_bucket else { return Ok(None) };
     Ok(Some(s3::Bucket {
         name,
-        endpoint: given.s3_endpoint,
-        region: given.s3_region,
-        prefix: given.s3_prefix,
+        endpoint: args.s3_endpoint,
+        region: args.s3_region,
+        prefix: args.s3_prefix,
         key_id: secret("BATON_S3_ACCESS_KEY_ID")?.into(),
         key: secret("BATON_S3_SECRET_ACCESS_KEY")?.into(),
         token: secret("BATON_S3_SESSION_TOKEN").ok().map(SecretString::from),

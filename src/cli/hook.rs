@@ -130,21 +130,21 @@ pub(super) fn run(hook: Hook) -> ExitCode {
         match hook {
             Hook::Http(http) => send(http).await,
             Hook::Sql(sql) => execute(sql).await,
-            Hook::Dns(dns) => lead(dns).await,
+            Hook::Dns(dns) => update_dns(dns).await,
         }
     });
-    end(&outcome, Path::new(TERMINATION_LOG))
+    report(&outcome, Path::new(TERMINATION_LOG))
 }
 
 /// Prints the result and returns the exit code. A success is also written to the termination log. A failure is not,
 /// because Kubernetes then uses the end of the container's log as the termination message.
-fn end(outcome: &Result<String, String>, termination_log: &Path) -> ExitCode {
+fn report(outcome: &Result<String, String>, termination_log: &Path) -> ExitCode {
     match outcome {
-        Ok(said) => {
-            super::say(said);
+        Ok(message) => {
+            super::print_line(message);
             // The file exists only inside a Kubernetes container. Do not create it elsewhere.
             let file = fs::OpenOptions::new().write(true).truncate(true).open(termination_log);
-            let _unheard = file.and_then(|mut file| file.write_all(said.as_bytes()));
+            let _ignored = file.and_then(|mut file| file.write_all(message.as_bytes()));
             ExitCode::SUCCESS
         }
         Err(error) => fail(error, 1),
@@ -157,17 +157,17 @@ fn variables() -> BTreeMap<String, String> {
     NAMES.iter().map(|name| ((*name).to_owned(), env::var(name).unwrap_or_default())).collect()
 }
 
-async fn send(given: Http) -> Result<String, String> {
-    let headers = serde_json::from_str(&given.headers).map_err(|error| format!("BATON_HTTP_HEADERS: {error}"))?;
-    let mut secret_headers = given.secret.as_deref().map(files).transpose()?.unwrap_or_default();
+async fn send(args: Http) -> Result<String, String> {
+    let headers = serde_json::from_str(&args.headers).map_err(|error| format!("BATON_HTTP_HEADERS: {error}"))?;
+    let mut secret_headers = args.secret.as_deref().map(read_secret_dir).transpose()?.unwrap_or_default();
     let request = Request {
-        url: given.url,
-        method: given.method,
+        url: args.url,
+        method: args.method,
         headers,
         ca: secret_headers.remove(CA).map(String::into_bytes),
         secret_headers,
-        body: given.body,
-        timeout: Duration::from_secs(given.limit.timeout_seconds),
+        body: args.body,
+        timeout: Duration::from_secs(args.limit.timeout_seconds),
     };
     // An error page may quote the request's headers.
     let secrets = request.secret_headers.values().flat_map(|value| header_secrets(value));
@@ -177,21 +177,21 @@ async fn send(given: Http) -> Result<String, String> {
 
 /// Reads a mounted Secret into a map from file name to content. Skips names that start with a dot, which are internal
 /// to the Kubernetes volume.
-fn files(folder: &Path) -> Result<BTreeMap<String, String>, String> {
-    let fault = |error: std::io::Error| format!("{}: {error}", folder.display());
+fn read_secret_dir(folder: &Path) -> Result<BTreeMap<String, String>, String> {
+    let read_error = |error: std::io::Error| format!("{}: {error}", folder.display());
     let mut found = BTreeMap::new();
-    for entry in fs::read_dir(folder).map_err(fault)? {
-        let entry = entry.map_err(fault)?;
+    for entry in fs::read_dir(folder).map_err(read_error)? {
+        let entry = entry.map_err(read_error)?;
         let name = entry.file_name().to_string_lossy().into_owned();
         if !name.starts_with('.') {
-            found.insert(name, fs::read_to_string(entry.path()).map_err(fault)?);
+            found.insert(name, fs::read_to_string(entry.path()).map_err(read_error)?);
         }
     }
     Ok(found)
 }
 
 /// Strips trailing line breaks from a Secret value.
-fn line(text: &str) -> String {
+fn trim_newline(text: &str) -> String {
     text.trim_end_matches(['\r', '\n']).to_owned()
 }
 
@@ -200,10 +200,10 @@ fn port(text: &str) -> Result<u16, std::num::ParseIntError> {
 }
 
 fn secret(name: &str) -> Result<String, String> {
-    env::var(name).map(|text| line(&text)).map_err(|error| format!("{name}: {error}"))
+    env::var(name).map(|text| trim_newline(&text)).map_err(|error| format!("{name}: {error}"))
 }
 
-async fn lead(given: Dns) -> Result<String, String> {
+async fn update_dns(args: Dns) -> Result<String, String> {
     let key = match env::var("BATON_DNS_KEY_NAME") {
         Err(_) => None,
         Ok(name) => Some(Key {
@@ -212,34 +212,34 @@ async fn lead(given: Dns) -> Result<String, String> {
             secret: SecretString::from(secret("BATON_DNS_KEY_SECRET")?),
         }),
     };
-    let Dns { server, zone, name, ttl_seconds: ttl_s, .. } = given;
-    let to = given.to.host();
-    let said = format!("{name} leads to {to}");
+    let Dns { server, zone, name, ttl_seconds: ttl_s, .. } = args;
+    let to = args.to.host();
+    let message = format!("{name} leads to {to}");
     let place = Place { server, zone, name, ttl_s, key };
-    let limit = Duration::from_secs(given.limit.timeout_seconds);
-    let changed = place.lead_to(to, given.epoch, limit).await.map_err(|error| error.to_string())?;
-    Ok(if changed { said } else { format!("{said} already") })
+    let limit = Duration::from_secs(args.limit.timeout_seconds);
+    let changed = place.lead_to(to, args.epoch, limit).await.map_err(|error| error.to_string())?;
+    Ok(if changed { message } else { format!("{message} already") })
 }
 
-async fn execute(given: Sql) -> Result<String, String> {
+async fn execute(args: Sql) -> Result<String, String> {
     let database = Database {
-        addr: ServerAddr::new(given.host.trim(), given.port).map_err(|error| error.to_string())?,
+        addr: ServerAddr::new(args.host.trim(), args.port).map_err(|error| error.to_string())?,
         account: Account {
             user: secret("BATON_SQL_USERNAME")?,
             password: SecretString::from(secret("BATON_SQL_PASSWORD")?),
         },
-        name: given.database.as_deref().map(line),
+        name: args.database.as_deref().map(trim_newline),
         ca: env::var("BATON_SQL_CA").ok().map(|pem| Pem(pem.into_bytes())),
     };
     let known = variables();
-    let names = given.params.iter().filter(|name| !name.is_empty());
+    let names = args.params.iter().filter(|name| !name.is_empty());
     let values = names.map(|name| known.get(name).cloned().ok_or_else(|| format!("there is no variable {name}")));
     let values = values.collect::<Result<Vec<_>, _>>()?;
-    let limit = Duration::from_secs(given.limit.timeout_seconds);
+    let limit = Duration::from_secs(args.limit.timeout_seconds);
     // The hook's author wrote the message of a `SIGNAL` statement, so show it without the error number.
-    let words = |error: SessionError| error.signal_text().unwrap_or(&error.message).to_owned();
-    let redacted = |error| redact(&words(error), unlike_user(database.account.credentials()));
-    let changed = database.run(&given.statement, values, limit).await.map_err(redacted)?;
+    let describe = |error: SessionError| error.signal_text().unwrap_or(&error.message).to_owned();
+    let redacted = |error| redact(&describe(error), unlike_user(database.account.credentials()));
+    let changed = database.run(&args.statement, values, limit).await.map_err(redacted)?;
     Ok(format!("{changed} rows changed"))
 }
 
@@ -252,13 +252,13 @@ mod tests {
     fn termination_log_is_written_only_on_success_and_never_created() {
         let folder = Folder::new().unwrap();
         let log = folder.path().join("termination-log");
-        let said = Ok("answered with 200".to_owned());
-        end(&said, &log);
+        let message = Ok("answered with 200".to_owned());
+        report(&message, &log);
         assert!(!log.exists());
         fs::write(&log, "").unwrap();
-        end(&Err("cannot connect".to_owned()), &log);
+        report(&Err("cannot connect".to_owned()), &log);
         assert_eq!(fs::read_to_string(&log).unwrap(), "", "the end of its log says more");
-        end(&said, &log);
+        report(&message, &log);
         assert_eq!(fs::read_to_string(&log).unwrap(), "answered with 200");
     }
 }

@@ -40,7 +40,7 @@ pub(super) struct Orchestrator {
     #[arg(long, value_name = "NAME")]
     fleet: Option<String>,
     #[command(flatten)]
-    wishes: Wishes,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Args)]
@@ -54,11 +54,11 @@ pub(super) struct Mha {
     #[arg(long)]
     name: Option<String>,
     #[command(flatten)]
-    wishes: Wishes,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Args)]
-struct Wishes {
+struct CommonArgs {
     /// Namespace to set in the manifests.
     #[arg(long)]
     namespace: Option<String>,
@@ -80,7 +80,7 @@ struct Wishes {
     report: Option<PathBuf>,
 }
 
-impl Wishes {
+impl CommonArgs {
     fn options(&self) -> Options {
         Options {
             namespace: self.namespace.clone(),
@@ -94,8 +94,8 @@ impl Wishes {
 
 pub(super) fn run(import: Import) -> ExitCode {
     let outcome = match import {
-        Import::Orchestrator(given) => of_orchestrator(given),
-        Import::Mha(given) => of_mha(&given),
+        Import::Orchestrator(args) => import_orchestrator(args),
+        Import::Mha(args) => import_mha(&args),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -108,20 +108,20 @@ pub(super) fn run(import: Import) -> ExitCode {
     }
 }
 
-fn of_orchestrator(given: Orchestrator) -> Result<(), Refused> {
-    let clusters = orchestrator::Clusters { named: given.cluster, fleet: given.fleet };
+fn import_orchestrator(args: Orchestrator) -> Result<(), Refused> {
+    let clusters = orchestrator::Clusters { named: args.cluster, fleet: args.fleet };
     let mut warnings = Vec::new();
-    let text = load(&given.file, &mut warnings)?;
-    print(orchestrator::import(&text, &clusters, &given.wishes.options()), warnings, &given.wishes)
+    let text = load(&args.file, &mut warnings)?;
+    print(orchestrator::import(&text, &clusters, &args.common.options()), warnings, &args.common)
 }
 
-fn of_mha(given: &Mha) -> Result<(), Refused> {
-    let named = given.file.file_stem().map(|stem| stem.to_string_lossy().into_owned()).filter(|stem| stem != "-");
-    let name = given.name.clone().or(named).ok_or_else(|| "standard input has no name: give --name".to_owned())?;
+fn import_mha(args: &Mha) -> Result<(), Refused> {
+    let named = args.file.file_stem().map(|stem| stem.to_string_lossy().into_owned()).filter(|stem| stem != "-");
+    let name = args.name.clone().or(named).ok_or_else(|| "standard input has no name: give --name".to_owned())?;
     let mut warnings = Vec::new();
-    let global = given.global.as_deref().map(|path| load(path, &mut warnings)).transpose()?;
-    let text = load(&given.file, &mut warnings)?;
-    print(mha::import(&text, global.as_deref(), &name, &given.wishes.options()), warnings, &given.wishes)
+    let global = args.global.as_deref().map(|path| load(path, &mut warnings)).transpose()?;
+    let text = load(&args.file, &mut warnings)?;
+    print(mha::import(&text, global.as_deref(), &name, &args.common.options()), warnings, &args.common)
 }
 
 /// Reads and decodes a file or standard input. It stops reading one byte past the size limit.
@@ -150,12 +150,12 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     read.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, wishes: &Wishes) -> Result<(), Refused> {
+fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, common: &CommonArgs) -> Result<(), Refused> {
     let mut imported = outcome?;
     warnings.append(&mut imported.report.next);
     imported.report.next = warnings;
     let report = imported.report.to_string();
-    match &wishes.report {
+    match &common.report {
         Some(path) => fs::write(path, report).map_err(|error| format!("{}: {error}", path.display()))?,
         None => std::io::stderr().lock().write_all(report.as_bytes()).map_err(|error| error.to_string())?,
     }

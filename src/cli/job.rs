@@ -23,9 +23,9 @@ use crate::{
 };
 
 /// Exit code: the Job lost its executor lease, and another executor continues the failover.
-const LOST: u8 = 3;
+const EXIT_LEASE_LOST: u8 = 3;
 /// Exit code: the failover failed or was refused.
-const NOTHING_CAME: u8 = 4;
+const EXIT_FAILED: u8 = 4;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Job {
@@ -108,7 +108,7 @@ pub(super) struct Pods {
 
 impl Pods {
     pub(super) fn settings(self, tier: LeaseTier) -> Option<JobSettings> {
-        let given = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
         let options = PodOptions {
             labels: self.job_pod_labels.unwrap_or_default(),
             annotations: self.job_pod_annotations.unwrap_or_default(),
@@ -117,8 +117,8 @@ impl Pods {
             hook_resources: self.job_hook_resources,
         };
         let setup = Setup {
-            image: given(self.job_image)?,
-            pull_policy: given(self.job_pull_policy),
+            image: non_empty(self.job_image)?,
+            pull_policy: non_empty(self.job_pull_policy),
             pull_secrets: self.job_pull_secrets.into_iter().filter(|name| !name.is_empty()).collect(),
             service_account: self.job_service_account,
             cpu: self.job_cpu,
@@ -126,7 +126,7 @@ impl Pods {
             memory_limit: self.job_memory_limit,
             options: Some(options.for_operator_uid(own_uid())),
         };
-        Some(JobSettings { setup, tier: tier.word().to_owned() })
+        Some(JobSettings { setup, tier: tier.name().to_owned() })
     }
 }
 
@@ -138,12 +138,12 @@ fn own_uid() -> Option<u32> {
 
 pub(super) fn run(job: Job) -> ExitCode {
     match job {
-        Job::Failover(failover) => carry(failover),
+        Job::Failover(failover) => run_failover(failover),
         Job::Export(export) => export::run(*export),
     }
 }
 
-fn carry(failover: Failover) -> ExitCode {
+fn run_failover(failover: Failover) -> ExitCode {
     let level = match failover.log_level.parse::<Level>() {
         Ok(level) => level,
         Err(error) => return fail(&error.to_string(), 2),
@@ -170,9 +170,9 @@ fn carry(failover: Failover) -> ExitCode {
         }
         Ok(Ended::Carried(record)) if record.phase == Phase::Succeeded => ExitCode::SUCCESS,
         Ok(Ended::Carried(record)) => {
-            fail(&format!("{}: {:?}: {}", record.record, record.phase, record.message), NOTHING_CAME)
+            fail(&format!("{}: {:?}: {}", record.record, record.phase, record.message), EXIT_FAILED)
         }
-        Err(error @ JobError::Lost(_)) => fail(&error.to_string(), LOST),
+        Err(error @ JobError::Lost(_)) => fail(&error.to_string(), EXIT_LEASE_LOST),
         Err(error) => fail(&error.to_string(), 1),
     }
 }

@@ -3,7 +3,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use super::{fail, import::read, say};
+use super::{fail, import::read, print_line};
 use crate::engine::recording::Recording;
 
 /// Arguments of `baton replay`.
@@ -13,21 +13,21 @@ pub(super) struct Replay {
     file: PathBuf,
 }
 
-pub(super) fn run(asked: &Replay) -> ExitCode {
-    let recording = read(&asked.file).and_then(|text| Recording::read(&text).map_err(|error| error.to_string()));
+pub(super) fn run(args: &Replay) -> ExitCode {
+    let recording = read(&args.file).and_then(|text| Recording::read(&text).map_err(|error| error.to_string()));
     let recording = match recording {
         Ok(recording) => recording,
         Err(error) => return fail(&error, 2),
     };
     let (before, now) = (&recording.decided, recording.play());
-    let lines = compared(before, &now);
+    let lines = diff(before, &now);
     if lines.iter().all(|line| line.starts_with(SAME)) {
-        now.iter().for_each(|line| say(line));
+        now.iter().for_each(|line| print_line(line));
         return ExitCode::SUCCESS;
     }
-    lines.iter().for_each(|line| say(line));
-    let (then, version) = (&recording.version, env!("CARGO_PKG_VERSION"));
-    fail(&format!("this program decides otherwise: - is what {then} decided, + what {version} does"), 1)
+    lines.iter().for_each(|line| print_line(line));
+    let (recorded_by, version) = (&recording.version, env!("CARGO_PKG_VERSION"));
+    fail(&format!("this program decides otherwise: - is what {recorded_by} decided, + what {version} does"), 1)
 }
 
 /// Diff marker of an unchanged line.
@@ -35,19 +35,19 @@ const SAME: char = ' ';
 
 /// Returns a simple diff: the removed lines marked with `-`, followed by all lines of `now`, with the new ones marked
 /// with `+`.
-fn compared(before: &[String], now: &[String]) -> Vec<String> {
-    let gone = before.iter().filter(|line| !now.contains(line)).map(|line| format!("- {line}"));
+fn diff(before: &[String], now: &[String]) -> Vec<String> {
+    let removed = before.iter().filter(|line| !now.contains(line)).map(|line| format!("- {line}"));
     let mark = |line: &String| if before.contains(line) { SAME } else { '+' };
-    gone.chain(now.iter().map(|line| format!("{} {line}", mark(line)))).collect()
+    removed.chain(now.iter().map(|line| format!("{} {line}", mark(line)))).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::compared;
+    use super::diff;
 
     #[test]
     fn diff_marks_removed_and_added_lines() {
         let lines = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        assert_eq!(compared(&lines("a b c"), &lines("a d c")), ["- b", "  a", "+ d", "  c"]);
+        assert_eq!(diff(&lines("a b c"), &lines("a d c")), ["- b", "  a", "+ d", "  c"]);
     }
 }

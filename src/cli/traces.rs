@@ -38,9 +38,9 @@ pub(super) struct Collector {
 impl Collector {
     /// Returns the exporter settings, or `None` if no valid endpoint is configured.
     pub(super) fn settings(self) -> Option<Settings> {
-        let given = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
         let below = |url: String| format!("{}/v1/traces", url.trim_end_matches('/'));
-        let url = given(self.otlp_traces_endpoint).or_else(|| given(self.otlp_endpoint).map(below))?;
+        let url = non_empty(self.otlp_traces_endpoint).or_else(|| non_empty(self.otlp_endpoint).map(below))?;
         if !url.starts_with("http://") && !url.starts_with("https://") {
             // The URL is not logged, because it may contain credentials.
             tracing::warn!(
@@ -50,7 +50,7 @@ impl Collector {
         }
         let defaults = [("service.name", "baton"), ("service.version", env!("CARGO_PKG_VERSION"))];
         let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter();
-        let name = given(self.otel_service_name).map(|name| ("service.name".to_owned(), name));
+        let name = non_empty(self.otel_service_name).map(|name| ("service.name".to_owned(), name));
         // Later entries override earlier ones with the same name.
         let resource = defaults.chain(pairs(&self.otel_resource_attributes)).chain(name);
         let resource: Map<_, _> = resource.map(|(name, value)| (name, Value::from(value))).collect();

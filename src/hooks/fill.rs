@@ -25,25 +25,25 @@ pub fn fill(text: &str, inside: Inside, value: impl Fn(&str) -> Option<String>) 
             break;
         };
         let value = value(name).ok_or_else(|| format!("there is no variable {name}"))?;
-        filled.push_str(&written(&value, inside));
+        filled.push_str(&escape(&value, inside));
         rest = next;
     }
     filled.push_str(rest);
     Ok(filled)
 }
 
-fn written(value: &str, inside: Inside) -> String {
+fn escape(value: &str, inside: Inside) -> String {
     match inside {
         Inside::Text => value.to_owned(),
         Inside::Json => {
             let quoted = serde_json::Value::from(value).to_string();
             quoted.trim_start_matches('"').get(..quoted.len().saturating_sub(2)).unwrap_or_default().to_owned()
         }
-        Inside::Url => value.bytes().map(in_url).collect(),
+        Inside::Url => value.bytes().map(percent_encode).collect(),
     }
 }
 
-fn in_url(byte: u8) -> String {
+fn percent_encode(byte: u8) -> String {
     let plain = byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
     if plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
 }

@@ -13,7 +13,7 @@ use super::fill::{Inside, fill};
 use crate::core::hook;
 
 /// Maximum number of characters of an error response that are quoted in the error message.
-const ANSWER_LEN_MAX: usize = 256;
+const EXCERPT_LEN_MAX: usize = 256;
 /// Bytes read of an error page. The rest is not downloaded.
 const ERROR_PAGE_MAX: usize = 16 * 1024;
 
@@ -41,53 +41,54 @@ pub struct Request {
 /// # Errors
 /// The reason why the request failed, or the status and the start of the body of a non-2xx response.
 pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Result<u16, String> {
-    let mut answer = ask(request, variables).await?;
-    let status = answer.status();
+    let mut response = dispatch(request, variables).await?;
+    let status = response.status();
     if status.is_success() {
         return Ok(status.as_u16());
     }
     let mut page = Vec::new();
     while page.len() < ERROR_PAGE_MAX
-        && let Ok(Some(part)) = answer.chunk().await
+        && let Ok(Some(part)) = response.chunk().await
     {
         page.extend_from_slice(&part);
     }
-    let text: String = String::from_utf8_lossy(&page).trim().chars().take(ANSWER_LEN_MAX).collect();
+    let text: String = String::from_utf8_lossy(&page).trim().chars().take(EXCERPT_LEN_MAX).collect();
     Err(format!("answered with {status}: {text}"))
 }
 
 /// Sends a request and returns the body of a successful response.
 ///
 /// # Errors
-/// The request failed, the status is not 2xx, or the body is longer than `most` bytes. The message does not quote the
+/// The request failed, the status is not 2xx, or the body is longer than `max_bytes` bytes. The message does not quote the
 /// body.
-pub async fn fetch(request: &Request, most: usize) -> Result<Vec<u8>, String> {
-    read(open(request).await?, most).await
+pub async fn fetch(request: &Request, max_bytes: usize) -> Result<Vec<u8>, String> {
+    read(open(request).await?, max_bytes).await
 }
 
 /// Sends a request, and returns a successful response before its body is read.
 pub(crate) async fn open(request: &Request) -> Result<Response, String> {
-    let answer = ask(request, &BTreeMap::new()).await?;
-    if answer.status().is_success() { Ok(answer) } else { Err(format!("answered with {}", answer.status())) }
+    let response = dispatch(request, &BTreeMap::new()).await?;
+    if response.status().is_success() { Ok(response) } else { Err(format!("answered with {}", response.status())) }
 }
 
 /// Sends a request and returns the status and body of the response, for any status code.
 ///
 /// # Errors
-/// The request failed, or the body is longer than `most` bytes.
-pub async fn exchange(request: &Request, most: usize) -> Result<(StatusCode, Vec<u8>), String> {
-    let answer = ask(request, &BTreeMap::new()).await?;
-    Ok((answer.status(), read(answer, most).await?))
+/// The request failed, or the body is longer than `max_bytes` bytes.
+pub async fn exchange(request: &Request, max_bytes: usize) -> Result<(StatusCode, Vec<u8>), String> {
+    let response = dispatch(request, &BTreeMap::new()).await?;
+    Ok((response.status(), read(response, max_bytes).await?))
 }
 
-async fn read(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
-    let too_long = || format!("the answer is longer than {most} bytes");
-    if answer.content_length().is_some_and(|length| usize::try_from(length).map_or(true, |length| length > most)) {
+async fn read(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
+    let too_long = || format!("the answer is longer than {max_bytes} bytes");
+    if response.content_length().is_some_and(|length| usize::try_from(length).map_or(true, |length| length > max_bytes))
+    {
         return Err(too_long());
     }
     let mut body = Vec::new();
-    while let Some(part) = answer.chunk().await.map_err(|error| words(&error))? {
-        if body.len().saturating_add(part.len()) > most {
+    while let Some(part) = response.chunk().await.map_err(|error| words(&error))? {
+        if body.len().saturating_add(part.len()) > max_bytes {
             return Err(too_long());
         }
         body.extend_from_slice(&part);
@@ -95,7 +96,7 @@ async fn read(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
     Ok(body)
 }
 
-async fn ask(request: &Request, variables: &BTreeMap<String, String>) -> Result<Response, String> {
+async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Result<Response, String> {
     // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
     drop(ring::default_provider().install_default());
     let value = |name: &str| variables.get(name).cloned();
@@ -179,9 +180,9 @@ mod tests {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let server = tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
-            let mut asked = Vec::new();
-            while !asked.ends_with(b"\r\n\r\n") {
-                asked.push(stream.read_u8().await.unwrap());
+            let mut received = Vec::new();
+            while !received.ends_with(b"\r\n\r\n") {
+                received.push(stream.read_u8().await.unwrap());
             }
             stream.write_all(format!("HTTP/1.1 {head}\r\n\r\n").as_bytes()).await.unwrap();
             let (megabyte, mut sent) = (vec![b'x'; 1_000_000], 0);
@@ -228,8 +229,8 @@ mod tests {
                 ca: None,
                 timeout: Duration::from_secs(10),
             };
-            let answer = ask(&request, &[("BATON_EPOCH".to_owned(), "7".to_owned())].into()).await.unwrap();
-            answer.text().await.unwrap()
+            let response = dispatch(&request, &[("BATON_EPOCH".to_owned(), "7".to_owned())].into()).await.unwrap();
+            response.text().await.unwrap()
         };
         assert_eq!(sent("POST", None).await, r#"{"BATON_EPOCH":"7"}"#);
         assert_eq!(sent("GET", None).await, "");

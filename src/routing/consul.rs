@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Maximum size of a response, in bytes.
-const ANSWER_MAX: usize = 1 << 20;
+const RESPONSE_MAX: usize = 1 << 20;
 /// Maximum number of write attempts per call.
 const TRIES: u32 = 3;
 
@@ -78,11 +78,11 @@ impl Place {
                 if let Some(newer) = first.map(|entry| entry.flags).filter(|newest| *newest > epoch) {
                     return Err(ConsulError::Superseded(self.key.clone(), newer));
                 }
-                let tells = |(key, value): (&String, &String)| {
+                let is_current = |(key, value): (&String, &String)| {
                     let entry = known.get(key);
                     entry.is_some_and(|entry| entry.flags == epoch && entry.value.as_deref().unwrap_or("") == value)
                 };
-                if wanted.iter().all(tells) {
+                if wanted.iter().all(is_current) {
                     return Ok(false);
                 }
                 let index = first.map_or(0, |entry| entry.modify_index);
@@ -119,7 +119,7 @@ impl Place {
     }
 
     async fn read(&self, limit: Duration) -> Result<BTreeMap<String, Entry>, ConsulError> {
-        match self.ask("GET", &format!("kv/{}?recurse=true", self.key), String::new(), limit).await? {
+        match self.request("GET", &format!("kv/{}?recurse=true", self.key), String::new(), limit).await? {
             (404, _) => Ok(BTreeMap::new()),
             (200, body) => {
                 let entries: Vec<Entry> =
@@ -144,11 +144,11 @@ impl Place {
             json!({ "KV": { "Verb": verb, "Key": key, "Value": value, "Flags": epoch, "Index": index } })
         };
         let all: Vec<_> = wanted.iter().map(operation).collect();
-        self.ask("PUT", "txn?", json!(all).to_string(), limit).await
+        self.request("PUT", "txn?", json!(all).to_string(), limit).await
     }
 
     /// Sends a request to Consul. `path` must contain a `?`, so that the datacenter parameter can be appended.
-    async fn ask(
+    async fn request(
         &self,
         method: &str,
         path: &str,
@@ -166,17 +166,17 @@ impl Place {
             ca: self.ca.clone(),
             timeout: limit,
         };
-        let (status, body) = exchange(&request, ANSWER_MAX).await.map_err(|error| self.failed(&error))?;
+        let (status, body) = exchange(&request, RESPONSE_MAX).await.map_err(|error| self.failed(&error))?;
         Ok((status.as_u16(), body))
     }
 
-    fn failed(&self, why: &str) -> ConsulError {
-        ConsulError::Failed(self.url.clone(), why.to_owned())
+    fn failed(&self, cause: &str) -> ConsulError {
+        ConsulError::Failed(self.url.clone(), cause.to_owned())
     }
 
     fn refused(&self, (status, body): &(u16, Vec<u8>)) -> ConsulError {
-        let said: String = String::from_utf8_lossy(body).trim().chars().take(200).collect();
-        self.failed(&format!("answered with {status}: {said}"))
+        let excerpt: String = String::from_utf8_lossy(body).trim().chars().take(200).collect();
+        self.failed(&format!("answered with {status}: {excerpt}"))
     }
 }
 

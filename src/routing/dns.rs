@@ -29,11 +29,11 @@ use tokio::{
 /// Allowed clock skew for TSIG signatures in seconds, as recommended in section 10 of RFC 8945.
 const FUDGE_S: u16 = 300;
 /// Pause before retrying an update that conflicted with a concurrent one.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Prefix of the TXT record that stores the latest epoch in the zone.
 const EPOCH: &str = "epoch=";
 /// Record types that point a name to a server.
-const LEADING: [RecordType; 3] = [RecordType::A, RecordType::AAAA, RecordType::CNAME];
+const ADDRESS_TYPES: [RecordType; 3] = [RecordType::A, RecordType::AAAA, RecordType::CNAME];
 
 /// Error from reading or updating a DNS name.
 #[derive(Debug, Error)]
@@ -106,18 +106,18 @@ impl Place {
     /// [`DnsError`]. If the response was lost, the name may have been updated anyway.
     pub async fn lead_to(&self, host: &str, epoch: u64, limit: Duration) -> Result<bool, DnsError> {
         let work = async {
-            let (name, zone) = (parsed(&self.name)?, parsed(&self.zone)?);
+            let (name, zone) = (parse_name(&self.name)?, parse_name(&self.zone)?);
             if !zone.zone_of(&name) {
                 return Err(DnsError::Outside { name: self.name.clone(), zone: self.zone.clone() });
             }
             let wanted = Record::from_rdata(name.clone(), self.ttl_s, target(host)?);
-            let memory = name.prepend_label("_baton").map_err(|error| DnsError::Name(self.name.clone(), error))?;
-            let remembered = TXT::try_from(format!("{EPOCH}{epoch}"));
-            let remembered = remembered.map_err(|error| DnsError::Name(self.name.clone(), error.to_string().into()))?;
-            let mine = Record::from_rdata(memory.clone(), self.ttl_s, RData::TXT(remembered));
+            let epoch_name = name.prepend_label("_baton").map_err(|error| DnsError::Name(self.name.clone(), error))?;
+            let epoch_text = TXT::try_from(format!("{EPOCH}{epoch}"));
+            let epoch_text = epoch_text.map_err(|error| DnsError::Name(self.name.clone(), error.to_string().into()))?;
+            let epoch_record = Record::from_rdata(epoch_name.clone(), self.ttl_s, RData::TXT(epoch_text));
             let session = Session::open(self, limit).await?;
             loop {
-                let mut known = session.answers(&memory, RecordType::TXT).await?;
+                let mut known = session.answers(&epoch_name, RecordType::TXT).await?;
                 // Ignore records without an epoch, such as those synthesized from a wildcard. A synthesized record does
                 // not exist under this name, so an update that required it would always fail.
                 known.retain(|record| epoch_of(&record.data).is_some());
@@ -125,19 +125,20 @@ impl Place {
                 if let Some(newer) = newest.filter(|newest| *newest > epoch) {
                     return Err(DnsError::Superseded(self.name.clone(), newer));
                 }
-                let leads = session.leads(&name, &wanted).await?;
-                if leads && newest == Some(epoch) {
+                let points_to = session.points_to(&name, &wanted).await?;
+                if points_to && newest == Some(epoch) {
                     // Queries are not signed, so only an update reveals a missing permission before a failover needs it.
-                    session.ask(permission_check(zone, &name, &memory)?).await?;
+                    session.request(permission_check(zone, &name, &epoch_name)?).await?;
                     return Ok(false);
                 }
-                let response = session.ask(update(zone.clone(), &wanted, &known, &mine)).await?.metadata.response_code;
+                let response =
+                    session.request(update(zone.clone(), &wanted, &known, &epoch_record)).await?.metadata.response_code;
                 if matches!(response, ResponseCode::NXRRSet | ResponseCode::YXRRSet) {
-                    sleep(AGAIN).await; // A concurrent update changed the epoch record.
+                    sleep(RETRY_PAUSE).await; // A concurrent update changed the epoch record.
                     continue;
                 }
-                return match session.leads(&name, &wanted).await? {
-                    true => Ok(!leads),
+                return match session.points_to(&name, &wanted).await? {
+                    true => Ok(!points_to),
                     false => Err(DnsError::Ignored(self.server.clone())),
                 };
             }
@@ -148,7 +149,7 @@ impl Place {
     /// Reads the addresses or the alias that the name currently has.
     pub(crate) async fn current(&self, limit: Duration) -> Result<Vec<String>, DnsError> {
         let work = async {
-            let (name, session) = (parsed(&self.name)?, Session::open(self, limit).await?);
+            let (name, session) = (parse_name(&self.name)?, Session::open(self, limit).await?);
             let mut found = Vec::new();
             for kind in [RecordType::A, RecordType::AAAA] {
                 found.extend(session.answers(&name, kind).await?.iter().map(|record| record.data.to_string()));
@@ -160,7 +161,7 @@ impl Place {
 }
 
 /// Parses a name as a fully qualified domain name.
-fn parsed(text: &str) -> Result<Name, DnsError> {
+fn parse_name(text: &str) -> Result<Name, DnsError> {
     let mut name = Name::from_ascii(text).map_err(|error| DnsError::Name(text.to_owned(), error))?;
     name.set_fqdn(true);
     Ok(name)
@@ -170,7 +171,7 @@ fn target(host: &str) -> Result<RData, DnsError> {
     Ok(match IpAddr::from_str(host) {
         Ok(IpAddr::V4(addr)) => RData::A(addr.into()),
         Ok(IpAddr::V6(addr)) => RData::AAAA(addr.into()),
-        Err(_) => RData::CNAME(CNAME(parsed(host)?)),
+        Err(_) => RData::CNAME(CNAME(parse_name(host)?)),
     })
 }
 
@@ -182,7 +183,7 @@ fn epoch_of(data: &RData) -> Option<u64> {
 }
 
 /// Creates an empty update message for a zone.
-fn changes(zone: Name) -> Message {
+fn empty_update(zone: Name) -> Message {
     let mut message = Message::query();
     message.metadata.op_code = OpCode::Update;
     message.metadata.recursion_desired = false;
@@ -195,7 +196,7 @@ fn changes(zone: Name) -> Message {
 /// BIND's `update-policy` authorizes each record by name and type, so it accepts an empty update from any client. This
 /// update deletes one nonexistent record for each name and type that the real update changes.
 fn permission_check(zone: Name, name: &Name, epoch_name: &Name) -> Result<Message, DnsError> {
-    let mut message = changes(zone);
+    let mut message = empty_update(zone);
     let text = TXT::try_from("permission-check".to_owned());
     let text = text.map_err(|error| DnsError::Name(epoch_name.to_string(), error.to_string().into()))?;
     let absent = [
@@ -215,11 +216,11 @@ fn permission_check(zone: Name, name: &Name, epoch_name: &Name) -> Result<Messag
 
 /// Builds one atomic update, so that clients never see the name without a target. It applies only if the epoch records
 /// are still exactly `known`.
-fn update(zone: Name, wanted: &Record, known: &[Record], mine: &Record) -> Message {
-    let mut message = changes(zone);
+fn update(zone: Name, wanted: &Record, known: &[Record], epoch_record: &Record) -> Message {
+    let mut message = empty_update(zone);
     if known.is_empty() {
         // RFC 2136, 2.4.3: require that the RRset does not exist.
-        let mut none = Record::update0(mine.name.clone(), 0, RecordType::TXT);
+        let mut none = Record::update0(epoch_record.name.clone(), 0, RecordType::TXT);
         none.dns_class = DNSClass::NONE;
         message.add_pre_requisite(none);
     }
@@ -227,15 +228,15 @@ fn update(zone: Name, wanted: &Record, known: &[Record], mine: &Record) -> Messa
         // RFC 2136, 2.4.2: require that the RRset has exactly these records.
         message.add_pre_requisite(Record::from_rdata(record.name.clone(), 0, record.data.clone()));
     }
-    let led = LEADING.into_iter().map(|kind| (&wanted.name, kind));
-    for (name, kind) in led.chain([(&mine.name, RecordType::TXT)]) {
+    let address_sets = ADDRESS_TYPES.into_iter().map(|kind| (&wanted.name, kind));
+    for (name, kind) in address_sets.chain([(&epoch_record.name, RecordType::TXT)]) {
         // RFC 2136, 2.5.2: delete an RRset.
         let mut deleted = Record::update0(name.clone(), 0, kind);
         deleted.dns_class = DNSClass::ANY;
         message.add_update(deleted);
     }
     message.add_update(wanted.clone());
-    message.add_update(mine.clone());
+    message.add_update(epoch_record.clone());
     message
 }
 
@@ -248,7 +249,8 @@ fn signer(key: &Key) -> Result<TSigner, DnsError> {
         "hmac-sha512" => TsigAlgorithm::HmacSha512,
         other => return Err(DnsError::Key(format!("{other} is not one of hmac-sha256, hmac-sha384, hmac-sha512"))),
     };
-    TSigner::new(secret, algorithm, parsed(key.name.trim())?, FUDGE_S).map_err(|error| DnsError::Key(error.to_string()))
+    TSigner::new(secret, algorithm, parse_name(key.name.trim())?, FUDGE_S)
+        .map_err(|error| DnsError::Key(error.to_string()))
 }
 
 /// A connection to a name server.
@@ -277,15 +279,15 @@ impl<'a> Session<'a> {
         Ok(Self { server, exchange, _driver: tasks })
     }
 
-    async fn ask(&self, message: Message) -> Result<DnsResponse, DnsError> {
-        let answer = self.exchange.send(DnsRequest::new(message, DnsRequestOptions::default())).first_answer().await;
-        let answer = answer.map_err(|error: NetError| match error {
+    async fn request(&self, message: Message) -> Result<DnsResponse, DnsError> {
+        let response = self.exchange.send(DnsRequest::new(message, DnsRequestOptions::default())).first_answer().await;
+        let response = response.map_err(|error: NetError| match error {
             NetError::Timeout => DnsError::Late(self.server.to_owned()),
             error => DnsError::Unreachable(self.server.to_owned(), error.to_string()),
         })?;
-        match answer.metadata.response_code {
+        match response.metadata.response_code {
             ResponseCode::NoError | ResponseCode::NXDomain | ResponseCode::NXRRSet | ResponseCode::YXRRSet => {
-                Ok(answer)
+                Ok(response)
             }
             code => Err(DnsError::Refused(self.server.to_owned(), code)),
         }
@@ -297,12 +299,12 @@ impl<'a> Session<'a> {
         let mut message = Message::query();
         message.metadata.recursion_desired = false;
         message.add_query(Query::query(name.clone(), kind));
-        let answers = self.ask(message).await?.into_message().answers;
+        let answers = self.request(message).await?.into_message().answers;
         Ok(answers.into_iter().filter(|record| record.name == *name).collect())
     }
 
     /// Checks whether `wanted`, with its TTL, is the only A, AAAA or CNAME record of `name`.
-    async fn leads(&self, name: &Name, wanted: &Record) -> Result<bool, DnsError> {
+    async fn points_to(&self, name: &Name, wanted: &Record) -> Result<bool, DnsError> {
         let mut found = BTreeSet::new();
         for kind in [RecordType::A, RecordType::AAAA] {
             let own = self.answers(name, kind).await?;

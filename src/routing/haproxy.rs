@@ -12,7 +12,7 @@ use tokio::{
 use crate::core::id::ServerAddr;
 
 /// Maximum size of a response, in bytes.
-const ANSWER_MAX: u64 = 1 << 20;
+const RESPONSE_MAX: u64 = 1 << 20;
 /// First version that applies `set server addr` in a background task, after it has replied.
 const DEFERS_SINCE: (u32, u32) = (2, 9);
 /// Interval between reads of the server's address while a change is pending.
@@ -59,15 +59,15 @@ impl Place {
         // Stop polling before the timeout, so that the error for a rejected command can quote HAProxy's reply.
         let (started, poll_limit) = (Instant::now(), limit - limit / 4);
         let work = async {
-            if self.leads().await? == wanted {
+            if self.read_address().await? == wanted {
                 return Ok(false);
             }
             let (server, port) = (&self.server, to.port());
             // Open sessions would stay on the old primary. Send both commands in one line, so that they are closed
             // even if the reply is lost: the next attempt finds the address correct and does nothing.
             let shutdown = format!("shutdown sessions server {server}");
-            let reply = self.ask(&format!("set server {server} addr {host} port {port}; {shutdown}")).await?;
-            while self.leads().await? != wanted {
+            let reply = self.request(&format!("set server {server} addr {host} port {port}; {shutdown}")).await?;
+            while self.read_address().await? != wanted {
                 if started.elapsed() >= poll_limit {
                     return Err(HaProxyError::Refused(self.address.clone(), server.clone(), reply.trim().to_owned()));
                 }
@@ -75,7 +75,7 @@ impl Place {
             }
             if self.defers_changes().await? {
                 // A client that reconnected before the change took effect is on the old primary again.
-                self.ask(&shutdown).await?;
+                self.request(&shutdown).await?;
             }
             Ok(true)
         };
@@ -84,21 +84,21 @@ impl Place {
 
     /// Reads the address to which the server currently points.
     pub(crate) async fn current(&self, limit: Duration) -> Result<Option<(IpAddr, u16)>, HaProxyError> {
-        timeout(limit, self.leads()).await.unwrap_or_else(|_| Err(HaProxyError::Late(self.address.clone())))
+        timeout(limit, self.read_address()).await.unwrap_or_else(|_| Err(HaProxyError::Late(self.address.clone())))
     }
 
     /// Checks whether this HAProxy applies an address change after its reply. Assumes so for an unknown version.
     async fn defers_changes(&self) -> Result<bool, HaProxyError> {
-        let info = self.ask("show info").await?;
+        let info = self.request("show info").await?;
         let version = info.lines().find_map(|line| line.strip_prefix("Version: ")).unwrap_or_default();
         let mut numbers = version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());
         Ok(numbers.next().zip(numbers.next()).is_none_or(|version| version >= DEFERS_SINCE))
     }
 
     /// Reads the address of the backend server. `None` if it has no address yet.
-    async fn leads(&self) -> Result<Option<(IpAddr, u16)>, HaProxyError> {
+    async fn read_address(&self) -> Result<Option<(IpAddr, u16)>, HaProxyError> {
         let (backend, server) = self.server.split_once('/').unwrap_or((&self.server, ""));
-        let state = self.ask(&format!("show servers state {backend}")).await?;
+        let state = self.request(&format!("show servers state {backend}")).await?;
         let column = |name: &str| {
             let names = state.lines().find_map(|line| line.strip_prefix("# "))?;
             names.split_whitespace().position(|found| found == name)
@@ -115,17 +115,17 @@ impl Place {
     }
 
     /// Sends one command line on a new connection, because HAProxy closes the connection after each.
-    async fn ask(&self, command: &str) -> Result<String, HaProxyError> {
+    async fn request(&self, command: &str) -> Result<String, HaProxyError> {
         let work = async {
             let mut stream = TcpStream::connect(&self.address).await?;
             stream.write_all(format!("{command}\n").as_bytes()).await?;
-            let mut answer = Vec::new();
-            let mut limited = stream.take(ANSWER_MAX + 1);
-            limited.read_to_end(&mut answer).await?;
+            let mut response = Vec::new();
+            let mut limited = stream.take(RESPONSE_MAX + 1);
+            limited.read_to_end(&mut response).await?;
             if limited.limit() == 0 {
-                return Err(std::io::Error::other(format!("the answer is longer than {ANSWER_MAX} bytes")));
+                return Err(std::io::Error::other(format!("the answer is longer than {RESPONSE_MAX} bytes")));
             }
-            Ok(String::from_utf8_lossy(&answer).into_owned())
+            Ok(String::from_utf8_lossy(&response).into_owned())
         };
         work.await.map_err(|error| HaProxyError::Unreachable(self.address.clone(), error))
     }

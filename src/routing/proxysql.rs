@@ -77,28 +77,28 @@ impl Place {
         let failed = |error| ProxySqlError::Failed(self.address.clone(), error);
         let work = async {
             let mut conn = self.connect().await?;
-            let mut wrong = Vec::new();
+            let mut outdated = Vec::new();
             for group in groups {
-                if !group.is_led(&mut conn).await.map_err(failed)? {
-                    wrong.push(group);
+                if !group.is_current(&mut conn).await.map_err(failed)? {
+                    outdated.push(group);
                 }
             }
-            if !wrong.is_empty() {
+            if !outdated.is_empty() {
                 let settings = setting_columns(&mut conn).await.map_err(failed)?;
                 let managed = groups.iter().map(|group| group.id.to_string()).collect::<Vec<_>>().join(", ");
-                let changes = wrong.iter().flat_map(|group| group.changes(&settings, &managed));
+                let changes = outdated.iter().flat_map(|group| group.changes(&settings, &managed));
                 let cleanup = groups.iter().flat_map(|group| group.cleanup(&managed));
                 for statement in changes.chain(cleanup).chain(LOAD.map(str::to_owned)).collect::<Vec<_>>() {
                     conn.query_drop(statement).await.map_err(failed)?;
                 }
             }
-            for group in &wrong {
-                if !group.is_led(&mut conn).await.map_err(failed)? {
+            for group in &outdated {
+                if !group.is_current(&mut conn).await.map_err(failed)? {
                     return Err(ProxySqlError::Ignored(self.address.clone(), group.id));
                 }
             }
             conn.disconnect().await.map_err(failed)?;
-            Ok(!wrong.is_empty())
+            Ok(!outdated.is_empty())
         };
         timeout(limit, work).await.unwrap_or_else(|_| Err(ProxySqlError::Late(self.address.clone())))
     }
@@ -151,7 +151,7 @@ async fn setting_columns(conn: &mut Conn) -> Result<String, mysql_async::Error> 
 
 impl Group {
     /// Checks whether the hostgroup contains exactly its desired members at runtime.
-    async fn is_led(&self, conn: &mut Conn) -> Result<bool, mysql_async::Error> {
+    async fn is_current(&self, conn: &mut Conn) -> Result<bool, mysql_async::Error> {
         // Rows are compared as they arrive, so a result of any size costs no memory.
         let mut missing = self.members.all();
         let is_member = |only_members: bool, row: Row| {

@@ -4,7 +4,9 @@
 
 use std::sync::Arc;
 
-use super::{canary::ask, dialect::change, error::SessionError, options::Account, rows::Named, session::Session};
+use super::{
+    canary::query_number, dialect::change, error::SessionError, options::Account, rows::Named, session::Session,
+};
 
 /// The known replication account of one server.
 #[derive(Debug, Clone, Default)]
@@ -12,29 +14,29 @@ pub struct Found {
     /// The account that was read most recently.
     account: Option<Arc<Account>>,
     /// Whether the latest read found no account.
-    gone: bool,
+    missing: bool,
 }
 
 impl Found {
     /// Records the result of a read. An account is remembered after it disappears from the server, because a promoted
     /// replica drops its account just when the old primary needs it.
     pub fn note(&mut self, read: Option<Account>) {
-        self.gone = read.is_none();
+        self.missing = read.is_none();
         self.account = read.map(Arc::new).or(self.account.take());
     }
 
     /// Returns whether the server has been checked and no account was ever found.
     #[must_use]
     pub fn none(&self) -> bool {
-        self.gone && self.account.is_none()
+        self.missing && self.account.is_none()
     }
 }
 
 /// Returns an account that a server currently uses for replication, or else one that a server used earlier.
 #[must_use]
 pub fn best<'a>(all: impl Iterator<Item = &'a Found>) -> Option<Arc<Account>> {
-    let known = all.filter_map(|found| Some((found.gone, found.account.as_ref()?)));
-    known.min_by_key(|(gone, _)| *gone).map(|(_, account)| Arc::clone(account))
+    let known = all.filter_map(|found| Some((found.missing, found.account.as_ref()?)));
+    known.min_by_key(|(missing, _)| *missing).map(|(_, account)| Arc::clone(account))
 }
 
 /// Reads the account of the server's only channel. Returns `None` if the server does not have exactly one channel, or
@@ -43,12 +45,12 @@ pub fn best<'a>(all: impl Iterator<Item = &'a Found>) -> Option<Arc<Account>> {
 /// # Errors
 /// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
 pub async fn read(session: &mut Session, budget_ms: u64) -> Result<Option<Account>, SessionError> {
-    if ask(session, change::SHOWS_ACCOUNT).await? != Some(1) {
+    if query_number(session, change::SHOWS_ACCOUNT).await? != Some(1) {
         return Ok(None);
     }
     let rows = match session.query("ask for the account of the channel", change::ACCOUNT, 1, budget_ms).await {
         Err(error) if error.lacks_privilege() => return Ok(None),
-        answer => answer?,
+        result => result?,
     };
     let [row] = rows.first().map(Vec::as_slice).unwrap_or_default() else { return Ok(None) };
     let text = |name| Named(row).text(&[name]);

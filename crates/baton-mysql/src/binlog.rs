@@ -87,7 +87,7 @@ pub struct Exported {
     pub found: GtidSet,
 }
 
-/// Exports the transactions `extra` from the server `addr`. `write` receives the chunks of the resulting binary log, in
+/// Exports the transactions `errant` from the server `addr`. `write` receives the chunks of the resulting binary log, in
 /// order.
 ///
 /// # Errors
@@ -95,42 +95,42 @@ pub struct Exported {
 pub async fn export(
     addr: &ServerAddr,
     options: &Options,
-    extra: &GtidSet,
+    errant: &GtidSet,
     mut write: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> Result<Exported, ExportError> {
     let mut session = Session::connect(addr, options, &Known::default(), "baton/export", STEP_MS).await?;
     let version = session.version;
-    let first_file = first_file(&mut session, extra).await?.ok_or_else(|| ExportError::Purged(addr.clone()))?;
+    let first_file = first_file(&mut session, errant).await?.ok_or_else(|| ExportError::Purged(addr.clone()))?;
     let mut stream = session.into_binlog(&first_file, STEP_MS).await?;
-    let mut chooser = Chooser::new(extra);
+    let mut filter = TransactionFilter::new(errant);
     while let Some(event) = next(&mut stream).await? {
         let broken = |error: io::Error| ExportError::Broken(addr.clone(), error.to_string());
-        for bytes in chooser.take(&event).map_err(broken)? {
+        for bytes in filter.process(&event).map_err(broken)? {
             write(&bytes)?;
         }
     }
-    let found = chooser.found();
-    let missing = missing(extra, &found, version.flavor);
+    let found = filter.found();
+    let missing = missing(errant, &found, version.flavor);
     if !missing.is_empty() {
         return Err(ExportError::Missing { server: addr.clone(), missing });
     }
     Ok(Exported { version: version.to_string(), first_file, found })
 }
 
-/// Returns the names of the binary logs on `addr` that contain transactions from `extra`, oldest first.
+/// Returns the names of the binary logs on `addr` that contain transactions from `errant`, oldest first.
 ///
 /// # Errors
 /// [`SessionError`].
-pub async fn locate(addr: &ServerAddr, options: &Options, extra: &GtidSet) -> Result<Vec<String>, SessionError> {
+pub async fn locate(addr: &ServerAddr, options: &Options, errant: &GtidSet) -> Result<Vec<String>, SessionError> {
     let mut session = Session::connect(addr, options, &Known::default(), "baton/locate", STEP_MS).await?;
-    let (mut left, mut found) = (extra.clone(), Vec::new());
+    let (mut remaining, mut found) = (errant.clone(), Vec::new());
     for name in names(&mut session).await? {
-        if left.is_empty() {
+        if remaining.is_empty() {
             break;
         }
-        let inside = left.subtract(&before(&mut session, &name).await?);
+        let inside = remaining.subtract(&previous_gtids(&mut session, &name).await?);
         if !inside.is_empty() {
-            left = left.subtract(&inside);
+            remaining = remaining.subtract(&inside);
             found.push(name);
         }
     }
@@ -138,10 +138,10 @@ pub async fn locate(addr: &ServerAddr, options: &Options, extra: &GtidSet) -> Re
     Ok(found)
 }
 
-/// Returns the newest binary log that starts before all transactions in `extra`, or `None` if that log has been purged.
-pub(super) async fn first_file(session: &mut Session, extra: &GtidSet) -> Result<Option<String>, SessionError> {
+/// Returns the newest binary log that starts before all transactions in `errant`, or `None` if that log has been purged.
+pub(super) async fn first_file(session: &mut Session, errant: &GtidSet) -> Result<Option<String>, SessionError> {
     for name in names(session).await? {
-        if extra.subtract(&before(session, &name).await?) == *extra {
+        if errant.subtract(&previous_gtids(session, &name).await?) == *errant {
             return Ok(Some(name));
         }
     }
@@ -156,7 +156,7 @@ async fn names(session: &mut Session) -> Result<Vec<String>, SessionError> {
 }
 
 /// Returns the GTIDs that were written before the binary log `name` started.
-async fn before(session: &mut Session, name: &str) -> Result<GtidSet, SessionError> {
+async fn previous_gtids(session: &mut Session, name: &str) -> Result<GtidSet, SessionError> {
     let rows = session.query("look into a binary log", &binlog::beginning(name), 1, STEP_MS).await?;
     let before = rows
         .iter()
@@ -179,17 +179,17 @@ async fn next(stream: &mut BinlogStream) -> Result<Option<Event>, SessionError> 
     event.transpose().map_err(SessionError::from)
 }
 
-/// Returns the GTIDs in `extra` that were not found. On MariaDB, sequence numbers inside an interval may belong to
+/// Returns the GTIDs in `errant` that were not found. On MariaDB, sequence numbers inside an interval may belong to
 /// other servers, so only the last number of each interval must be found.
-fn missing(extra: &GtidSet, found: &GtidSet, flavor: Flavor) -> GtidSet {
-    let missing = extra.subtract(found);
-    let lasts = extra.runs().all(|(source, _, last)| found.has(source, last));
+fn missing(errant: &GtidSet, found: &GtidSet, flavor: Flavor) -> GtidSet {
+    let missing = errant.subtract(found);
+    let lasts = errant.runs().all(|(source, _, last)| found.has(source, last));
     if flavor == Flavor::MariaDb && lasts { GtidSet::default() } else { missing }
 }
 
 /// Filter that passes the events of the selected transactions.
-struct Chooser<'a> {
-    extra: &'a GtidSet,
+struct TransactionFilter<'a> {
+    errant: &'a GtidSet,
     /// The format description event that was last written to the output.
     format: Option<Vec<u8>>,
     /// Whether the current event belongs to a selected transaction.
@@ -197,19 +197,19 @@ struct Chooser<'a> {
     found: BTreeMap<String, Vec<u64>>,
 }
 
-impl<'a> Chooser<'a> {
-    fn new(extra: &'a GtidSet) -> Self {
-        Self { extra, format: None, inside: false, found: BTreeMap::new() }
+impl<'a> TransactionFilter<'a> {
+    fn new(errant: &'a GtidSet) -> Self {
+        Self { errant, format: None, inside: false, found: BTreeMap::new() }
     }
 
     /// Returns the bytes to write for an event. The result is empty if the event is skipped.
-    fn take(&mut self, event: &Event) -> io::Result<Vec<Vec<u8>>> {
+    fn process(&mut self, event: &Event) -> io::Result<Vec<Vec<u8>>> {
         let number = event.header().event_type_raw();
         match number {
             kind::FORMAT => return self.format(event),
             kind::GTID | kind::GTID_TAGGED | kind::MARIADB_GTID => {
                 let (source, number) = gtid(event)?;
-                self.inside = self.extra.has(&source, number);
+                self.inside = self.errant.has(&source, number);
                 if self.inside {
                     self.found.entry(source).or_default().push(number);
                 }
@@ -314,7 +314,7 @@ mod tests {
     #[test]
     fn export_needs_every_gtid_or_on_mariadb_the_last_of_each_interval() {
         let set = |text: &str| text.parse::<GtidSet>().unwrap();
-        let lost = |extra: &str, found: &str, flavor| missing(&set(extra), &set(found), flavor).to_string();
+        let lost = |errant: &str, found: &str, flavor| missing(&set(errant), &set(found), flavor).to_string();
         const A: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
         let all = format!("{A}:1-5");
         assert_eq!(lost(&all, &all, Flavor::MySql), "");

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, time::sleep};
 
 use super::{
-    dialect::canary as texts,
+    dialect::canary as sql,
     error::SessionError,
     options::Options,
     rows::Named,
@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Timeout of a commit, in milliseconds. The session is abandoned after that.
 const COMMIT_MS: u64 = 600_000;
 /// Timeout of all other statements, in milliseconds.
-const ASK_MS: u64 = 2000;
+const QUERY_MS: u64 = 2000;
 
 /// The write canary of one server. It runs until it is dropped.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ impl Canary {
     pub async fn run(self) {
         let known = Known::default();
         loop {
-            if let Err(error) = self.sing(&known).await {
+            if let Err(error) = self.commit_repeatedly(&known).await {
                 tracing::debug!(server = %self.addr, "{}: no write canary: {error}", self.addr);
             }
             sleep(PAUSE).await;
@@ -46,13 +46,13 @@ impl Canary {
     }
 
     /// Commits repeatedly on one connection, until a statement fails or the server becomes read-only.
-    async fn sing(&self, known: &Known) -> Result<(), SessionError> {
+    async fn commit_repeatedly(&self, known: &Known) -> Result<(), SessionError> {
         let options = self.options.borrow().clone();
         let connected = Session::connect(&self.addr, &options, known, "baton/canary", options.connect_ms);
         let mut session = Box::pin(connected).await?;
-        if ask(&mut session, texts::LOCK).await? == Some(1) {
-            if ask(&mut session, texts::TABLE).await? == Some(0) {
-                for text in texts::MAKE {
+        if query_number(&mut session, sql::LOCK).await? == Some(1) {
+            if query_number(&mut session, sql::TABLE).await? == Some(0) {
+                for text in sql::MAKE {
                     if !writable(&mut session).await? {
                         return Ok(());
                     }
@@ -60,7 +60,7 @@ impl Canary {
                 }
             }
             while writable(&mut session).await? {
-                session.query("the canary's commit", texts::WRITE, 1, COMMIT_MS).await?;
+                session.query("the canary's commit", sql::WRITE, 1, COMMIT_MS).await?;
                 sleep(PAUSE).await;
             }
         }
@@ -72,12 +72,12 @@ impl Canary {
 /// Returns whether `read_only` is off. Check this before a write, because `read_only` without `super_read_only` does
 /// not stop Baton's privileged account.
 pub(super) async fn writable(session: &mut Session) -> Result<bool, SessionError> {
-    Ok(ask(session, texts::WRITABLE).await? == Some(1))
+    Ok(query_number(session, sql::WRITABLE).await? == Some(1))
 }
 
 /// Runs a query and returns the number in the `answer` column of its first row.
-pub(super) async fn ask(session: &mut Session, text: &str) -> Result<Option<u64>, SessionError> {
-    let rows = session.query("a question before a write", text, 1, ASK_MS).await?;
+pub(super) async fn query_number(session: &mut Session, text: &str) -> Result<Option<u64>, SessionError> {
+    let rows = session.query("a question before a write", text, 1, QUERY_MS).await?;
     let first = rows.first().and_then(|rows| rows.first()).map(Named);
     first.map(|row| row.number(&["answer"])).ok_or_else(|| SessionError::new(FailureKind::Statement, "no answer"))
 }

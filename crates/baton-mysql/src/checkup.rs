@@ -31,11 +31,11 @@ pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, Sess
     if !(session.performance_schema && session.version.tells_sources_of_settings()) {
         return Ok(unknown);
     }
-    let answer = match session.query("check settings and disks", &text(session.version), 1, budget_ms).await {
+    let result = match session.query("check settings and disks", &text(session.version), 1, budget_ms).await {
         Err(error) if error.kind == FailureKind::Statement || error.lacks_privilege() => return Ok(unknown),
-        answer => answer?,
+        result => result?,
     };
-    let Some(row) = answer.first().and_then(|rows| rows.first()).map(Named) else { return Ok(unknown) };
+    let Some(row) = result.first().and_then(|rows| rows.first()).map(Named) else { return Ok(unknown) };
     let off = |name: &&'static str| row.text(&[name]).is_some_and(|value| !is_on(&value));
     Ok(Checkup {
         lacks,

@@ -83,39 +83,39 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn look(&mut self) -> Result<Box<Observation>, SessionError> {
-        let glance = Glance { slow: true, budget_ms: STEP_MS, ..Glance::default() };
+        let options = Glance { slow: true, budget_ms: STEP_MS, ..Glance::default() };
         let now = Arc::clone(&self.now);
-        look::take(&mut self.session, &mut Kept::default(), glance, move || now()).await
+        look::take(&mut self.session, &mut Kept::default(), options, move || now()).await
     }
 
-    /// Takes a full probe and reads the facts that decide whether the server can take part in a clone. If `alone` gives
+    /// Takes a full probe and reads the facts that decide whether the server can take part in a clone. If `errant` gives
     /// its errant transactions, this also checks how the process that wrote them ended. The facts are empty for
     /// versions without `CLONE`.
     ///
     /// # Errors
     /// [`SessionError`].
-    pub async fn seen(&mut self, alone: Option<&GtidSet>) -> Result<Seen, SessionError> {
-        let facts = if self.session.version.has_clone() { self.facts(alone).await? } else { Facts::default() };
+    pub async fn seen(&mut self, errant: Option<&GtidSet>) -> Result<Seen, SessionError> {
+        let facts = if self.session.version.has_clone() { self.facts(errant).await? } else { Facts::default() };
         Ok(Seen { look: *self.look().await?, facts })
     }
 
-    async fn facts(&mut self, alone: Option<&GtidSet>) -> Result<Facts, SessionError> {
-        let plugin = self.row("ask for the plugin", &clone::facts()).await?;
-        let binlog = self.row("ask for filters", clone::binlog_status(self.session.version)).await?;
-        let alike = self.row("ask for settings", clone::ALIKE).await?;
-        let ca = self.row("ask for certificates", dialect::SSL_CA).await?;
-        let foreign = self.row("ask for tables", clone::FOREIGN).await?;
+    async fn facts(&mut self, errant: Option<&GtidSet>) -> Result<Facts, SessionError> {
+        let plugin = self.query_row("ask for the plugin", &clone::facts()).await?;
+        let binlog = self.query_row("ask for filters", clone::binlog_status(self.session.version)).await?;
+        let alike = self.query_row("ask for settings", clone::ALIKE).await?;
+        let ca = self.query_row("ask for certificates", dialect::SSL_CA).await?;
+        let foreign = self.query_row("ask for tables", clone::FOREIGN).await?;
         let rights = rights::held(&mut self.session, STEP_MS).await?;
-        let stopped = match alone {
-            Some(alone) => stopped::in_order(&mut self.session, alone).await?,
+        let stopped = match errant {
+            Some(errant) => stopped::was_clean_shutdown(&mut self.session, errant).await?,
             None => false,
         };
         let text = |row: &Option<Row>, name: &'static str| row.as_ref().and_then(|row| Named(row).text(&[name]));
-        let yes = |row: &Option<Row>, name: &'static str| text(row, name).is_some_and(|text| text == "1");
+        let is_true = |row: &Option<Row>, name: &'static str| text(row, name).is_some_and(|text| text == "1");
         Ok(Facts {
-            plugin: yes(&plugin, "active"),
-            closed_since_start: yes(&plugin, "closed"),
-            blocks_ddl: yes(&plugin, "blocks"),
+            plugin: is_true(&plugin, "active"),
+            closed_since_start: is_true(&plugin, "closed"),
+            blocks_ddl: is_true(&plugin, "blocks"),
             binlog_filtered: ["Binlog_Do_DB", "Binlog_Ignore_DB"]
                 .into_iter()
                 .any(|name| text(&binlog, name).is_none_or(|found| !found.is_empty())),
@@ -133,7 +133,7 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn copying(&mut self) -> Result<Option<Copying>, SessionError> {
-        match self.row("ask for the copy", clone::STATUS).await {
+        match self.query_row("ask for the copy", clone::STATUS).await {
             Ok(row) => Ok(row.as_ref().map(Named).map(|row| Copying {
                 state: row.text(&["state"]).unwrap_or_default(),
                 session: row.number(&["session"]),
@@ -152,13 +152,13 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn close(&mut self, uuid: &str) -> Result<(), SessionError> {
-        let closed = self.row("ask whether it refuses writes", clone::CLOSED).await?;
+        let closed = self.query_row("ask whether it refuses writes", clone::CLOSED).await?;
         if closed.and_then(|row| Named(&row).number::<u8>(&["closed"])) == Some(1) {
             // Setting it again would change its `VARIABLE_SOURCE`, which is the proof that it has been on since
             // startup.
             return Ok(());
         }
-        self.say("refuse writes again", &clone::undo(uuid)).await
+        self.execute("refuse writes again", &clone::undo(uuid)).await
     }
 
     /// Aborts a clone by killing its connection.
@@ -166,7 +166,7 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn end(&mut self, session: u64) -> Result<(), SessionError> {
-        self.say("end the copy", &reign::kill(session)).await
+        self.execute("end the copy", &reign::kill(session)).await
     }
 
     /// Replaces the server's data with the donor's, within `budget_ms`. The clone must start before `until` and within
@@ -184,16 +184,16 @@ impl Cloner {
         let refused = |error: SessionError| CloneError::Refused(error.to_string());
         // Read the server's clock before computing the remaining time, so that a pause of this process cannot extend
         // the deadline.
-        self.say("ask for the time", reign::MARK_NOW).await.map_err(refused)?;
+        self.execute("ask for the time", reign::MARK_NOW).await.map_err(refused)?;
         let valid_ms = until.since_ms((self.now)()).min(VALID_MS);
-        self.say("note the deadline", &reign::note_deadline(valid_ms)).await.map_err(refused)?;
+        self.execute("note the deadline", &reign::note_deadline(valid_ms)).await.map_err(refused)?;
         let replica = !self.look().await.map_err(refused)?.channels.is_empty();
-        let locked = self.row("take the right to rebuild", clone::LOCK).await.map_err(refused)?;
+        let locked = self.query_row("take the right to rebuild", clone::LOCK).await.map_err(refused)?;
         if locked.and_then(|row| Named(&row).number::<u8>(&["locked"])) != Some(1) {
             return Err(CloneError::Refused("somebody else is about to rebuild it".to_owned()));
         }
-        match self.copy(plan, options, replica, budget_ms).await {
-            Err(CloneError::Refused(reason)) => match self.undone(&plan.uuid).await {
+        match self.run_clone(plan, options, replica, budget_ms).await {
+            Err(CloneError::Refused(reason)) => match self.restore_settings(&plan.uuid).await {
                 Ok(()) => Err(CloneError::Refused(reason)),
                 Err(_) => Err(CloneError::Open(reason)),
             },
@@ -202,15 +202,21 @@ impl Cloner {
     }
 
     /// Restores the settings that a refused clone changed, if any.
-    async fn undone(&mut self, uuid: &str) -> Result<(), SessionError> {
-        let touched = self.row("ask what was changed", clone::TOUCHED).await?;
+    async fn restore_settings(&mut self, uuid: &str) -> Result<(), SessionError> {
+        let touched = self.query_row("ask what was changed", clone::TOUCHED).await?;
         if touched.and_then(|row| Named(&row).number::<u8>(&["touched"])) == Some(0) {
             return Ok(());
         }
-        self.say("undo what was changed", &clone::undo(uuid)).await
+        self.execute("undo what was changed", &clone::undo(uuid)).await
     }
 
-    async fn copy(&mut self, plan: &Plan, options: &Options, replica: bool, budget_ms: u64) -> Result<(), CloneError> {
+    async fn run_clone(
+        &mut self,
+        plan: &Plan,
+        options: &Options,
+        replica: bool,
+        budget_ms: u64,
+    ) -> Result<(), CloneError> {
         let guard = clone::Guard { uuid: &plan.uuid, extra: &plan.extra, allowed: &plan.allowed };
         let account = &options.operator;
         let copy = clone::Copy {
@@ -238,16 +244,16 @@ impl Cloner {
         }
     }
 
-    async fn say(&mut self, what: &str, text: &str) -> Result<(), SessionError> {
-        self.ask(what, text).await.map(|_| ())
+    async fn execute(&mut self, label: &str, text: &str) -> Result<(), SessionError> {
+        self.query(label, text).await.map(|_| ())
     }
 
-    async fn row(&mut self, what: &str, text: &str) -> Result<Option<Row>, SessionError> {
-        Ok(self.ask(what, text).await?.into_iter().next())
+    async fn query_row(&mut self, label: &str, text: &str) -> Result<Option<Row>, SessionError> {
+        Ok(self.query(label, text).await?.into_iter().next())
     }
 
-    async fn ask(&mut self, what: &str, text: &str) -> Result<Vec<Row>, SessionError> {
-        Ok(self.session.query(what, text, 1, STEP_MS).await?.into_iter().flatten().collect())
+    async fn query(&mut self, label: &str, text: &str) -> Result<Vec<Row>, SessionError> {
+        Ok(self.session.query(label, text, 1, STEP_MS).await?.into_iter().flatten().collect())
     }
 }
 

@@ -30,14 +30,14 @@ pub const SSL_CA: &str = "SELECT @@ssl_ca AS ssl_ca";
 /// time at which the statement executes, not the time at which it arrived.
 pub const MARK: &str = "SET @baton_mark = SYSDATE(6)";
 
-/// Builds a deadline guard: a statement that fails if more than `left_ms` have passed on the server's clock since
+/// Builds a deadline guard: a statement that fails if more than `remaining_ms` have passed on the server's clock since
 /// [`MARK`]. The server then skips the remaining statements of the batch.
 #[must_use]
-pub fn in_time(left_ms: u64) -> String {
+pub fn in_time(remaining_ms: u64) -> String {
     format!(
         "SET @baton_late = IF(SYSDATE(6) < CAST(@baton_mark AS DATETIME(6)) + INTERVAL {} SECOND_MICROSECOND, 0, \
          (SELECT 1 UNION SELECT 2))",
-        quote(&seconds(left_ms))
+        quote(&seconds(remaining_ms))
     )
 }
 

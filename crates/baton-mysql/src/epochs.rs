@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::{
-    canary::{ask, writable},
+    canary::{query_number, writable},
     dialect::reign,
     error::SessionError,
     options::Options,
@@ -28,8 +28,8 @@ const STATEMENT: Duration = Duration::from_secs(2);
 pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
     let (known, mut pause) = (Known::default(), RETRY_FIRST);
     loop {
-        let now = options.borrow().clone();
-        match Box::pin(make(&addr, &now, &known)).await {
+        let current = options.borrow().clone();
+        match Box::pin(create_table(&addr, &current, &known)).await {
             Ok(true) => return,
             Ok(false) => {}
             Err(error) => tracing::debug!(server = %addr, "{addr}: no table of epochs yet: {error}"),
@@ -45,8 +45,8 @@ pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
 pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newest: watch::Sender<Epoch>) {
     let (known, mut pause) = (Known::default(), RETRY_FIRST);
     loop {
-        let now = options.borrow().clone();
-        match Box::pin(written(&addr, &now, &known)).await {
+        let current = options.borrow().clone();
+        match Box::pin(read_newest(&addr, &current, &known)).await {
             Ok(epoch) => {
                 newest.send_if_modified(|known| {
                     let newer = *known < epoch;
@@ -62,18 +62,18 @@ pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newe
     }
 }
 
-async fn written(addr: &ServerAddr, options: &Options, known: &Known) -> Result<Epoch, SessionError> {
+async fn read_newest(addr: &ServerAddr, options: &Options, known: &Known) -> Result<Epoch, SessionError> {
     let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
     let mut newest = None;
-    if ask(&mut session, reign::EPOCH_TABLE).await? == Some(1) {
-        newest = ask(&mut session, reign::EPOCH_NEWEST).await?;
+    if query_number(&mut session, reign::EPOCH_TABLE).await? == Some(1) {
+        newest = query_number(&mut session, reign::EPOCH_NEWEST).await?;
     }
     session.close().await;
     Ok(Epoch(newest.unwrap_or_default()))
 }
 
 /// Makes one attempt to create the table. Returns whether no further attempt is needed.
-async fn make(addr: &ServerAddr, options: &Options, known: &Known) -> Result<bool, SessionError> {
+async fn create_table(addr: &ServerAddr, options: &Options, known: &Known) -> Result<bool, SessionError> {
     let mut session = Session::connect(addr, options, known, "baton/epochs", options.connect_ms).await?;
     if !session.version.has_super_read_only() {
         // Without `super_read_only`, Baton's account could write to a primary that has just been replaced, so the table
@@ -81,8 +81,8 @@ async fn make(addr: &ServerAddr, options: &Options, known: &Known) -> Result<boo
         return Ok(true);
     }
     // A stalled commit keeps the named lock, so a second attempt cannot pile up behind it.
-    let mut there = ask(&mut session, reign::EPOCH_TABLE).await? == Some(1);
-    if !there && ask(&mut session, reign::EPOCH_TABLE_LOCK).await? == Some(1) {
+    let mut exists = query_number(&mut session, reign::EPOCH_TABLE).await? == Some(1);
+    if !exists && query_number(&mut session, reign::EPOCH_TABLE_LOCK).await? == Some(1) {
         for text in reign::epoch_table_make() {
             let until = Instant::now() + STATEMENT;
             if !writable(&mut session).await? {
@@ -90,9 +90,9 @@ async fn make(addr: &ServerAddr, options: &Options, known: &Known) -> Result<boo
             }
             session.change("make the table of epochs", text, until).await?;
         }
-        there = true;
+        exists = true;
         tracing::info!(server = %addr, "{addr}: made the table baton.epoch, which a failover will need");
     }
     session.close().await;
-    Ok(there)
+    Ok(exists)
 }

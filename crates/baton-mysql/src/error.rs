@@ -34,8 +34,8 @@ pub struct SessionError {
 impl SessionError {
     /// Creates a timeout error.
     #[must_use]
-    pub fn silent(what: &str, waited_ms: u64) -> Self {
-        Self::new(FailureKind::Silent, &format!("no answer to {what} within {waited_ms} ms"))
+    pub fn silent(label: &str, waited_ms: u64) -> Self {
+        Self::new(FailureKind::Silent, &format!("no answer to {label} within {waited_ms} ms"))
     }
 
     /// Creates an error of the given kind, without a MySQL error number.
@@ -90,9 +90,9 @@ impl From<Error> for SessionError {
                 message: shorten(&format!("{}{}", code_prefix(server.code), server.message)),
                 answered: 0,
             },
-            Error::Io(IoError::Io(io)) => Self::new(io_kind(io), &io_words(io)),
+            Error::Io(IoError::Io(io)) => Self::new(io_kind(io), &io_message(io)),
             Error::Io(IoError::Tls(tls)) => Self::new(FailureKind::Tls, &format!("TLS: {tls}")),
-            Error::Driver(driver) => Self::new(driver_kind(driver), &driver_words(driver)),
+            Error::Driver(driver) => Self::new(driver_kind(driver), &driver_message(driver)),
             Error::Other(other) => Self::new(FailureKind::NotMysql, &format!("not a MySQL answer: {other}")),
             Error::Url(_) => Self::new(FailureKind::Address, "unusable address"),
         }
@@ -135,9 +135,9 @@ fn io_kind(io: &std::io::Error) -> FailureKind {
     }
 }
 
-fn io_words(io: &std::io::Error) -> String {
+fn io_message(io: &std::io::Error) -> String {
     if let Some(tls) = io.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-        return tls_words(tls);
+        return tls_message(tls);
     }
     match io.kind() {
         ErrorKind::ConnectionRefused => "connection refused".to_owned(),
@@ -147,7 +147,7 @@ fn io_words(io: &std::io::Error) -> String {
 }
 
 /// Describes a TLS error without timestamps, so that the message is the same for every attempt.
-fn tls_words(tls: &rustls::Error) -> String {
+fn tls_message(tls: &rustls::Error) -> String {
     match tls {
         rustls::Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "the server's certificate has expired".to_owned()
@@ -170,7 +170,7 @@ fn driver_kind(driver: &DriverError) -> FailureKind {
     }
 }
 
-fn driver_words(driver: &DriverError) -> String {
+fn driver_message(driver: &DriverError) -> String {
     match driver {
         DriverError::ConnectionClosed => "connection closed".to_owned(),
         DriverError::NoClientSslFlagFromServer => "the server offers no TLS".to_owned(),
@@ -250,8 +250,8 @@ mod tests {
             SessionError::from(Error::from(std::io::Error::other(rustls::Error::InvalidCertificate(expired))))
         };
         assert_eq!(expired(10), expired(11));
-        let told = (expired(10).kind, expired(10).message.as_str() == "the server's certificate has expired");
-        assert_eq!(told, (FailureKind::Tls, true));
+        let actual = (expired(10).kind, expired(10).message.as_str() == "the server's certificate has expired");
+        assert_eq!(actual, (FailureKind::Tls, true));
     }
 
     #[test]

@@ -21,7 +21,7 @@ use tokio::time::{Duration, Instant, timeout};
 
 use self::{
     inventory::Inventory,
-    work::{Failed, Work},
+    work::{ActionContext, Failed},
 };
 use super::{
     error::SessionError,
@@ -41,7 +41,7 @@ use baton_engine::ports::Servers;
 /// Executor of actions on the servers of one cluster. It owns the sessions that the actions use.
 pub struct MysqlServers {
     options: watch::Receiver<Arc<Options>>,
-    slots: std::sync::Mutex<BTreeMap<ServerAddr, Arc<Mutex<Slot>>>>,
+    slots: std::sync::Mutex<BTreeMap<ServerAddr, Arc<Mutex<Sessions>>>>,
     inventory: std::sync::Mutex<Inventory>,
     /// UID of the `MysqlCluster`, which identifies it as the holder of the owner locks.
     owner: Option<String>,
@@ -58,8 +58,8 @@ impl std::fmt::Debug for MysqlServers {
 
 /// The sessions of one server.
 #[derive(Debug, Default)]
-struct Slot {
-    ready: Option<Ready>,
+struct Sessions {
+    main: Option<MainSession>,
     /// Second session, for statements that can block. The commit of the epoch row waits for a semi-sync ACK, and a
     /// timeout there must not drop the session that holds the promotion lock. This session is also connected in
     /// advance, as long as the watch keeps supplying new sessions.
@@ -69,34 +69,34 @@ struct Slot {
 
 /// A session for actions, with the probe data that was cached on it.
 #[derive(Debug)]
-struct Ready {
+struct MainSession {
     session: Session,
-    kept: Kept,
-    claim: Option<Claim>,
+    cache: Kept,
+    lock: Option<PromotionLock>,
     /// Whether the table `baton.epoch` is known to exist.
-    epochs: bool,
+    has_epoch_table: bool,
 }
 
-impl Ready {
+impl MainSession {
     /// Returns whether this session can be reused to take a new promotion lock. It must not have taken one before, and
     /// the server must support tagging an existing session with an epoch ([`reign::claimants`]).
     ///
     /// [`reign::claimants`]: super::dialect::reign::claimants
-    fn may_claim(&self) -> bool {
-        self.claim.is_none() && self.session.version.has_replication_tables()
+    fn can_take_lock(&self) -> bool {
+        self.lock.is_none() && self.session.version.has_replication_tables()
     }
 }
 
 /// Local record of a promotion lock and its deadline. The server checks the deadline again on its own clock.
 #[derive(Debug, Clone, Copy)]
-struct Claim {
+struct PromotionLock {
     until: Instant,
 }
 
 /// Start time and deadline of an action.
 #[derive(Debug, Clone, Copy)]
-struct Time {
-    begun: Instant,
+struct Timing {
+    started: Instant,
     until: Instant,
 }
 
@@ -139,7 +139,7 @@ impl MysqlServers {
         self.inventory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn slot(&self, addr: &ServerAddr) -> Arc<Mutex<Slot>> {
+    fn slot(&self, addr: &ServerAddr) -> Arc<Mutex<Sessions>> {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(slots.entry(addr.clone()).or_default())
     }
@@ -153,15 +153,15 @@ impl MysqlServers {
 
     /// Stores the results of a watch's background checks. The probe that ends each action includes them, because a
     /// failover chooses the new primary from those probes.
-    pub fn note(&self, addr: &ServerAddr, beside: Beside) {
-        self.inventory().note(addr, beside);
+    pub fn note(&self, addr: &ServerAddr, checks: Beside) {
+        self.inventory().note(addr, checks);
     }
 
     /// Returns whether a replication account is available for a server that has no channel: the one in the Secret, or
     /// one read from a replica.
     #[must_use]
     pub fn has_account(&self) -> bool {
-        self.options.borrow().replication.is_some() || self.inventory().shown_account().is_some()
+        self.options.borrow().replication.is_some() || self.inventory().replica_account().is_some()
     }
 
     /// Opens the standby session for a server if there is none, so that a recovery does not have to connect first.
@@ -172,8 +172,8 @@ impl MysqlServers {
         let slot = self.slot(addr);
         // A locked slot is in use by an action, so it has a session. An existing session needs no check, because the
         // watch replaces it periodically.
-        let ready = slot.try_lock().map_or(true, |slot| slot.ready.is_some());
-        if ready {
+        let connected = slot.try_lock().map_or(true, |slot| slot.main.is_some());
+        if connected {
             return Ok(());
         }
         Box::pin(self.act(addr, Action::Look, budget_ms)).await.map(|_| ())
@@ -184,35 +184,35 @@ impl MysqlServers {
     ///
     /// Returns the surplus session for the caller to close. That is `session` itself if an action is running or a
     /// promotion lock is still valid.
-    pub fn adopt(&self, addr: &ServerAddr, session: Session, kept: Kept) -> Option<Session> {
+    pub fn adopt(&self, addr: &ServerAddr, session: Session, cache: Kept) -> Option<Session> {
         let slot = self.slot(addr);
         let Ok(mut slot) = slot.try_lock() else {
             return Some(session);
         };
-        if slot.ready.as_ref().and_then(|ready| ready.claim).is_some_and(|claim| claim.until > Instant::now()) {
+        if slot.main.as_ref().and_then(|main| main.lock).is_some_and(|lock| lock.until > Instant::now()) {
             return Some(session);
         }
-        let fresh = Ready { session, kept, claim: None, epochs: false };
-        let before = slot.ready.replace(fresh)?;
+        let fresh = MainSession { session, cache, lock: None, has_epoch_table: false };
+        let before = slot.main.replace(fresh)?;
         // A session that may still hold the promotion lock cannot be the writer, because the next promotion would kill
         // it.
-        if before.claim.is_some() || !before.session.version.has_replication_tables() {
+        if before.lock.is_some() || !before.session.version.has_replication_tables() {
             return Some(before.session);
         }
         slot.writer.replace(before.session)
     }
 
-    async fn perform(&self, addr: &ServerAddr, action: &Action, time: Time) -> Result<Box<Observation>, Failed> {
+    async fn perform(&self, addr: &ServerAddr, action: &Action, time: Timing) -> Result<Box<Observation>, Failed> {
         let slot = self.slot(addr);
-        let mut slot = timeout(left(time.until), slot.lock_owned())
+        let mut slot = timeout(remaining(time.until), slot.lock_owned())
             .await
             .map_err(|_| SessionError::new(FailureKind::Silent, "another action is still under way"))?;
         let options = self.options.borrow().clone();
-        let reused = slot.ready.is_some();
+        let reused = slot.main.is_some();
         match self.attempt(addr, action, &options, &mut slot, time).await {
             // The standby session may have been closed unnoticed, for example by a server restart. Retry once on a new
             // session.
-            Err(Failed::Session(error)) if reused && was_closed(&error) && !needs_claim(action) => {
+            Err(Failed::Session(error)) if reused && was_closed(&error) && !needs_promotion_lock(action) => {
                 self.attempt(addr, action, &options, &mut slot, time).await
             }
             result => result,
@@ -227,35 +227,45 @@ impl MysqlServers {
         addr: &ServerAddr,
         action: &Action,
         options: &Options,
-        slot: &mut Slot,
-        time: Time,
+        slot: &mut Sessions,
+        time: Timing,
     ) -> Result<Box<Observation>, Failed> {
-        let Time { begun, until } = time;
-        let mut ready = self.ready(addr, action, options, slot, until).await?;
+        let Timing { started, until } = time;
+        let mut main = self.session_for(addr, action, options, slot, until).await?;
         let scope = {
             let inventory = self.inventory();
-            if let Some(beside) = inventory.beside(addr) {
-                ready.kept.beside.clone_from(beside);
+            if let Some(checks) = inventory.checks(addr) {
+                main.cache.beside.clone_from(checks);
             }
             Arc::clone(&inventory.scope)
         };
         let now = Arc::clone(&self.now);
         let inventory = &self.inventory;
-        let mut work =
-            Work { addr, ready: &mut ready, slot, options, inventory, scope, own_channels: None, until, begun, now };
+        let mut context = ActionContext {
+            addr,
+            main: &mut main,
+            slot,
+            options,
+            inventory,
+            scope,
+            own_channels: None,
+            until,
+            started,
+            now,
+        };
         let result = async {
-            if !work.ready.kept.filled {
-                work.look().await?;
-            } else if work.scope.may_have_outside(addr) {
+            if !context.main.cache.filled {
+                context.probe().await?;
+            } else if context.scope.may_have_outside(addr) {
                 // Refresh the channel list, because statements must name this cluster's channels only.
-                work.quick_look().await?;
+                context.quick_probe().await?;
             }
-            Box::pin(work.run(action)).await
+            Box::pin(context.run(action)).await
         }
         .await;
         let broken = matches!(&result, Err(Failed::Session(error)) if error.code.is_none());
         if !broken {
-            slot.ready = Some(ready);
+            slot.main = Some(main);
         }
         result
     }
@@ -265,44 +275,44 @@ impl MysqlServers {
     /// Taking the promotion lock needs two sessions. The standby session is reused if a writer session exists and the
     /// server can tag a session with an epoch. Otherwise the standby session becomes the writer, and a new session
     /// connects with the epoch in its `program_name`.
-    async fn ready(
+    async fn session_for(
         &self,
         addr: &ServerAddr,
         action: &Action,
         options: &Options,
-        slot: &mut Slot,
+        slot: &mut Sessions,
         until: Instant,
-    ) -> Result<Ready, Failed> {
-        let mut kept = None;
+    ) -> Result<MainSession, Failed> {
+        let mut cache = None;
         let (program, found) = match action {
             Action::Claim { epoch, .. } => {
-                let mut before = slot.ready.take();
+                let mut before = slot.main.take();
                 if slot.writer.is_some()
-                    && let Some(before) = before.take_if(|before| before.may_claim())
+                    && let Some(before) = before.take_if(|before| before.can_take_lock())
                 {
                     return Ok(before);
                 }
                 if let Some(before) = before {
                     // Keep the cached probe data, so that the new session does not have to read it again.
-                    kept = Some((before.session.version, before.kept));
+                    cache = Some((before.session.version, before.cache));
                     slot.writer = Some(before.session);
                 }
                 (format!("baton/epoch={epoch}"), None)
             }
-            _ => ("baton/act".to_owned(), slot.ready.take()),
+            _ => ("baton/act".to_owned(), slot.main.take()),
         };
-        let claimed = found.as_ref().is_some_and(|ready| ready.claim.is_some());
-        if needs_claim(action) && !claimed {
-            slot.ready = found;
+        let locked = found.as_ref().is_some_and(|main| main.lock.is_some());
+        if needs_promotion_lock(action) && !locked {
+            slot.main = found;
             return Err(Failed::Precondition("there is no claim, or its session is gone".to_owned()));
         }
-        if let Some(ready) = found {
-            return Ok(ready);
+        if let Some(main) = found {
+            return Ok(main);
         }
-        let budget_ms = left_ms(until).min(options.connect_ms);
+        let budget_ms = remaining_ms(until).min(options.connect_ms);
         let session = Box::pin(Session::connect(addr, options, &slot.known, &program, budget_ms)).await?;
-        let kept = kept.filter(|(version, _)| *version == session.version).map(|(_, kept)| kept);
-        Ok(Ready { session, kept: kept.unwrap_or_default(), claim: None, epochs: false })
+        let cache = cache.filter(|(version, _)| *version == session.version).map(|(_, cache)| cache);
+        Ok(MainSession { session, cache: cache.unwrap_or_default(), lock: None, has_epoch_table: false })
     }
 }
 
@@ -312,22 +322,22 @@ fn was_closed(error: &SessionError) -> bool {
 }
 
 /// Returns whether the action must run in the session that holds the promotion lock.
-fn needs_claim(action: &Action) -> bool {
+fn needs_promotion_lock(action: &Action) -> bool {
     matches!(action, Action::WriteEpoch { .. } | Action::Unfence)
 }
 
-fn left(until: Instant) -> Duration {
+fn remaining(until: Instant) -> Duration {
     until.saturating_duration_since(Instant::now())
 }
 
-fn left_ms(until: Instant) -> u64 {
-    u64::try_from(left(until).as_millis()).unwrap_or(u64::MAX).max(1)
+fn remaining_ms(until: Instant) -> u64 {
+    u64::try_from(remaining(until).as_millis()).unwrap_or(u64::MAX).max(1)
 }
 
 impl Servers for MysqlServers {
     async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
-        let begun = Instant::now();
-        let time = Time { begun, until: begun + Duration::from_millis(budget_ms) };
+        let started = Instant::now();
+        let time = Timing { started, until: started + Duration::from_millis(budget_ms) };
         self.perform(addr, &action, time).await.map_err(|failed| match failed {
             Failed::Session(error) | Failed::Writer(error) => {
                 ActionError::Contact { server: addr.clone(), failure: error.failure((self.now)()) }

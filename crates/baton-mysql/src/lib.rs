@@ -19,7 +19,7 @@
 //!
 //! Promoting the new primary (`execute/reign.rs`):
 //!
-//! 1. `claim` takes the promotion lock with `GET_LOCK('baton.claim', 1)` and stores a deadline in the session.
+//! 1. `take_promotion_lock` runs `GET_LOCK('baton.claim', 1)` and stores a deadline in the session.
 //! 2. `write_epoch` runs `STOP REPLICA`, `INSERT INTO baton.epoch` and `RESET REPLICA ALL`.
 //! 3. `unfence` runs the one statement that makes the server writable. It has no effect after the deadline. In
 //!    simplified form: `SET GLOBAL read_only = IF(SYSDATE(6) < @baton_deadline, 0, @@global.read_only)`.

@@ -12,7 +12,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use mysql_async::Row;
 
-use self::{processes::Process, sets::Sets, texts::Texts};
+use self::{processes::Process, sets::GtidCache, texts::SqlCache};
 use super::{
     account,
     checkup::Checkup,
@@ -87,8 +87,8 @@ pub struct Kept {
     uptime: Option<(u64, Mono)>,
     /// Results of the background checks.
     pub beside: Beside,
-    sets: Sets,
-    texts: Texts,
+    sets: GtidCache,
+    sql: SqlCache,
     /// Whether a full probe has been taken on this connection.
     pub filled: bool,
     /// Parts of the probe that the account lacks the privilege to read.
@@ -140,94 +140,95 @@ pub struct Glance {
 /// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
 pub async fn take(
     session: &mut Session,
-    kept: &mut Kept,
-    glance: Glance,
+    cache: &mut Kept,
+    probe: Glance,
     now: impl Fn() -> Mono,
 ) -> Result<Box<Observation>, SessionError> {
-    let pause_ms = glance.pause_ms.unwrap_or_default();
+    let pause_ms = probe.pause_ms.unwrap_or_default();
     loop {
-        let names = if glance.slow { semi_sync::all_names(&kept.semi_sync) } else { Vec::new() };
-        let asked = kept.texts.get(Ask {
+        let names = if probe.slow { semi_sync::all_names(&cache.semi_sync) } else { Vec::new() };
+        let sql = cache.sql.get(Ask {
             version: session.version,
             performance_schema: session.performance_schema,
-            slow: glance.slow,
-            replica_hosts: glance.replica_hosts,
-            commits: glance.commits,
-            holders: glance.holders,
-            pause_ms: glance.pause_ms,
-            denied: &kept.denied,
+            slow: probe.slow,
+            replica_hosts: probe.replica_hosts,
+            commits: probe.commits,
+            holders: probe.holders,
+            pause_ms: probe.pause_ms,
+            denied: &cache.denied,
             semi_sync: &names,
         });
         let started = now();
-        let LookText { text, parts } = &*asked;
-        let results = session.query("a look", text, parts.len(), glance.budget_ms.saturating_add(pause_ms)).await;
+        let LookText { text, parts } = &*sql;
+        let results = session.query("a look", text, parts.len(), probe.budget_ms.saturating_add(pause_ms)).await;
         let results = match results {
             Err(error) if error.lacks_privilege() => {
                 let part = parts.get(error.answered).copied().filter(|part| part.optional()).ok_or(error)?;
                 if part == Part::SemiSyncVariables && !names.is_empty() {
                     // A semi-sync plugin was unloaded, so the cached variable names are stale.
-                    (kept.semi_sync, kept.texts) = (Vec::new(), Texts::default());
+                    (cache.semi_sync, cache.sql) = (Vec::new(), SqlCache::default());
                 } else {
-                    kept.denied.push(part);
+                    cache.denied.push(part);
                 }
                 continue;
             }
             results => results?,
         };
         let at = now();
-        let answer = Answer { version: session.version, results: parts.iter().copied().zip(results).collect() };
-        answer.keep(kept, glance);
-        kept.sets.turn();
-        kept.filled |= glance.slow;
-        let mut seen = answer.observation(kept, at, at.since_ms(started).saturating_sub(pause_ms))?;
-        seen.setup.started = session.started;
-        let uptime = || kept.status.iter().find(|(name, _)| name == "uptime")?.1.parse().ok();
-        kept.uptime = kept.uptime.or_else(|| Some((uptime()?, at)));
-        seen.setup.uptime = kept.uptime;
-        seen.setup.tls_fallback = session.tls_fallback.clone().or_else(|| kept.beside.tls_fallback.clone());
+        let result = ProbeResult { version: session.version, results: parts.iter().copied().zip(results).collect() };
+        result.update_cache(cache, probe);
+        cache.sets.start_probe();
+        cache.filled |= probe.slow;
+        let mut observed = result.observation(cache, at, at.since_ms(started).saturating_sub(pause_ms))?;
+        observed.setup.started = session.started;
+        let uptime = || cache.status.iter().find(|(name, _)| name == "uptime")?.1.parse().ok();
+        cache.uptime = cache.uptime.or_else(|| Some((uptime()?, at)));
+        observed.setup.uptime = cache.uptime;
+        observed.setup.tls_fallback = session.tls_fallback.clone().or_else(|| cache.beside.tls_fallback.clone());
         session
             .passwords
-            .scrub(&mut seen, kept.beside.survey.as_ref().map_or(&[], |survey| survey.channels.as_slice()));
-        seen.holders = glance.holders.then(|| answer.holders());
-        return Ok(seen);
+            .scrub(&mut observed, cache.beside.survey.as_ref().map_or(&[], |survey| survey.channels.as_slice()));
+        observed.holders = probe.holders.then(|| result.holders());
+        return Ok(observed);
     }
 }
 
-struct Answer {
+struct ProbeResult {
     version: Version,
     results: Vec<(Part, Vec<Row>)>,
 }
 
-impl Answer {
+impl ProbeResult {
     fn rows(&self, part: Part) -> &[Row] {
         self.results.iter().find(|(found, _)| *found == part).map(|(_, rows)| rows.as_slice()).unwrap_or_default()
     }
 
-    fn keep(&self, kept: &mut Kept, glance: Glance) {
+    fn update_cache(&self, cache: &mut Kept, probe: Glance) {
         let status: Vec<_> = self.rows(Part::Status).iter().filter_map(pair).collect();
         if !status.is_empty() {
-            kept.status = status;
+            cache.status = status;
         }
-        if !glance.slow {
+        if !probe.slow {
             return;
         }
-        kept.semi_sync = self.rows(Part::SemiSyncVariables).iter().filter_map(pair).collect();
+        cache.semi_sync = self.rows(Part::SemiSyncVariables).iter().filter_map(pair).collect();
         let interval = |row: &Row| {
             let row = Named(row);
             let seconds: f64 = row.number(&["HEARTBEAT_INTERVAL"])?;
             Some((row.text(&["CHANNEL_NAME"]).unwrap_or_default(), channels::seconds_to_ms(seconds)))
         };
-        kept.intervals = self.rows(Part::Intervals).iter().filter_map(interval).collect();
-        (kept.downstream, kept.binlog_readers) = self.downstream(glance.replica_hosts);
-        kept.registered = self.registered();
-        kept.lock = self.lock();
-        kept.commits = self.commits();
-        kept.clients_after = self.rows(Part::Clients).iter().filter_map(pair).find_map(|(_, value)| value.parse().ok());
+        cache.intervals = self.rows(Part::Intervals).iter().filter_map(interval).collect();
+        (cache.downstream, cache.binlog_readers) = self.downstream(probe.replica_hosts);
+        cache.registered = self.registered();
+        cache.lock = self.lock();
+        cache.commits = self.commits();
+        cache.clients_after =
+            self.rows(Part::Clients).iter().filter_map(pair).find_map(|(_, value)| value.parse().ok());
         let acknowledging = |row: &Row| {
             let row = Named(row);
             row.flag(&["acknowledges"])?.then(|| row.text(&["uuid"]).unwrap_or_default())
         };
-        kept.acknowledging = self.dumps().filter_map(acknowledging).collect();
+        cache.acknowledging = self.dumps().filter_map(acknowledging).collect();
     }
 
     /// Returns one row per connection that reads the binary log. If a thread has two rows, the one with semi-sync
@@ -316,19 +317,19 @@ impl Answer {
     }
 
     fn holders(&self) -> Vec<Holder> {
-        let uncommitted = |row: &Row| held(row, HolderKind::Uncommitted);
+        let uncommitted = |row: &Row| parse_holder(row, HolderKind::Uncommitted);
         let blocking = self.rows(Part::Holders).iter().filter_map(holder);
         blocking.chain(self.rows(Part::Uncommitted).iter().filter_map(uncommitted)).collect()
     }
 
-    fn observation(&self, kept: &mut Kept, at: Mono, took_ms: u64) -> Result<Box<Observation>, SessionError> {
-        let unusable = |what: &str| SessionError::new(FailureKind::Statement, &format!("unusable answer: {what}"));
+    fn observation(&self, cache: &mut Kept, at: Mono, took_ms: u64) -> Result<Box<Observation>, SessionError> {
+        let unusable = |label: &str| SessionError::new(FailureKind::Statement, &format!("unusable answer: {label}"));
         let row = self.rows(Part::Settings).first().map(Named).ok_or_else(|| unusable("no settings"))?;
-        let executed = self.executed(&row, kept).ok_or_else(|| unusable("GTID set"))?;
-        let purged = kept.sets.parse(row.text(&["gtid_purged"]).unwrap_or_default());
+        let executed = self.executed(&row, cache).ok_or_else(|| unusable("GTID set"))?;
+        let purged = cache.sets.parse(row.text(&["gtid_purged"]).unwrap_or_default());
         let purged = purged.ok_or_else(|| unusable("gtid_purged"))?;
-        let channels = self.channels(kept);
-        let setup = setup::read(kept, self.version, &executed);
+        let channels = self.channels(cache);
+        let setup = setup::read(cache, self.version, &executed);
         Ok(Box::new(Observation {
             at,
             took_ms,
@@ -338,23 +339,23 @@ impl Answer {
             purged,
             written: written(&row).ok_or_else(|| unusable("gtid_binlog_state"))?,
             channels: channels.ok_or_else(|| unusable("replication status"))?,
-            downstream: kept.downstream.clone(),
-            semi_sync: semi_sync::read(kept),
-            commits: kept.commits,
-            facts: kept.beside.facts.clone(),
-            refuses_new: kept.beside.refuses_new.clone(),
-            lacks: owned(&kept.beside.checkup.lacks),
-            open_at_start: owned(&kept.beside.checkup.open_at_start),
-            full: kept.beside.checkup.full,
-            no_account: kept.beside.account.none(),
+            downstream: cache.downstream.clone(),
+            semi_sync: semi_sync::read(cache),
+            commits: cache.commits,
+            facts: cache.beside.facts.clone(),
+            refuses_new: cache.beside.refuses_new.clone(),
+            lacks: owned(&cache.beside.checkup.lacks),
+            open_at_start: owned(&cache.beside.checkup.open_at_start),
+            full: cache.beside.checkup.full,
+            no_account: cache.beside.account.none(),
             holders: None,
             outside: Outside::default(),
             setup,
         }))
     }
 
-    fn executed(&self, row: &Named<'_>, kept: &mut Kept) -> Option<GtidSet> {
-        let mut set = |name| kept.sets.parse(row.text(&[name]).unwrap_or_default());
+    fn executed(&self, row: &Named<'_>, cache: &mut Kept) -> Option<GtidSet> {
+        let mut set = |name| cache.sets.parse(row.text(&[name]).unwrap_or_default());
         match self.version.flavor {
             Flavor::MySql => set("gtid_executed"),
             Flavor::MariaDb => Some(set("gtid_binlog_pos")?.union(&set("gtid_slave_pos")?)),
@@ -378,7 +379,7 @@ impl Answer {
         let mode = row.text(&["gtid_mode"]).unwrap_or_default().to_ascii_uppercase();
         let flag = |name: &str| row.flag(&[name]).unwrap_or(false);
         Settings {
-            read_only: row.text(&["read_only"]).is_some_and(|value| refuses_writes(&value)),
+            read_only: row.text(&["read_only"]).is_some_and(|value| is_read_only(&value)),
             super_read_only: flag("super_read_only"),
             offline_mode: flag("offline_mode"),
             log_bin: flag("log_bin"),
@@ -410,17 +411,17 @@ fn owned(texts: &[&str]) -> Vec<String> {
 /// Parses one row of the query [`reign::holders`](super::dialect::reign::holders).
 pub(super) fn holder(row: &Row) -> Option<Holder> {
     let idle = Named(row).flag(&["idle"])?;
-    held(row, if idle { HolderKind::Locks } else { HolderKind::Writes })
+    parse_holder(row, if idle { HolderKind::Locks } else { HolderKind::Writes })
 }
 
-fn held(row: &Row, kind: HolderKind) -> Option<Holder> {
+fn parse_holder(row: &Row, kind: HolderKind) -> Option<Holder> {
     let row = Named(row);
     Some(Holder { id: row.number(&["id"])?, seconds: row.number(&["seconds"])?, kind })
 }
 
 /// Returns whether a value of `read_only` means read-only. MariaDB 12.0.1 and newer report one of several words instead
 /// of 0 or 1.
-fn refuses_writes(read_only: &str) -> bool {
+fn is_read_only(read_only: &str) -> bool {
     read_only != "0" && !read_only.eq_ignore_ascii_case("off")
 }
 
@@ -443,11 +444,11 @@ fn host_part(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::refuses_writes;
+    use super::is_read_only;
 
     #[test]
     fn every_read_only_value_except_off_means_read_only() {
-        let closed = ["0", "1", "OFF", "ON", "NO_LOCK", "NO_LOCK_NO_ADMIN"].map(refuses_writes);
-        assert_eq!(closed, [false, true, false, true, true, true]);
+        let read_only = ["0", "1", "OFF", "ON", "NO_LOCK", "NO_LOCK_NO_ADMIN"].map(is_read_only);
+        assert_eq!(read_only, [false, true, false, true, true, true]);
     }
 }

@@ -52,10 +52,11 @@ impl Passwords {
 
     /// Removes passwords from the query results and the replication errors of a probe. The queries run on another session, which
     /// does not know the passwords of `channels`.
-    pub(super) fn scrub(&self, seen: &mut Observation, channels: &[Definition]) {
+    pub(super) fn scrub(&self, observed: &mut Observation, channels: &[Definition]) {
         let Facts { cluster_name, domain, promotion_rule, zone, region, environment, server_alias, errors, .. } =
-            &mut seen.facts;
-        let threads = seen.channels.iter_mut().flat_map(|it| it.receiver_error.iter_mut().chain(&mut it.applier_error));
+            &mut observed.facts;
+        let threads =
+            observed.channels.iter_mut().flat_map(|it| it.receiver_error.iter_mut().chain(&mut it.applier_error));
         for message in threads.map(|error| &mut error.message).chain(errors.values_mut()) {
             *message = redact(message, self.accounts(channels).filter_map(unlike_user));
         }
@@ -117,15 +118,15 @@ mod tests {
     fn a_probe_holds_no_password() {
         let account = |user: &str, password: &str| Account { user: user.to_owned(), password: password.into() };
         let passwords = Passwords(vec![account("baton", "correct-horse"), account("repl", "repl")]);
-        let mut seen = Cluster::primary_and_replicas(1).server("r1").observation.clone();
+        let mut observed = Cluster::primary_and_replicas(1).server("r1").observation.clone();
         let message = "'repl'@'%' failed: Duplicate entry 'correct-horse' for key 1".to_owned();
-        seen.channels[0].applier_error = Some(ThreadError { code: 1062, message });
-        seen.facts.server_alias = Some("repl".to_owned());
-        seen.facts.environment = Some("replica-1".to_owned());
-        passwords.scrub(&mut seen, &[]);
-        let message = &seen.channels[0].applier_error.as_ref().unwrap().message;
+        observed.channels[0].applier_error = Some(ThreadError { code: 1062, message });
+        observed.facts.server_alias = Some("repl".to_owned());
+        observed.facts.environment = Some("replica-1".to_owned());
+        passwords.scrub(&mut observed, &[]);
+        let message = &observed.channels[0].applier_error.as_ref().unwrap().message;
         assert_eq!(message, "'repl'@'%' failed: Duplicate entry '[redacted]' for key 1");
-        assert_eq!((seen.facts.server_alias, seen.facts.environment.as_deref()), (None, Some("replica-1")));
-        assert_eq!(seen.facts.errors["queries.serverAlias"], WITHHELD);
+        assert_eq!((observed.facts.server_alias, observed.facts.environment.as_deref()), (None, Some("replica-1")));
+        assert_eq!(observed.facts.errors["queries.serverAlias"], WITHHELD);
     }
 }

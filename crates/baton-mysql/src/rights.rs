@@ -45,7 +45,7 @@ const MARIADB: &[&str] = &[
 /// [`SessionError`].
 pub async fn held(session: &mut Session, budget_ms: u64) -> Result<BTreeSet<String>, SessionError> {
     let rows = session.query("ask for rights", GRANTS, 1, budget_ms).await?;
-    Ok(rows.iter().flatten().filter_map(text).flat_map(|grant| rights(&grant)).collect())
+    Ok(rows.iter().flatten().filter_map(text).flat_map(|grant| parse_grant(&grant)).collect())
 }
 
 /// Returns the privileges that a failover needs and `held` lacks.
@@ -56,10 +56,11 @@ pub fn missing(version: Version, held: &BTreeSet<String>) -> Vec<&'static str> {
         Flavor::MySql if version.series() >= (8, 0) => MYSQL_80,
         Flavor::MySql => MYSQL_56,
     };
-    let has = |right: &str| {
-        held.contains(right) || (version.flavor == Flavor::MySql && right.contains('_') && held.contains("SUPER"))
+    let has = |privilege: &str| {
+        held.contains(privilege)
+            || (version.flavor == Flavor::MySql && privilege.contains('_') && held.contains("SUPER"))
     };
-    let mut missing: Vec<_> = needed.iter().copied().filter(|right| !has(right)).collect();
+    let mut missing: Vec<_> = needed.iter().copied().filter(|privilege| !has(privilege)).collect();
     // Without `SYSTEM_USER`, fencing cannot kill the sessions of accounts that have it, and their waiting commits
     // return OK. `SUPER` does not imply it.
     missing.extend((version.has_system_user() && !held.contains(SYSTEM_USER)).then_some(SYSTEM_USER));
@@ -75,13 +76,14 @@ pub(crate) fn missing_for_events(version: Version, held: &BTreeSet<String>, visi
         Flavor::MySql if version.has_binary_log_words() => &["SET_ANY_DEFINER"],
         Flavor::MySql => &["SET_USER_ID"],
     };
-    let keep_definer = keep_definer.iter().copied().filter(|right| !held.contains(*right) && !held.contains("SUPER"));
+    let keep_definer =
+        keep_definer.iter().copied().filter(|privilege| !held.contains(*privilege) && !held.contains("SUPER"));
     (!visible).then_some("EVENT").into_iter().chain(keep_definer).filter(|_| !held.contains(ALL)).collect()
 }
 
 /// Whether `held` includes a static privilege.
-pub(crate) fn holds(held: &BTreeSet<String>, right: &str) -> bool {
-    held.contains(right) || held.contains(ALL)
+pub(crate) fn holds(held: &BTreeSet<String>, privilege: &str) -> bool {
+    held.contains(privilege) || held.contains(ALL)
 }
 
 fn text(row: &Row) -> Option<String> {
@@ -92,7 +94,7 @@ fn text(row: &Row) -> Option<String> {
 }
 
 /// Returns the global privileges (`ON *.*`) in one line of `SHOW GRANTS`.
-fn rights(grant: &str) -> BTreeSet<String> {
+fn parse_grant(grant: &str) -> BTreeSet<String> {
     let all = grant.strip_prefix("GRANT ").and_then(|rest| rest.split_once(" ON *.* TO "));
     let names = all.map(|(names, _)| names.split(',').map(|name| name.trim().to_ascii_uppercase()));
     names.into_iter().flatten().collect()
@@ -104,16 +106,16 @@ mod tests {
 
     #[test]
     fn only_global_privileges_are_parsed_from_grants() {
-        let found = rights("GRANT BACKUP_ADMIN,clone_admin ON *.* TO `baton`@`%` WITH GRANT OPTION");
+        let found = parse_grant("GRANT BACKUP_ADMIN,clone_admin ON *.* TO `baton`@`%` WITH GRANT OPTION");
         assert_eq!(found, ["BACKUP_ADMIN", "CLONE_ADMIN"].map(str::to_owned).into());
-        assert!(rights("GRANT CLONE_ADMIN ON `a`.* TO `baton`@`%`").is_empty());
-        assert!(rights("GRANT `CLONE_ADMIN`@`%` TO `baton`@`%`").is_empty(), "a role of that name");
+        assert!(parse_grant("GRANT CLONE_ADMIN ON `a`.* TO `baton`@`%`").is_empty());
+        assert!(parse_grant("GRANT `CLONE_ADMIN`@`%` TO `baton`@`%`").is_empty(), "a role of that name");
     }
 
     #[test]
     fn missing_privileges_are_listed_per_version() {
         let version = |text: &str| text.parse::<Version>().unwrap();
-        let held = |grant: &str| rights(&format!("GRANT {grant} ON *.* TO `baton`@`%`"));
+        let held = |grant: &str| parse_grant(&format!("GRANT {grant} ON *.* TO `baton`@`%`"));
         let old = "PROCESS, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT";
         let admin = ["REPLICATION_SLAVE_ADMIN", "SYSTEM_VARIABLES_ADMIN", "CONNECTION_ADMIN", "SYSTEM_USER"];
         assert_eq!(missing(version("8.4.6"), &held(old)), admin);

@@ -44,39 +44,39 @@ const READERS: u32 = 60_000;
 /// unresponsive server.
 const RESOLVE_SHARE: u32 = 2;
 /// Time for which a server's admin port and a TLS failure are cached.
-const KNOWN_FOR: Duration = Duration::from_secs(600);
+const HINT_TTL: Duration = Duration::from_secs(600);
 
 /// Maximum age of a reference time taken on the server's clock, which can drift from the operator's. Standby sessions
 /// for actions are replaced more often than this.
-const MARKED_FOR: Duration = Duration::from_secs(15);
+const MARK_TTL: Duration = Duration::from_secs(15);
 /// Round-trip time above which the reference time is taken again. The delay between the server reading its clock and
 /// the response arriving shortens the deadlines of later statements.
-const MARK_TOOK: Duration = Duration::from_millis(50);
+const MARK_RTT_MAX: Duration = Duration::from_millis(50);
 /// Maximum number of attempts to take the reference time.
 const MARK_TRIES: u32 = 3;
 
 /// Cache of what earlier connections found out about a server: its admin port and any TLS failure.
 #[derive(Debug, Default)]
-pub struct Known(Mutex<Lessons>);
+pub struct Known(Mutex<ServerHints>);
 
 #[derive(Debug, Default)]
-struct Lessons {
+struct ServerHints {
     /// Time and error of the last failed TLS handshake under `Preferred`. TLS is not tried again with every connection, because
     /// an aborted handshake counts against the operator's host (`max_connect_errors`).
-    plain: Option<(Instant, String)>,
-    /// The server's admin address and port. `asked` is the time at which they were last queried.
+    tls_failure: Option<(Instant, String)>,
+    /// The server's admin address and port. `queried_at` is the time at which they were last queried.
     admin: Option<(String, u16)>,
-    asked: Option<Instant>,
+    queried_at: Option<Instant>,
 }
 
 impl Known {
-    fn lessons(&self) -> MutexGuard<'_, Lessons> {
+    fn hints(&self) -> MutexGuard<'_, ServerHints> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The TLS error because of which new connections do not try TLS.
     fn tls_error(&self) -> Option<String> {
-        self.lessons().plain.clone().filter(|(since, _)| since.elapsed() < KNOWN_FOR).map(|(_, error)| error)
+        self.hints().tls_failure.clone().filter(|(since, _)| since.elapsed() < HINT_TTL).map(|(_, error)| error)
     }
 }
 
@@ -153,7 +153,7 @@ impl Session {
         let connect = async {
             let mut session = connect.await?;
             session.passwords = Passwords::of(options);
-            session.learn(known).await?;
+            session.discover_admin_port(known).await?;
             Ok(session)
         };
         timeout(limit, connect).await.unwrap_or_else(|_| Err(SessionError::silent("the connection", budget_ms)))
@@ -177,9 +177,9 @@ impl Session {
             started: None,
             marked: None,
         };
-        let asked = Instant::now();
+        let queried_at = Instant::now();
         session.run_all(&dialect::prepare(version), 3).await?;
-        session.marked = Some(Instant::now()).filter(|_| asked.elapsed() <= MARK_TOOK);
+        session.marked = Some(Instant::now()).filter(|_| queried_at.elapsed() <= MARK_RTT_MAX);
         if version.flavor == Flavor::MariaDb {
             let rows = session.run_all(dialect::STARTED, 1).await?;
             session.started = rows.iter().flatten().find_map(|row| rows::Named(row).number(&["started"]));
@@ -188,14 +188,14 @@ impl Session {
     }
 
     /// Queries the server's admin address and port, unless the cached ones are still fresh.
-    async fn learn(&mut self, known: &Known) -> Result<(), SessionError> {
-        let fresh = known.lessons().asked.is_some_and(|at| at.elapsed() < KNOWN_FOR);
+    async fn discover_admin_port(&mut self, known: &Known) -> Result<(), SessionError> {
+        let fresh = known.hints().queried_at.is_some_and(|at| at.elapsed() < HINT_TTL);
         let Some(text) = dialect::admin(self.version).filter(|_| !fresh) else { return Ok(()) };
         let rows = self.run_all(text, 1).await?;
         let row = rows.first().and_then(|rows| rows.first()).map(rows::Named);
         let found = row.and_then(|row| Some((row.text(&["address"])?, row.number(&["port"])?)));
-        let mut lessons = known.lessons();
-        (lessons.admin, lessons.asked) = (found.filter(|(_, port)| *port > 0), Some(Instant::now()));
+        let mut hints = known.hints();
+        (hints.admin, hints.queried_at) = (found.filter(|(_, port)| *port > 0), Some(Instant::now()));
         Ok(())
     }
 
@@ -205,28 +205,28 @@ impl Session {
     /// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
     pub async fn query(
         &mut self,
-        what: &str,
+        label: &str,
         text: &str,
         results: usize,
         budget_ms: u64,
     ) -> Result<Vec<Vec<Row>>, SessionError> {
-        let (begun, limit) = (Instant::now(), Duration::from_millis(budget_ms));
-        let answered = timeout(limit, self.run_all(text, results)).await;
-        tracing::trace!(session = self.id(), took_us = begun.elapsed().as_micros(), "{what}");
-        answered.map_err(|_| SessionError::silent(what, budget_ms))?.map_err(|error| self.passwords.redact(error))
+        let (started, limit) = (Instant::now(), Duration::from_millis(budget_ms));
+        let result = timeout(limit, self.run_all(text, results)).await;
+        tracing::trace!(session = self.id(), took_us = started.elapsed().as_micros(), "{label}");
+        result.map_err(|_| SessionError::silent(label, budget_ms))?.map_err(|error| self.passwords.redact(error))
     }
 
     /// Runs one query and returns its rows; `None` if the server refuses it, for example for lack of a privilege.
     pub(crate) async fn optional_rows(
         &mut self,
-        what: &str,
+        label: &str,
         text: &str,
         budget_ms: u64,
     ) -> Result<Option<Vec<Row>>, SessionError> {
-        match self.query(what, text, 1, budget_ms).await {
+        match self.query(label, text, 1, budget_ms).await {
             Ok(results) => Ok(results.into_iter().next()),
             Err(error) if error.code.is_some() => {
-                tracing::debug!(%error, "failed to {what}");
+                tracing::debug!(%error, "failed to {label}");
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -242,12 +242,12 @@ impl Session {
     /// # Errors
     /// [`SessionError`]. If [`SessionError::came_too_late`] is true, the statement had no effect. The session must be
     /// dropped after a timeout (`Silent`).
-    pub async fn change(&mut self, what: &str, text: &str, until: Instant) -> Result<(), SessionError> {
-        let marked = match self.marked.filter(|marked| marked.elapsed() < MARKED_FOR) {
+    pub async fn change(&mut self, label: &str, text: &str, until: Instant) -> Result<(), SessionError> {
+        let marked = match self.marked.filter(|marked| marked.elapsed() < MARK_TTL) {
             Some(marked) => marked,
             None => self.mark(until).await?,
         };
-        self.change_by(what, text, until, marked, until).await
+        self.change_by(label, text, until, marked, until).await
     }
 
     /// Executes a statement that should take effect even if it arrives late. The caller waits until `until`, but the
@@ -257,7 +257,7 @@ impl Session {
     /// As [`Session::change`].
     pub async fn insist(
         &mut self,
-        what: &str,
+        label: &str,
         text: &str,
         until: Instant,
         latest: Instant,
@@ -268,12 +268,12 @@ impl Session {
             Some(marked) => marked,
             None => self.mark(until).await?,
         };
-        self.change_by(what, text, until, marked, latest).await
+        self.change_by(label, text, until, marked, latest).await
     }
 
     async fn change_by(
         &mut self,
-        what: &str,
+        label: &str,
         text: &str,
         until: Instant,
         marked: Instant,
@@ -281,8 +281,8 @@ impl Session {
     ) -> Result<(), SessionError> {
         let latest = if holds(Rule::InTime) { latest } else { latest + Duration::from_secs(3600) };
         let text = format!("{}; {text}", dialect::in_time(ms(latest.saturating_duration_since(marked))));
-        let left_ms = ms(until.saturating_duration_since(Instant::now())).max(1);
-        let result = self.query(what, &text, 2, left_ms).await;
+        let remaining_ms = ms(until.saturating_duration_since(Instant::now())).max(1);
+        let result = self.query(label, &text, 2, remaining_ms).await;
         if result.as_ref().is_err_and(SessionError::came_too_late) {
             // The server's clock may have been changed, so take a new reference time for the next statement.
             self.marked = None;
@@ -294,10 +294,10 @@ impl Session {
     /// its clock before that, so a deadline expires on the server no later than it does locally.
     async fn mark(&mut self, until: Instant) -> Result<Instant, SessionError> {
         for attempt in 1.. {
-            let asked = Instant::now();
-            let left_ms = ms(until.saturating_duration_since(asked)).max(1);
-            self.query("mark the server's clock", dialect::MARK, 1, left_ms).await?;
-            if asked.elapsed() <= MARK_TOOK || attempt >= MARK_TRIES {
+            let queried_at = Instant::now();
+            let remaining_ms = ms(until.saturating_duration_since(queried_at)).max(1);
+            self.query("mark the server's clock", dialect::MARK, 1, remaining_ms).await?;
+            if queried_at.elapsed() <= MARK_RTT_MAX || attempt >= MARK_TRIES {
                 break;
             }
         }
@@ -305,22 +305,25 @@ impl Session {
     }
 
     async fn run_all(&mut self, text: &str, results: usize) -> Result<Vec<Vec<Row>>, SessionError> {
-        let mut answer = self.conn.query_iter(text).await.map_err(SessionError::from)?;
+        let mut response = self.conn.query_iter(text).await.map_err(SessionError::from)?;
         let (mut all, mut size) = (Vec::with_capacity(results), 0_usize);
         for answered in 0..results {
             let failed = |error: SessionError| SessionError { answered, ..error };
-            let mut kept = Vec::new();
-            while let Some(row) = answer.next().await.map_err(|error| failed(error.into()))? {
+            let mut result_set = Vec::new();
+            while let Some(row) = response.next().await.map_err(|error| failed(error.into()))? {
                 size = size.saturating_add(rows::size(&row));
                 if size > RESULT_MAX {
                     let message = format!("the result is larger than the limit of {RESULT_MAX} bytes");
                     return Err(failed(SessionError::new(FailureKind::Statement, &message)));
                 }
-                kept.push(row);
+                result_set.push(row);
             }
-            all.push(kept);
+            all.push(result_set);
         }
-        answer.drop_result().await.map_err(|error| SessionError { answered: results, ..SessionError::from(error) })?;
+        response
+            .drop_result()
+            .await
+            .map_err(|error| SessionError { answered: results, ..SessionError::from(error) })?;
         Ok(all)
     }
 
@@ -341,7 +344,7 @@ impl Session {
             return Err(SessionError::new(FailureKind::Statement, "only a SELECT without INTO or a SHOW is asked"));
         }
         passwords::check_query(text)?;
-        let ask = async {
+        let query = async {
             self.conn.query_drop(dialect::READ_ONLY_BEGIN).await?;
             let row: Result<Option<Row>, _> = self.conn.exec_first(text, ()).await;
             if !row.as_ref().is_err_and(is_oversized) {
@@ -350,7 +353,7 @@ impl Session {
             row
         };
         let limit = Duration::from_millis(budget_ms);
-        let row = timeout(limit, ask).await.map_err(|_| SessionError::silent("a query of the cluster", budget_ms))?;
+        let row = timeout(limit, query).await.map_err(|_| SessionError::silent("a query of the cluster", budget_ms))?;
         if row.as_ref().is_err_and(is_oversized) {
             let message = format!("it returned a row larger than the limit of {USER_ROW_MAX} bytes");
             return Err(SessionError::new(FailureKind::NotMysql, &message));
@@ -397,7 +400,7 @@ impl Target<'_> {
     /// Connects through the admin port after the regular port reported too many connections. Returns `refused` if no
     /// admin port is known.
     async fn connect_admin(self, refused: SessionError) -> Result<Session, SessionError> {
-        let Some((address, port)) = self.known.lessons().admin.clone() else { return Err(refused) };
+        let Some((address, port)) = self.known.hints().admin.clone() else { return Err(refused) };
         // Unless the admin address is one specific IP address, use the server's regular addresses.
         let own = address.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified());
         let ips = own.map_or(self.ips, |ip| vec![ip]);
@@ -413,7 +416,7 @@ impl Target<'_> {
             let conn = Conn::new(self.builder(account, true)).await.map_err(SessionError::from);
             match conn {
                 Err(error) if preferred && error.kind == FailureKind::Tls => {
-                    self.known.lessons().plain = Some((Instant::now(), error.message.clone()));
+                    self.known.hints().tls_failure = Some((Instant::now(), error.message.clone()));
                     tls_fallback = Some(error.message);
                 }
                 other => return Session::prepare(other?, true).await,

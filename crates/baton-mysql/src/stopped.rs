@@ -15,11 +15,11 @@ const STOP_LEN: [u64; 2] = [19, 23];
 /// Length of a `Rotate` event, not counting the name of the next file, without and with a checksum.
 const ROTATE_LEN: [u64; 2] = [27, 31];
 
-/// Returns whether the process that wrote the transactions `extra` was shut down cleanly. On a clean shutdown, MySQL
+/// Returns whether the process that wrote the transactions `errant` was shut down cleanly. On a clean shutdown, MySQL
 /// confirms to clients the commits that are still waiting for a semi-sync ACK (M1). Also returns true if the binary
 /// logs are purged or too many to inspect.
-pub(super) async fn in_order(session: &mut Session, extra: &GtidSet) -> Result<bool, SessionError> {
-    let Some(first) = first_file(session, extra).await? else { return Ok(true) };
+pub(super) async fn was_clean_shutdown(session: &mut Session, errant: &GtidSet) -> Result<bool, SessionError> {
+    let Some(first) = first_file(session, errant).await? else { return Ok(true) };
     let rows = session.query("list the binary logs", binlog::LIST, 1, STEP_MS).await?;
     let file = |row: &Row| {
         let row = Named(row);

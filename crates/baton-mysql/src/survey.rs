@@ -8,12 +8,12 @@ use mysql_async::Row;
 use tokio::time::Instant;
 
 use super::{
-    canary::ask,
+    canary::query_number,
     definition::Definition,
     dialect::{
         self, change,
-        events::{self as event_texts, Status},
-        reign, survey as texts,
+        events::{self as event_sql, Status},
+        reign, survey as sql,
     },
     error::SessionError,
     events, rights,
@@ -46,14 +46,14 @@ pub struct Survey {
     pub(crate) has_epoch_table: bool,
 }
 
-async fn rows(session: &mut Session, what: &str, text: &str) -> Result<Vec<Row>, SessionError> {
-    Ok(session.optional_rows(what, text, STATEMENT_MS).await?.unwrap_or_default())
+async fn rows(session: &mut Session, label: &str, text: &str) -> Result<Vec<Row>, SessionError> {
+    Ok(session.optional_rows(label, text, STATEMENT_MS).await?.unwrap_or_default())
 }
 
 /// Reads `binlog-do-db` and `binlog-ignore-db`, which cannot change while the server runs.
 pub(crate) async fn binlog_filters(session: &mut Session) -> Result<Filters, SessionError> {
     let mut filters = Filters::default();
-    for row in rows(session, "read the binary log filters", texts::binlog_filters(session.version)).await? {
+    for row in rows(session, "read the binary log filters", sql::binlog_filters(session.version)).await? {
         for kind in [FilterKind::BinlogDoDb, FilterKind::BinlogIgnoreDb] {
             filters.add(kind, &Named(&row).text(&[kind.name()]).unwrap_or_default());
         }
@@ -64,7 +64,7 @@ pub(crate) async fn binlog_filters(session: &mut Session) -> Result<Filters, Ses
 /// Reads the server's configuration. `filters` is the result of [`binlog_filters`].
 pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<Survey, SessionError> {
     let at = Instant::now();
-    let variables = rows(session, "read variables", texts::VARIABLES).await?;
+    let variables = rows(session, "read variables", sql::VARIABLES).await?;
     let variables: Vec<_> = variables.iter().filter_map(pair).collect();
     let variable = |name: &str| variables.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str());
     let global = global_filters(session).await?;
@@ -88,7 +88,7 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
         missing_for_events: missing_for_events(session, &events, &privileges).await?,
         events,
         privileges,
-        has_epoch_table: ask(session, reign::EPOCH_TABLE).await? == Some(1),
+        has_epoch_table: query_number(session, reign::EPOCH_TABLE).await? == Some(1),
     })
 }
 
@@ -102,7 +102,7 @@ async fn global_filters(session: &mut Session) -> Result<Option<Vec<(String, Str
     if !session.version.has_channel_filters() || !session.performance_schema {
         return Ok(None);
     }
-    let rows = session.optional_rows("read the replication filters", texts::GLOBAL_FILTERS, STATEMENT_MS).await?;
+    let rows = session.optional_rows("read the replication filters", sql::GLOBAL_FILTERS, STATEMENT_MS).await?;
     Ok(rows.map(|rows| rows.iter().filter_map(pair).collect()))
 }
 
@@ -110,7 +110,7 @@ async fn has_certificate(session: &mut Session, have_ssl: Option<&str>) -> Resul
     if let Some(value) = have_ssl {
         return Ok(is_on(value));
     }
-    let expiry = rows(session, "read the certificate's expiry", texts::CERTIFICATE).await?;
+    let expiry = rows(session, "read the certificate's expiry", sql::CERTIFICATE).await?;
     Ok(expiry.iter().filter_map(pair).all(|(_, expiry)| !expiry.is_empty()))
 }
 
@@ -119,10 +119,10 @@ async fn channels(session: &mut Session) -> Result<Vec<Definition>, SessionError
     let status = rows(session, "list channels", &dialect::look::channels(version)).await?;
     let (mut configuration, mut accounts) = (Vec::new(), Vec::new());
     if !status.is_empty() && version.has_replication_tables() {
-        configuration = rows(session, "read channel options", texts::CHANNEL_OPTIONS).await?;
+        configuration = rows(session, "read channel options", sql::CHANNEL_OPTIONS).await?;
     }
-    if !status.is_empty() && ask(session, change::SHOWS_ACCOUNT).await? == Some(1) {
-        accounts = rows(session, "read channel accounts", &texts::stored_accounts(version, session.tls)).await?;
+    if !status.is_empty() && query_number(session, change::SHOWS_ACCOUNT).await? == Some(1) {
+        accounts = rows(session, "read channel accounts", &sql::stored_accounts(version, session.tls)).await?;
     }
     Ok(status.iter().map(|row| Definition::read(row, &configuration, &accounts)).collect())
 }
@@ -147,6 +147,6 @@ async fn missing_for_events(
 ) -> Result<Vec<&'static str>, SessionError> {
     let visible = !events.enabled.is_empty();
     let may_be_hidden = !visible && events.scheduler && !rights::holds(privileges, "EVENT");
-    let hidden = may_be_hidden && ask(session, event_texts::QUEUED).await? == Some(1);
+    let hidden = may_be_hidden && query_number(session, event_sql::QUEUED).await? == Some(1);
     Ok(if visible || hidden { rights::missing_for_events(session.version, privileges, visible) } else { Vec::new() })
 }

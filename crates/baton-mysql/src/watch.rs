@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::{side::Side, surveyor::Surveyor};
+use self::{side::Checker, surveyor::Surveyor};
 use super::{
     error::SessionError,
     execute::MysqlServers,
@@ -34,7 +34,7 @@ use baton_core::{
 };
 
 /// Interval between full probes, which also read the values that change rarely.
-const SLOW_EVERY: Duration = Duration::from_secs(1);
+const FULL_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest wait for the first survey of a server.
 const FIRST_SURVEY: Duration = Duration::from_millis(500);
 /// Maximum pause between connection attempts, in milliseconds: during the first seconds of an outage, and overall.
@@ -86,16 +86,16 @@ impl std::fmt::Debug for Watch {
 /// Reason why a connection was closed without a failure.
 enum Ended {
     OptionsChanged,
-    NobodyListens,
+    ChannelClosed,
 }
 
 /// State that the watch keeps across probes and connections.
 struct State {
     known: Arc<Known>,
-    kept: Kept,
-    beside: watch::Receiver<Beside>,
+    cache: Kept,
+    checks: watch::Receiver<Beside>,
     connected: watch::Sender<bool>,
-    slow_at: Option<Instant>,
+    full_probe_at: Option<Instant>,
     failing: Option<(Instant, u32)>,
     /// A probe has succeeded before.
     reached: bool,
@@ -105,26 +105,33 @@ impl Watch {
     /// Runs until the receiver of the probe results or the sender of the options is dropped.
     pub async fn run(mut self) {
         let known = Arc::new(Known::default());
-        let (beside_sender, beside) = watch::channel(Beside::default());
+        let (checks_sender, checks) = watch::channel(Beside::default());
         let (connected, connected_receiver) = watch::channel(false);
-        let side = Side {
+        let checker = Checker {
             addr: self.addr.clone(),
             options: self.options.clone(),
             pace: self.pace.clone(),
             connected: connected_receiver,
             known: Arc::clone(&known),
-            beside: beside_sender,
+            checks: checks_sender,
             servers: self.servers.clone(),
             now: Arc::clone(&self.now),
         };
-        let _surveyor = AbortOnDropHandle::new(tokio::spawn(Surveyor::new(side.clone()).run()));
-        let _side = AbortOnDropHandle::new(tokio::spawn(side.run()));
-        let mut state =
-            State { known, kept: Kept::default(), beside, connected, slow_at: None, failing: None, reached: false };
+        let _surveyor = AbortOnDropHandle::new(tokio::spawn(Surveyor::new(checker.clone()).run()));
+        let _checker = AbortOnDropHandle::new(tokio::spawn(checker.run()));
+        let mut state = State {
+            known,
+            cache: Kept::default(),
+            checks,
+            connected,
+            full_probe_at: None,
+            failing: None,
+            reached: false,
+        };
         while !self.looks.is_closed() {
             let error = match self.serve(&mut state).await {
                 Ok(Ended::OptionsChanged) => continue,
-                Ok(Ended::NobodyListens) => return,
+                Ok(Ended::ChannelClosed) => return,
                 Err(error) => error,
             };
             state.connected.send_replace(false);
@@ -147,36 +154,36 @@ impl Watch {
         let mut session = self.reconnect(&options, state).await?;
         loop {
             let pace = self.pace.borrow_and_update().clone();
-            let held = pace.held && pace.hurry_ms.is_none() && state.slow_at.is_some();
-            state.kept.beside.clone_from(&state.beside.borrow());
+            let held = pace.held && pace.hurry_ms.is_none() && state.full_probe_at.is_some();
+            state.cache.beside.clone_from(&state.checks.borrow());
             // If Baton manages semi-sync, every probe of the primary is a full one. A manual change is then seen
             // immediately, and cached values cannot show a setting that Baton has already corrected.
             let complete = pace.held && options.keeps_semi_sync;
-            let glance = Glance {
-                slow: complete || state.slow_at.is_none_or(|at| at.elapsed() >= SLOW_EVERY),
+            let probe = Glance {
+                slow: complete || state.full_probe_at.is_none_or(|at| at.elapsed() >= FULL_PROBE_INTERVAL),
                 replica_hosts: options.read_replica_hosts,
                 commits: pace.held,
                 holders: pace.closes && pace.hurry_ms.is_none(),
                 pause_ms: held.then_some(pace.interval_ms),
                 budget_ms: pace.answer_ms,
             };
-            let Some(seen) = self.look(&mut session, state, glance, &options).await? else {
+            let Some(observed) = self.probe(&mut session, state, probe, &options).await? else {
                 continue;
             };
-            if glance.slow {
-                state.slow_at = Some(Instant::now());
+            if probe.slow {
+                state.full_probe_at = Some(Instant::now());
             }
             state.failing = None;
             state.connected.send_replace(true);
             if !std::mem::replace(&mut state.reached, true) {
                 // Decisions about a server depend on its configuration, so wait briefly for the first survey before
                 // reporting a probe.
-                drop(timeout(FIRST_SURVEY, state.beside.wait_for(|beside| beside.survey.is_some())).await);
-                state.slow_at = None;
+                drop(timeout(FIRST_SURVEY, state.checks.wait_for(|checks| checks.survey.is_some())).await);
+                state.full_probe_at = None;
                 continue;
             }
-            if self.report(Ok(seen)).await.is_err() {
-                return Ok(Ended::NobodyListens);
+            if self.report(Ok(observed)).await.is_err() {
+                return Ok(Ended::ChannelClosed);
             }
             match self.options.has_changed() {
                 Ok(false) => {}
@@ -184,7 +191,7 @@ impl Watch {
                     session.close().await;
                     return Ok(Ended::OptionsChanged);
                 }
-                Err(_) => return Ok(Ended::NobodyListens),
+                Err(_) => return Ok(Ended::ChannelClosed),
             }
             if !held {
                 self.pause(pace.hurry_ms.unwrap_or(pace.interval_ms)).await;
@@ -217,28 +224,28 @@ impl Watch {
         // The connect future is large and rarely needed. Boxing it keeps it out of the memory of every watch.
         let connected = Box::pin(Session::connect(&self.addr, options, &state.known, "baton/watch", budget_ms));
         let session = connected.await?;
-        state.kept = Kept::default();
-        state.slow_at = None;
+        state.cache = Kept::default();
+        state.full_probe_at = None;
         Ok(session)
     }
 
     /// Takes one probe. If urgent probing starts while the server is in `DO SLEEP`, this replaces the session with a
     /// new connection and returns `None`. The caller then probes again.
-    async fn look(
+    async fn probe(
         &mut self,
         session: &mut Session,
         state: &mut State,
-        glance: Glance,
+        probe: Glance,
         options: &Options,
     ) -> Result<Option<Box<Observation>>, SessionError> {
         let now = Arc::clone(&self.now);
-        let mut kept = std::mem::take(&mut state.kept);
+        let mut cache = std::mem::take(&mut state.cache);
         let taken = async {
-            let taken = look::take(session, &mut kept, glance, move || now());
+            let taken = look::take(session, &mut cache, probe, move || now());
             tokio::pin!(taken);
             tokio::select! {
                 taken = &mut taken => return Ok(taken),
-                () = hurry(&mut self.pace), if glance.pause_ms.is_some() => {}
+                () = wait_for_urgent(&mut self.pace), if probe.pause_ms.is_some() => {}
             }
             match self.connect(options, state).await {
                 Ok(fresh) => Err(fresh),
@@ -248,7 +255,7 @@ impl Watch {
         .await;
         match taken {
             Ok(taken) => {
-                state.kept = kept;
+                state.cache = cache;
                 taken.map(Some)
             }
             Err(fresh) => {
@@ -267,13 +274,13 @@ impl Watch {
     async fn pause(&mut self, ms: u64) {
         tokio::select! {
             () = sleep(Duration::from_millis(ms)) => {}
-            () = hurry(&mut self.pace) => {}
+            () = wait_for_urgent(&mut self.pace) => {}
         }
     }
 }
 
 /// Waits until the schedule changes and requests urgent probing.
-async fn hurry(pace: &mut watch::Receiver<Pace>) {
+async fn wait_for_urgent(pace: &mut watch::Receiver<Pace>) {
     while pace.changed().await.is_ok() {
         if pace.borrow_and_update().hurry_ms.is_some() {
             return;

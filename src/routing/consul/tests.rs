@@ -17,22 +17,22 @@ const TOKEN: &str = "b1gs33cr3t";
 const LIMIT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-struct Kept {
+struct Store {
     /// Value, flags and modify index of each key.
     keys: BTreeMap<String, (String, u64, u64)>,
     index: u64,
     /// Key and flags that a concurrent client writes just before the next transaction.
-    between: Option<(String, u64)>,
-    asked: Vec<Option<String>>,
+    concurrent_write: Option<(String, u64)>,
+    queries: Vec<Option<String>>,
 }
 
-type Shared = Arc<Mutex<Kept>>;
+type Shared = Arc<Mutex<Store>>;
 
-fn lock(kept: &Shared) -> std::sync::MutexGuard<'_, Kept> {
-    kept.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(store: &Shared) -> std::sync::MutexGuard<'_, Store> {
+    store.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Kept {
+impl Store {
     fn set(&mut self, key: &str, value: &str, flags: u64) {
         self.index += 1;
         self.keys.insert(key.to_owned(), (value.to_owned(), flags, self.index));
@@ -45,19 +45,19 @@ impl Kept {
     }
 }
 
-async fn read(State(kept): State<Shared>, Path(key): Path<String>) -> (StatusCode, Json<Value>) {
-    let kept = lock(&kept);
-    let below = kept.keys.iter().filter(|(name, _)| name.starts_with(&key));
-    let told = |(key, (value, flags, index)): (&String, &(String, u64, u64))| {
+async fn read(State(store): State<Shared>, Path(key): Path<String>) -> (StatusCode, Json<Value>) {
+    let store = lock(&store);
+    let below = store.keys.iter().filter(|(name, _)| name.starts_with(&key));
+    let entry = |(key, (value, flags, index)): (&String, &(String, u64, u64))| {
         let value = (!value.is_empty()).then_some(value);
         json!({ "LockIndex": 0, "Key": key, "Flags": flags, "Value": value, "CreateIndex": 1, "ModifyIndex": index })
     };
-    let found: Vec<_> = below.map(told).collect();
+    let found: Vec<_> = below.map(entry).collect();
     (if found.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK }, Json(json!(found)))
 }
 
 async fn change(
-    State(kept): State<Shared>,
+    State(store): State<Shared>,
     uri: Uri,
     headers: HeaderMap,
     Json(operations): Json<Vec<Value>>,
@@ -66,12 +66,12 @@ async fn change(
         let denied = json!([{ "OpIndex": 0, "What": "Permission denied" }]);
         return (StatusCode::CONFLICT, Json(json!({ "Results": null, "Errors": denied })));
     }
-    let mut kept = lock(&kept);
-    kept.asked.push(uri.query().map(str::to_owned));
-    if let Some((key, flags)) = kept.between.take() {
-        kept.set(&key, "", flags);
+    let mut store = lock(&store);
+    store.queries.push(uri.query().map(str::to_owned));
+    if let Some((key, flags)) = store.concurrent_write.take() {
+        store.set(&key, "", flags);
     }
-    let index = |key: &str| kept.keys.get(key).map_or(0, |(_, _, index)| *index);
+    let index = |key: &str| store.keys.get(key).map_or(0, |(_, _, index)| *index);
     let stale = |operation: &Value| {
         let kv = &operation["KV"];
         kv["Verb"] == "cas" && kv["Index"] != index(kv["Key"].as_str().unwrap())
@@ -81,13 +81,13 @@ async fn change(
     }
     for operation in &operations {
         let kv = &operation["KV"];
-        kept.set(kv["Key"].as_str().unwrap(), kv["Value"].as_str().unwrap(), kv["Flags"].as_u64().unwrap());
+        store.set(kv["Key"].as_str().unwrap(), kv["Value"].as_str().unwrap(), kv["Flags"].as_u64().unwrap());
     }
     (StatusCode::OK, Json(json!({ "Results": [], "Errors": null })))
 }
 
 async fn start() -> (Place, Shared) {
-    let kept = Shared::default();
+    let store = Shared::default();
     let routes = Router::new().route("/v1/kv/{*key}", get(read)).route("/v1/txn", put(change));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let place = Place {
@@ -97,9 +97,9 @@ async fn start() -> (Place, Shared) {
         token: Some(TOKEN.into()),
         ca: None,
     };
-    let service = routes.with_state(Arc::clone(&kept));
+    let service = routes.with_state(Arc::clone(&store));
     tokio::spawn(async move { axum::serve(listener, service).await });
-    (place, kept)
+    (place, store)
 }
 
 fn addr(text: &str) -> ServerAddr {
@@ -108,9 +108,9 @@ fn addr(text: &str) -> ServerAddr {
 
 #[tokio::test]
 async fn keys_use_the_orchestrator_layout() {
-    let (place, kept) = start().await;
+    let (place, store) = start().await;
     // The key as orchestrator wrote it, without an epoch.
-    lock(&kept).set("mysql/master/shop", &BASE64.encode(b"127.0.0.9:3306"), 0);
+    lock(&store).set("mysql/master/shop", &BASE64.encode(b"127.0.0.9:3306"), 0);
     assert!(place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap());
     let wanted = [
         "mysql/master/shop=127.0.0.1:3307 4",
@@ -119,19 +119,19 @@ async fn keys_use_the_orchestrator_layout() {
         "mysql/master/shop/ipv6= 4",
         "mysql/master/shop/port=3307 4",
     ];
-    assert_eq!(lock(&kept).texts(), wanted);
-    assert_eq!(lock(&kept).asked, [Some("&dc=east".to_owned())]);
+    assert_eq!(lock(&store).texts(), wanted);
+    assert_eq!(lock(&store).queries, [Some("&dc=east".to_owned())]);
     assert!(!place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(), "nothing is written when they tell it");
-    lock(&kept).set("mysql/master/shop/port", &BASE64.encode(b"1"), 4);
+    lock(&store).set("mysql/master/shop/port", &BASE64.encode(b"1"), 4);
     assert!(place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(), "what somebody changed is mended");
-    assert_eq!(lock(&kept).texts(), wanted);
+    assert_eq!(lock(&store).texts(), wanted);
 }
 
 #[tokio::test]
 async fn late_update_does_not_overwrite_a_higher_epoch() {
-    let (place, kept) = start().await;
+    let (place, store) = start().await;
     assert!(place.lead_to(&addr("127.0.0.1:3306"), 4, LIMIT).await.unwrap());
-    lock(&kept).between = Some(("mysql/master/shop".to_owned(), 5));
+    lock(&store).concurrent_write = Some(("mysql/master/shop".to_owned(), 5));
     let error = place.lead_to(&addr("127.0.0.2:3306"), 4, LIMIT).await.unwrap_err();
     assert!(matches!(error, ConsulError::Superseded(_, 5)), "{error}");
     assert!(place.lead_to(&addr("127.0.0.3:3306"), 5, LIMIT).await.unwrap());
@@ -139,7 +139,7 @@ async fn late_update_does_not_overwrite_a_higher_epoch() {
 
 #[tokio::test]
 async fn permission_error_does_not_contain_the_token() {
-    let (place, _kept) = start().await;
+    let (place, _store) = start().await;
     let place = Place { token: Some("wrong-token".into()), ..place };
     let error = place.lead_to(&addr("127.0.0.1:3306"), 1, LIMIT).await.unwrap_err().to_string();
     assert!(error.contains("409") && error.contains("Permission denied") && !error.contains("wrong-token"), "{error}");
@@ -147,7 +147,7 @@ async fn permission_error_does_not_contain_the_token() {
 
 #[tokio::test]
 async fn current_server_is_found_from_the_key_and_from_its_parts() {
-    let (place, _kept) = start().await;
+    let (place, _store) = start().await;
     assert_eq!(place.current(LIMIT).await.unwrap(), None);
     place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap();
     let part = Place { key: "mysql/master/shop/port".to_owned(), ..place.clone() };

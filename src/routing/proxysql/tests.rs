@@ -123,31 +123,31 @@ async fn serve(mut stream: TcpStream, tables: Arc<Mutex<Connection>>) -> std::io
     loop {
         let packet = receive(&mut stream).await?;
         let (3, statement) = (packet[0], std::str::from_utf8(&packet[1..]).unwrap()) else { return Ok(()) };
-        let answer = match run(&tables, statement) {
+        let response = match run(&tables, statement) {
             Err(error) => vec![[b"\xff\x15\x04#42000".as_slice(), error.to_string().as_bytes()].concat()],
             Ok(_) if !statement.starts_with("SELECT") => vec![OK.to_vec()],
             Ok(rows) => {
                 let names = column_names(&tables, statement);
-                let mut answer = vec![vec![u8::try_from(names.len()).unwrap()]];
+                let mut response = vec![vec![u8::try_from(names.len()).unwrap()]];
                 for name in names.iter().map(String::as_str) {
                     let mut column = Vec::new();
                     for part in ["def", "", "", "", name, name] {
                         text(&mut column, part);
                     }
                     column.extend([12, 33, 0, 255, 0, 0, 0, 253, 0, 0, 0, 0, 0]);
-                    answer.push(column);
+                    response.push(column);
                 }
-                answer.push(EOF.to_vec());
-                answer.extend(rows.iter().map(|row| {
+                response.push(EOF.to_vec());
+                response.extend(rows.iter().map(|row| {
                     let mut packet = Vec::new();
                     row.iter().for_each(|value| text(&mut packet, value));
                     packet
                 }));
-                answer.push(EOF.to_vec());
-                answer
+                response.push(EOF.to_vec());
+                response
             }
         };
-        send(&mut stream, &answer, 1).await?;
+        send(&mut stream, &response, 1).await?;
     }
 }
 
@@ -171,9 +171,9 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
     let rows = "(10, 'db-1', 3306, 'ONLINE', 1, 500, 1), (20, 'db-2', 3306, 'ONLINE', 1, 500, 1), \
                 (20, 'db-3', 3306, 'OFFLINE_SOFT', 1, 500, 1), (30, 'other', 3306, 'ONLINE', 1, 1, 0)";
     let admin = Admin::start(rows).await;
-    let there = groups("db-1:3306", &["db-2:3306", "db-3:3306"]);
-    assert!(place(&admin).lead_to(&there, LIMIT).await.unwrap(), "one was taken out by hand");
-    assert!(!place(&admin).lead_to(&there, LIMIT).await.unwrap(), "nothing is written when all is as it should be");
+    let initial = groups("db-1:3306", &["db-2:3306", "db-3:3306"]);
+    assert!(place(&admin).lead_to(&initial, LIMIT).await.unwrap(), "one was taken out by hand");
+    assert!(!place(&admin).lead_to(&initial, LIMIT).await.unwrap(), "nothing is written when all is as it should be");
 
     let moved = groups("db-2:3306", &["db-3:3306", "db-4:3307"]);
     assert!(place(&admin).lead_to(&moved, LIMIT).await.unwrap());
@@ -185,8 +185,8 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
         "it is there after a restart"
     );
 
-    let nobody = [Group { id: 20, members: Members::Readers(BTreeSet::new()) }];
-    assert!(place(&admin).lead_to(&nobody, LIMIT).await.unwrap());
+    let no_readers = [Group { id: 20, members: Members::Readers(BTreeSet::new()) }];
+    assert!(place(&admin).lead_to(&no_readers, LIMIT).await.unwrap());
     assert_eq!(admin.runtime(), ["10 db-2 3306 ONLINE 1", "30 other 3306 ONLINE 0"]);
 }
 

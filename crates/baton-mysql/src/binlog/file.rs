@@ -7,7 +7,7 @@ use mysql_async::binlog::{
     events::{BinlogEventHeader, Event, FormatDescriptionEvent},
 };
 
-use super::{Chooser, MAGIC, kind};
+use super::{MAGIC, TransactionFilter, kind};
 use baton_core::gtid::GtidSet;
 
 /// Offset of the event's length in its header.
@@ -21,7 +21,7 @@ const CHECKSUM_LEN: usize = 4;
 pub fn select(file: &[u8], wanted: &GtidSet) -> io::Result<(Vec<u8>, GtidSet)> {
     let mut rest = file.strip_prefix(MAGIC).ok_or_else(|| io::Error::other("not a binary log"))?;
     let mut format = FormatDescriptionEvent::new(BinlogVersion::Version4);
-    let (mut chooser, mut selected) = (Chooser::new(wanted), Vec::new());
+    let (mut filter, mut selected) = (TransactionFilter::new(wanted), Vec::new());
     while !rest.is_empty() {
         let (bytes, after) =
             split_event(rest, &format).ok_or_else(|| io::Error::other("an event has a wrong length"))?;
@@ -29,10 +29,10 @@ pub fn select(file: &[u8], wanted: &GtidSet) -> io::Result<(Vec<u8>, GtidSet)> {
         if event.header().event_type_raw() == kind::FORMAT {
             format = event.read_event::<FormatDescriptionEvent<'_>>()?.into_owned().with_footer(event.footer());
         }
-        selected.extend(chooser.take(&event)?.concat());
+        selected.extend(filter.process(&event)?.concat());
         rest = after;
     }
-    Ok((selected, chooser.found()))
+    Ok((selected, filter.found()))
 }
 
 /// Splits off the first event. The driver trusts the length in the header, so it is checked here.

@@ -229,14 +229,14 @@ pub(crate) enum ChannelOption {
 
 impl ChannelOption {
     /// The clause; `None` if the version does not have the option.
-    fn clause(&self, version: Version, word: &str) -> Option<String> {
+    fn clause(&self, version: Version, prefix: &str) -> Option<String> {
         let (since, clause) = match self {
-            Self::TlsCiphersuites(suites) => (19, format!("{word}_TLS_CIPHERSUITES = {}", quote(suites))),
-            Self::PublicKeyPath(path) => (4, format!("{word}_PUBLIC_KEY_PATH = {}", quote(path))),
+            Self::TlsCiphersuites(suites) => (19, format!("{prefix}_TLS_CIPHERSUITES = {}", quote(suites))),
+            Self::PublicKeyPath(path) => (4, format!("{prefix}_PUBLIC_KEY_PATH = {}", quote(path))),
             Self::Compression(algorithms, level) => (
                 18,
                 format!(
-                    "{word}_COMPRESSION_ALGORITHMS = {}, {word}_ZSTD_COMPRESSION_LEVEL = {level}",
+                    "{prefix}_COMPRESSION_ALGORITHMS = {}, {prefix}_ZSTD_COMPRESSION_LEVEL = {level}",
                     quote(algorithms)
                 ),
             ),
@@ -246,7 +246,7 @@ impl ChannelOption {
             Self::RequireRowFormat => (19, "REQUIRE_ROW_FORMAT = 1".to_owned()),
             Self::PrimaryKeyCheck(check) => (20, format!("REQUIRE_TABLE_PRIMARY_KEY_CHECK = {check}")),
             Self::GtidOnly => (27, "GTID_ONLY = 1".to_owned()),
-            Self::Delay(seconds) => return Some(format!("{word}_DELAY = {seconds}")),
+            Self::Delay(seconds) => return Some(format!("{prefix}_DELAY = {seconds}")),
             Self::Ids(name, ids) => {
                 return Some(format!("{name} = ({})", ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")));
             }
@@ -314,36 +314,37 @@ fn change(version: Version, channel: &str) -> (String, &'static str) {
 /// Builds the statement that points a channel at a source with GTID auto-positioning. `account` is the user and the
 /// password.
 #[must_use]
-pub fn repoint(version: Version, how: &Repoint, account: Option<(&str, &str)>) -> String {
-    configure(version, how, account, &[])
+pub fn repoint(version: Version, config: &Repoint, account: Option<(&str, &str)>) -> String {
+    configure(version, config, account, &[])
 }
 
 /// Like [`repoint`], with further options for a channel that does not exist yet.
 pub(crate) fn configure(
     version: Version,
-    how: &Repoint,
+    config: &Repoint,
     account: Option<(&str, &str)>,
     options: &[ChannelOption],
 ) -> String {
-    let (verb, word) = change(version, &how.channel);
-    let source = &how.source;
-    let mut parts = vec![format!("{word}_HOST = {}", quote(source.host())), format!("{word}_PORT = {}", source.port())];
+    let (verb, prefix) = change(version, &config.channel);
+    let source = &config.source;
+    let mut parts =
+        vec![format!("{prefix}_HOST = {}", quote(source.host())), format!("{prefix}_PORT = {}", source.port())];
     if let Some((user, password)) = account {
-        parts.push(format!("{word}_USER = {}", quote(user)));
-        parts.push(format!("{word}_PASSWORD = {}", quote(password)));
+        parts.push(format!("{prefix}_USER = {}", quote(user)));
+        parts.push(format!("{prefix}_PASSWORD = {}", quote(password)));
     }
     match version.flavor {
         Flavor::MariaDb => parts.push("MASTER_USE_GTID = slave_pos".to_owned()),
-        Flavor::MySql if how.live => {}
-        Flavor::MySql => parts.push(format!("{word}_AUTO_POSITION = 1")),
+        Flavor::MySql if config.live => {}
+        Flavor::MySql => parts.push(format!("{prefix}_AUTO_POSITION = 1")),
     }
-    parts.extend(tls(word, &how.tls));
-    if version.has_public_key_request() && !how.tls.on {
-        parts.push(format!("GET_{word}_PUBLIC_KEY = 1"));
+    parts.extend(tls(prefix, &config.tls));
+    if version.has_public_key_request() && !config.tls.on {
+        parts.push(format!("GET_{prefix}_PUBLIC_KEY = 1"));
     }
-    parts.extend(options.iter().filter_map(|option| option.clause(version, word)));
-    parts.extend(settings(version, word, how.heartbeat_ms, how.connect_retry_s, how.retry_count));
-    format!("{verb} {}{}", parts.join(", "), for_channel(version, &how.channel))
+    parts.extend(options.iter().filter_map(|option| option.clause(version, prefix)));
+    parts.extend(settings(version, prefix, config.heartbeat_ms, config.connect_retry_s, config.retry_count));
+    format!("{verb} {}{}", parts.join(", "), for_channel(version, &config.channel))
 }
 
 /// Returns 1 if Baton's account can see the table that [`ACCOUNT`] reads. This is checked first, because the server
@@ -355,12 +356,12 @@ pub const SHOWS_ACCOUNT: &str = "SELECT COUNT(*) AS answer FROM information_sche
 /// file, which is possible before 8.4.
 pub const ACCOUNT: &str = "SELECT User_name, User_password FROM mysql.slave_master_info";
 
-fn tls(word: &str, tls: &ChannelTls) -> Vec<String> {
-    let mut parts = vec![format!("{word}_SSL = {}", u8::from(tls.on))];
-    parts.push(format!("{word}_SSL_VERIFY_SERVER_CERT = {}", u8::from(tls.on && tls.verify)));
+fn tls(prefix: &str, tls: &ChannelTls) -> Vec<String> {
+    let mut parts = vec![format!("{prefix}_SSL = {}", u8::from(tls.on))];
+    parts.push(format!("{prefix}_SSL_VERIFY_SERVER_CERT = {}", u8::from(tls.on && tls.verify)));
     let files = tls.files.iter().filter(|(_, value)| !value.is_empty());
-    parts.extend(files.map(|(name, value)| format!("{word}_SSL_{name} = {}", quote(value))));
-    parts.extend(tls.versions.iter().map(|versions| format!("{word}_TLS_VERSION = {}", quote(versions))));
+    parts.extend(files.map(|(name, value)| format!("{prefix}_SSL_{name} = {}", quote(value))));
+    parts.extend(tls.versions.iter().map(|versions| format!("{prefix}_TLS_VERSION = {}", quote(versions))));
     parts
 }
 
@@ -368,23 +369,23 @@ fn tls(word: &str, tls: &ChannelTls) -> Vec<String> {
 /// of 86,400. The source stays unchanged.
 #[must_use]
 pub fn replication_settings(version: Version, channel: &str, heartbeat_ms: u64) -> String {
-    let (verb, word) = change(version, channel);
-    let parts = settings(version, word, heartbeat_ms, 1, 86_400);
+    let (verb, prefix) = change(version, channel);
+    let parts = settings(version, prefix, heartbeat_ms, 1, 86_400);
     format!("{verb} {}{}", parts.join(", "), for_channel(version, channel))
 }
 
 /// Builds the statement that sets a channel's `SOURCE_DELAY`.
 #[must_use]
 pub fn delay(version: Version, channel: &str, seconds: u32) -> String {
-    let (verb, word) = change(version, channel);
-    format!("{verb} {word}_DELAY = {seconds}{}", for_channel(version, channel))
+    let (verb, prefix) = change(version, channel);
+    format!("{verb} {prefix}_DELAY = {seconds}{}", for_channel(version, channel))
 }
 
-fn settings(version: Version, word: &str, heartbeat_ms: u64, retry_s: u64, retry_count: u64) -> Vec<String> {
-    let heartbeat = format!("{word}_HEARTBEAT_PERIOD = {}", seconds(heartbeat_ms));
-    let retry = format!("{word}_CONNECT_RETRY = {retry_s}");
+fn settings(version: Version, prefix: &str, heartbeat_ms: u64, retry_s: u64, retry_count: u64) -> Vec<String> {
+    let heartbeat = format!("{prefix}_HEARTBEAT_PERIOD = {}", seconds(heartbeat_ms));
+    let retry = format!("{prefix}_CONNECT_RETRY = {retry_s}");
     // On MariaDB the retry count is a server option, not a channel option.
-    let count = (version.flavor == Flavor::MySql).then(|| format!("{word}_RETRY_COUNT = {retry_count}"));
+    let count = (version.flavor == Flavor::MySql).then(|| format!("{prefix}_RETRY_COUNT = {retry_count}"));
     [heartbeat, retry].into_iter().chain(count).collect()
 }
 

@@ -19,7 +19,7 @@ pub const ALIKE_NAMES: [&str; 4] =
 
 /// SQL condition that is true if `super_read_only` is on, comes from the server's startup configuration, and has not
 /// been set at runtime.
-const CLOSED_SINCE_START: &str = "(@@global.super_read_only AND (SELECT COUNT(*) FROM performance_schema.variables_info \
+const READ_ONLY_SINCE_START: &str = "(@@global.super_read_only AND (SELECT COUNT(*) FROM performance_schema.variables_info \
                                   WHERE VARIABLE_NAME = 'super_read_only' AND VARIABLE_SOURCE IN ('COMMAND_LINE', \
                                   'GLOBAL', 'SERVER', 'EXPLICIT', 'EXTRA', 'LOGIN', 'PERSISTED')) = 1)";
 
@@ -29,7 +29,7 @@ const CLOSED_SINCE_START: &str = "(@@global.super_read_only AND (SELECT COUNT(*)
 pub fn facts() -> String {
     format!(
         "SELECT (SELECT COUNT(*) FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone' \
-         AND PLUGIN_STATUS = 'ACTIVE') AS active, CURRENT_USER() AS account, {CLOSED_SINCE_START} AS closed, \
+         AND PLUGIN_STATUS = 'ACTIVE') AS active, CURRENT_USER() AS account, {READ_ONLY_SINCE_START} AS closed, \
          (SELECT COUNT(*) FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'clone_block_ddl' \
          AND VARIABLE_VALUE = 'ON') AS blocks"
     )
@@ -97,7 +97,7 @@ pub fn begin(guard: &Guard<'_>, copy: &Copy<'_>) -> Vec<String> {
     let Guard { uuid, extra, allowed } = guard;
     let donor = copy.donor;
     let list = quote(&format!("{}:{}", donor.host(), donor.port()));
-    let judged = format!(
+    let preconditions = format!(
         "SYSDATE(6) < CAST(@baton_deadline AS DATETIME(6)) \
          AND IS_USED_LOCK('baton.rebuild') = CONNECTION_ID() AND IS_FREE_LOCK('baton.claim') \
          AND @@global.server_uuid = {} AND GTID_SUBSET({}, @@global.gtid_executed) \
@@ -106,9 +106,9 @@ pub fn begin(guard: &Guard<'_>, copy: &Copy<'_>) -> Vec<String> {
         quote(&extra.to_string()),
         quote(&allowed.to_string()),
     );
-    let closed = only_if(&format!("{judged} AND @@global.read_only AND {CLOSED_SINCE_START}"), "1");
+    let first_check = only_if(&format!("{preconditions} AND @@global.read_only AND {READ_ONLY_SINCE_START}"), "1");
     let mut texts = vec![
-        format!("SET @baton_rebuild = {closed}, @baton_offline = @@global.offline_mode"),
+        format!("SET @baton_rebuild = {first_check}, @baton_offline = @@global.offline_mode"),
         "SET GLOBAL offline_mode = ON".to_owned(),
     ];
     if copy.replica {
@@ -118,7 +118,7 @@ pub fn begin(guard: &Guard<'_>, copy: &Copy<'_>) -> Vec<String> {
         texts.push("SET GLOBAL clone_ssl_ca = @@ssl_ca".to_owned());
     }
     texts.push("SET GLOBAL super_read_only = OFF".to_owned());
-    let list = only_if(&format!("{judged} AND @@global.read_only AND @@global.offline_mode"), &list);
+    let list = only_if(&format!("{preconditions} AND @@global.read_only AND @@global.offline_mode"), &list);
     texts.push(format!("SET GLOBAL clone_valid_donor_list = {list}"));
     // Without `REQUIRE SSL`, the server uses TLS if it is available.
     let secure = if copy.encrypted { " REQUIRE SSL" } else { "" };

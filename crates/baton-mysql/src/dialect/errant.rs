@@ -41,8 +41,8 @@ pub const EMPTY_NO_MORE: &str = "ROLLBACK; SET SESSION gtid_next = 'AUTOMATIC'";
 /// Builds the statements that delete all binary logs and GTIDs, and then set `gtid_purged` to `kept`.
 #[must_use]
 pub fn reset(version: Version, kept: &GtidSet) -> String {
-    let what = if version.has_binary_log_words() { "BINARY LOGS AND GTIDS" } else { "MASTER" };
-    format!("RESET {what}; SET GLOBAL gtid_purged = {}", quote(&kept.to_string()))
+    let target = if version.has_binary_log_words() { "BINARY LOGS AND GTIDS" } else { "MASTER" };
+    format!("RESET {target}; SET GLOBAL gtid_purged = {}", quote(&kept.to_string()))
 }
 
 /// Takes the lock that serializes [`reset`]. Returns 1 in the column `id` on success.

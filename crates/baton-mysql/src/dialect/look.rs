@@ -83,45 +83,45 @@ impl Part {
 
 /// Builds the SQL of a probe.
 #[must_use]
-pub fn look(ask: Ask<'_>) -> LookText {
-    let version = ask.version;
-    let tables = version.has_replication_tables() && ask.performance_schema;
+pub fn look(request: Ask<'_>) -> LookText {
+    let version = request.version;
+    let tables = version.has_replication_tables() && request.performance_schema;
     let parts = [
-        (ask.pause_ms.is_some(), Part::Pause),
+        (request.pause_ms.is_some(), Part::Pause),
         (true, Part::Settings),
         (true, Part::Channels),
-        (ask.slow && version.names_half_received(), Part::Executed),
+        (request.slow && version.names_half_received(), Part::Executed),
         (tables, Part::Heartbeats),
         // MySQL 5.6 reports heartbeats in the global status, so every probe reads it. MariaDB reports them per channel.
-        (ask.slow || version.flavor == Flavor::MySql && !version.has_replication_tables(), Part::Status),
-        (ask.slow, Part::SemiSyncVariables),
-        (ask.slow && tables, Part::Intervals),
-        (ask.slow && tables, Part::Dumps),
-        (ask.slow && tables, Part::Clients),
-        (ask.slow && !tables, Part::Processes),
+        (request.slow || version.flavor == Flavor::MySql && !version.has_replication_tables(), Part::Status),
+        (request.slow, Part::SemiSyncVariables),
+        (request.slow && tables, Part::Intervals),
+        (request.slow && tables, Part::Dumps),
+        (request.slow && tables, Part::Clients),
+        (request.slow && !tables, Part::Processes),
         // MySQL 5.x sends a malformed row for a registered client without a UUID, which ends the connection.
-        (ask.slow && (ask.replica_hosts || version.flavor == Flavor::MariaDb), Part::ReplicaHosts),
-        (ask.slow && tables && ask.commits, Part::Commits),
-        (ask.slow && tables && !ask.commits, Part::Locks),
-        (ask.holders, Part::Holders),
-        (ask.holders, Part::Uncommitted),
+        (request.slow && (request.replica_hosts || version.flavor == Flavor::MariaDb), Part::ReplicaHosts),
+        (request.slow && tables && request.commits, Part::Commits),
+        (request.slow && tables && !request.commits, Part::Locks),
+        (request.holders, Part::Holders),
+        (request.holders, Part::Uncommitted),
     ];
-    let wanted = |(wanted, part): (bool, Part)| (wanted && !ask.denied.contains(&part)).then_some(part);
+    let wanted = |(wanted, part): (bool, Part)| (wanted && !request.denied.contains(&part)).then_some(part);
     let parts: Vec<_> = parts.into_iter().filter_map(wanted).collect();
-    let texts: Vec<_> = parts.iter().map(|part| text(*part, ask)).collect();
+    let texts: Vec<_> = parts.iter().map(|part| text(*part, request)).collect();
     LookText { text: texts.join("; "), parts }
 }
 
-fn text(part: Part, ask: Ask<'_>) -> String {
-    let version = ask.version;
+fn text(part: Part, request: Ask<'_>) -> String {
+    let version = request.version;
     match part {
-        Part::Pause => format!("DO SLEEP({})", seconds(ask.pause_ms.unwrap_or_default())),
+        Part::Pause => format!("DO SLEEP({})", seconds(request.pause_ms.unwrap_or_default())),
         Part::Settings => settings(version),
         Part::Channels => channels(version),
         Part::Executed => {
             "SELECT @@global.gtid_executed AS gtid_executed, @@global.slave_parallel_workers AS workers".to_owned()
         }
-        Part::SemiSyncVariables => semi_sync_variables(ask.semi_sync),
+        Part::SemiSyncVariables => semi_sync_variables(request.semi_sync),
         Part::Status => status(version),
         Part::Heartbeats => {
             "SELECT CHANNEL_NAME, COUNT_RECEIVED_HEARTBEATS FROM performance_schema.replication_connection_status"
@@ -135,7 +135,7 @@ fn text(part: Part, ask: Ask<'_>) -> String {
         Part::Locks => locks(version),
         Part::Clients => CLIENTS.to_owned(),
         Part::Commits => commits(version),
-        Part::Holders => reign::holders(version, ask.performance_schema).to_owned(),
+        Part::Holders => reign::holders(version, request.performance_schema).to_owned(),
         Part::Uncommitted => reign::UNCOMMITTED.to_owned(),
         Part::Processes => PROCESSES.to_owned(),
         Part::ReplicaHosts => if version.has_replica_words() { "SHOW REPLICAS" } else { "SHOW SLAVE HOSTS" }.to_owned(),
@@ -153,7 +153,7 @@ fn settings(version: Version) -> String {
     } else {
         "@@log_slave_updates AS log_replica_updates, @@global.slave_net_timeout AS net_timeout"
     };
-    let own = match version.flavor {
+    let gtids = match version.flavor {
         Flavor::MariaDb => {
             "@@gtid_binlog_pos AS gtid_binlog_pos, @@gtid_slave_pos AS gtid_slave_pos, \
              @@gtid_binlog_state AS gtid_binlog_state"
@@ -168,7 +168,7 @@ fn settings(version: Version) -> String {
         (version.has_offline_mode(), ", @@global.offline_mode AS offline_mode"),
     ];
     let fences: String = fences.iter().filter(|(has, _)| *has).map(|(_, text)| *text).collect();
-    format!("SELECT {common}, {renamed}, {own}{fences}")
+    format!("SELECT {common}, {renamed}, {gtids}{fences}")
 }
 
 /// Builds the statement that lists the replication channels.
@@ -253,14 +253,14 @@ pub const PROCESSES: &str = "SHOW PROCESSLIST";
 /// rollbacks, which write nothing. If all counted statements are in `query end`, a lack of writes proves nothing, so
 /// `writes` is NULL.
 fn commits(version: Version) -> String {
-    let unsure = if version.series() >= (8, 0) { "" } else { ", 'query end'" };
+    let ambiguous = if version.series() >= (8, 0) { "" } else { ", 'query end'" };
     format!(
         "SELECT COUNT(*) AS waiting, IF(SUM(PROCESSLIST_STATE <> 'query end') > 0, \
          (SELECT NULLIF(SUM(COUNT_WRITE), 0) FROM performance_schema.file_summary_by_event_name \
          WHERE EVENT_NAME = 'wait/io/file/sql/binlog'), NULL) AS writes FROM performance_schema.threads \
          WHERE PROCESSLIST_COMMAND IN ('Query', 'Execute', 'Killed') AND PROCESSLIST_TIME >= 1 \
          AND (PROCESSLIST_INFO IS NULL OR PROCESSLIST_INFO NOT REGEXP '^(DROP|TRUNCATE|ALTER|OPTIMIZE)') \
-         AND (PROCESSLIST_STATE IN ('waiting for handler commit'{unsure}) \
+         AND (PROCESSLIST_STATE IN ('waiting for handler commit'{ambiguous}) \
          OR PROCESSLIST_STATE = 'starting' AND PROCESSLIST_INFO LIKE 'commit%')"
     )
 }

@@ -10,19 +10,19 @@ use baton_core::{
 /// Maximum length of a GTID set that is included literally in a command, in bytes.
 const SET_MAX: usize = 1000;
 
-/// Returns the instructions for `server`, in order. `extra` is its set of errant transactions. `saved` is the location
+/// Returns the instructions for `server`, in order. `errant` is its set of errant transactions. `saved` is the location
 /// to which they were already exported, if any.
 #[must_use]
 pub fn instructions(
     version: Version,
     server: &ServerAddr,
     primary: &ServerAddr,
-    extra: &GtidSet,
+    errant: &GtidSet,
     saved: Option<&str>,
 ) -> Vec<String> {
     let login = format!("--host={} --port={} --user=USER --password", server.host(), server.port());
-    let (reader, chosen) = reader(version, extra);
-    let read = format!("{reader} --read-from-remote-server {login} --to-last-log {chosen}");
+    let (reader, selection) = reader(version, errant);
+    let read = format!("{reader} --read-from-remote-server {login} --to-last-log {selection}");
     let first = match version.flavor {
         Flavor::MySql => "Previous_gtids",
         Flavor::MariaDb => "Gtid_list",
@@ -35,7 +35,7 @@ pub fn instructions(
         format!("Look at them: {read} --base64-output=DECODE-ROWS --verbose FILE"),
     ];
     steps.push(match saved {
-        Some(place) => format!("They are saved: {place}"),
+        Some(location) => format!("They are saved: {location}"),
         None => format!("Save them: {read} --result-file=extra.sql FILE"),
     });
     let skip = if version.flavor == Flavor::MySql { " --skip-gtids" } else { "" };
@@ -51,9 +51,9 @@ pub fn instructions(
     steps
 }
 
-/// Returns the name of the binlog reader program, and the options that select the transactions in `extra`.
-fn reader(version: Version, extra: &GtidSet) -> (&'static str, String) {
-    let text = extra.to_string();
+/// Returns the name of the binlog reader program, and the options that select the transactions in `errant`.
+fn reader(version: Version, errant: &GtidSet) -> (&'static str, String) {
+    let text = errant.to_string();
     match version.flavor {
         Flavor::MySql if text.len() <= SET_MAX => ("mysqlbinlog", format!("--include-gtids='{text}'")),
         Flavor::MySql => ("mysqlbinlog", "--include-gtids='SET' with the set of extra.set as SET,".to_owned()),
@@ -61,7 +61,7 @@ fn reader(version: Version, extra: &GtidSet) -> (&'static str, String) {
         Flavor::MariaDb => {
             let servers: Vec<_> = text.split(',').filter_map(|part| part.split_once(':')?.0.split_once('-')).collect();
             let first = text.rsplit(':').next().and_then(|run| run.split('-').next()?.parse::<u64>().ok());
-            let chosen = match (servers.as_slice(), first) {
+            let selection = match (servers.as_slice(), first) {
                 ([(domain, id)], Some(first @ 2..)) if version.reads_binlog_from_gtid() => {
                     format!("--server-id={id} --start-position={domain}-{id}-{}", first.saturating_sub(1))
                 }
@@ -71,7 +71,7 @@ fn reader(version: Version, extra: &GtidSet) -> (&'static str, String) {
                 _ => "--server-id=ID --start-position=POS for each server of extra.set as ID, from its first one on,"
                     .to_owned(),
             };
-            ("mariadb-binlog", chosen)
+            ("mariadb-binlog", selection)
         }
     }
 }
@@ -102,17 +102,17 @@ fn rebuild(version: Version, server: &ServerAddr, primary: &ServerAddr) -> Strin
 mod tests {
     use super::*;
 
-    fn told(version: &str, extra: &GtidSet, saved: Option<&str>) -> String {
+    fn render(version: &str, errant: &GtidSet, saved: Option<&str>) -> String {
         let addr = |text: &str| text.parse().unwrap();
-        instructions(version.parse().unwrap(), &addr("db-1:3306"), &addr("db-2:3307"), extra, saved).join("\n")
+        instructions(version.parse().unwrap(), &addr("db-1:3306"), &addr("db-2:3307"), errant, saved).join("\n")
     }
 
     #[test]
     fn instructions_are_exact() {
         let set: GtidSet = "3e11fa47-71ca-11e1-9e33-c80aa9429562:101-103".parse().unwrap();
-        let texts = ["9.7.4", "5.6.24"].map(|version| format!("{version}:\n{}", told(version, &set, None)));
-        let extra = "0-1:101-103".parse().unwrap();
-        let mariadb = format!("10.11.6-MariaDB:\n{}", told("10.11.6-MariaDB", &extra, Some("extra.binlog")));
+        let texts = ["9.7.4", "5.6.24"].map(|version| format!("{version}:\n{}", render(version, &set, None)));
+        let errant = "0-1:101-103".parse().unwrap();
+        let mariadb = format!("10.11.6-MariaDB:\n{}", render("10.11.6-MariaDB", &errant, Some("extra.binlog")));
         insta::assert_snapshot!(texts.into_iter().chain([mariadb]).collect::<Vec<_>>().join("\n\n"));
     }
 
@@ -120,6 +120,6 @@ mod tests {
     fn long_gtid_set_is_omitted_from_commands() {
         let runs: String = (1..500).map(|number| format!(":{}", number * 2)).collect();
         let set: GtidSet = format!("3e11fa47-71ca-11e1-9e33-c80aa9429562{runs}").parse().unwrap();
-        assert!(told("9.7.4", &set, None).len() < 4000);
+        assert!(render("9.7.4", &set, None).len() < 4000);
     }
 }

@@ -96,8 +96,8 @@ pub fn unfence(version: Version) -> String {
     if version.flavor == Flavor::MariaDb {
         // MariaDB 12.0.1 and newer accept only words such as 'OFF' here. Older versions accept words too, but report
         // the value as a number.
-        let open = "CONCAT(@@global.read_only) IN ('0', 'OFF')";
-        return format!("SET GLOBAL read_only = IF({in_time} OR {open}, 'OFF', 'ON')");
+        let writable = "CONCAT(@@global.read_only) IN ('0', 'OFF')";
+        return format!("SET GLOBAL read_only = IF({in_time} OR {writable}, 'OFF', 'ON')");
     }
     let set = |name: &&str| format!("GLOBAL {name} = IF({in_time}, 0, @@global.{name})");
     let names: &[&str] = if version.has_offline_mode() { &["offline_mode", "read_only"] } else { &["read_only"] };

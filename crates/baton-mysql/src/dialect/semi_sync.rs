@@ -9,31 +9,31 @@ const TIMEOUT_MS: u64 = u64::MAX;
 /// Builds the statements that enable or disable semi-sync on the source side. The required number of ACKs is set before
 /// semi-sync is enabled.
 #[must_use]
-pub fn source(words: SemiSyncWords, on: bool, wait_count: Option<u32>) -> Vec<String> {
-    let name = words.source();
-    let count = wait_count.filter(|_| on).map(|count| format!("SET GLOBAL {name}_{} = {count}", words.wait_count()));
+pub fn source(naming: SemiSyncWords, on: bool, wait_count: Option<u32>) -> Vec<String> {
+    let name = naming.source();
+    let count = wait_count.filter(|_| on).map(|count| format!("SET GLOBAL {name}_{} = {count}", naming.wait_count()));
     count.into_iter().chain([format!("SET GLOBAL {name}_enabled = {}", switch(on))]).collect()
 }
 
 /// Builds the statement that enables or disables semi-sync on the replica side.
 #[must_use]
-pub fn replica(words: SemiSyncWords, on: bool) -> String {
-    format!("SET GLOBAL {}_enabled = {}", words.replica(), switch(on))
+pub fn replica(naming: SemiSyncWords, on: bool) -> String {
+    format!("SET GLOBAL {}_enabled = {}", naming.replica(), switch(on))
 }
 
 /// Builds the statements that make semi-sync lossless. `AFTER_SYNC` hides a commit until a replica has it, and the
 /// infinite timeout prevents a fallback to asynchronous replication.
 #[must_use]
-pub fn lasting(words: SemiSyncWords) -> [String; 2] {
-    let name = words.source();
+pub fn lasting(naming: SemiSyncWords) -> [String; 2] {
+    let name = naming.source();
     [format!("SET GLOBAL {name}_wait_point = 'AFTER_SYNC'"), format!("SET GLOBAL {name}_timeout = {TIMEOUT_MS}")]
 }
 
 /// Builds the statement that makes commits wait for ACKs even when too few replicas are connected. It can reactivate
 /// semi-sync on a source that had fallen back to asynchronous replication.
 #[must_use]
-pub fn wait_without_replicas(words: SemiSyncWords) -> String {
-    let name = match words {
+pub fn wait_without_replicas(naming: SemiSyncWords) -> String {
+    let name = match naming {
         SemiSyncWords::SourceReplica => "rpl_semi_sync_source_wait_no_replica",
         SemiSyncWords::MasterSlave => "rpl_semi_sync_master_wait_no_slave",
     };
@@ -55,8 +55,8 @@ pub fn empty_commit(version: Version) -> Option<&'static str> {
 
 /// Builds `INSTALL PLUGIN` for the semi-sync source plugin.
 #[must_use]
-pub fn load_source(words: SemiSyncWords) -> String {
-    load(match words {
+pub fn load_source(naming: SemiSyncWords) -> String {
+    load(match naming {
         SemiSyncWords::SourceReplica => ("rpl_semi_sync_source", "semisync_source.so"),
         SemiSyncWords::MasterSlave => ("rpl_semi_sync_master", "semisync_master.so"),
     })
@@ -64,8 +64,8 @@ pub fn load_source(words: SemiSyncWords) -> String {
 
 /// Builds `INSTALL PLUGIN` for the semi-sync replica plugin.
 #[must_use]
-pub fn load_replica(words: SemiSyncWords) -> String {
-    load(match words {
+pub fn load_replica(naming: SemiSyncWords) -> String {
+    load(match naming {
         SemiSyncWords::SourceReplica => ("rpl_semi_sync_replica", "semisync_replica.so"),
         SemiSyncWords::MasterSlave => ("rpl_semi_sync_slave", "semisync_slave.so"),
     })

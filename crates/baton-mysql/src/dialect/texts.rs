@@ -16,7 +16,7 @@ use baton_core::{
 /// Renders the labeled statements for one version, with one statement per line.
 fn texts(version: Version) -> String {
     let mut lines = vec![("prepare", prepare(version)), ("in time", format!("{MARK}; {}", in_time(1250)))];
-    let ask = Ask {
+    let request = Ask {
         version,
         performance_schema: true,
         slow: true,
@@ -27,14 +27,14 @@ fn texts(version: Version) -> String {
         denied: &[],
         semi_sync: &[],
     };
-    lines.push(("look, complete", look(ask).text));
-    let known = look(Ask { semi_sync: &["rpl_semi_sync_master_enabled", "rpl_semi_sync_slave_enabled"], ..ask });
+    lines.push(("look, complete", look(request).text));
+    let known = look(Ask { semi_sync: &["rpl_semi_sync_master_enabled", "rpl_semi_sync_slave_enabled"], ..request });
     let variables = known.text.split("; ").find(|text| text.contains("@@global.rpl_semi_sync")).unwrap_or_default();
     lines.push(("semi-sync variables whose names are known", variables.to_owned()));
-    let quick = Ask { slow: false, pause_ms: None, performance_schema: false, ..ask };
+    let quick = Ask { slow: false, pause_ms: None, performance_schema: false, ..request };
     lines.push(("look, quick, without performance_schema", look(quick).text));
     lines.extend(replication(version));
-    lines.extend(reigns(version));
+    lines.extend(promotion(version));
     let line = |(name, text): (&str, String)| format!("{name}:\n    {}\n", text.replace("; ", ";\n    "));
     lines.into_iter().map(line).collect()
 }
@@ -84,18 +84,18 @@ fn replication(version: Version) -> Vec<(&'static str, String)> {
     ]
 }
 
-fn reigns(version: Version) -> Vec<(&'static str, String)> {
-    let words =
+fn promotion(version: Version) -> Vec<(&'static str, String)> {
+    let naming =
         if version.has_semi_sync_source_words() { SemiSyncWords::SourceReplica } else { SemiSyncWords::MasterSlave };
     let count = version.has_semi_sync_count().then_some(2);
     let old = ServerAddr::new("db-1.example", 3306).unwrap();
     vec![
-        ("semi-sync source on", semi_sync::source(words, true, count).join("; ")),
-        ("semi-sync source off", semi_sync::source(words, false, None).join("; ")),
-        ("semi-sync replica on", semi_sync::replica(words, true)),
-        ("semi-sync that lasts", semi_sync::lasting(words).join("; ")),
-        ("semi-sync without replicas", semi_sync::wait_without_replicas(words)),
-        ("semi-sync plugins", [semi_sync::load_source(words), semi_sync::load_replica(words)].join("; ")),
+        ("semi-sync source on", semi_sync::source(naming, true, count).join("; ")),
+        ("semi-sync source off", semi_sync::source(naming, false, None).join("; ")),
+        ("semi-sync replica on", semi_sync::replica(naming, true)),
+        ("semi-sync that lasts", semi_sync::lasting(naming).join("; ")),
+        ("semi-sync without replicas", semi_sync::wait_without_replicas(naming)),
+        ("semi-sync plugins", [semi_sync::load_source(naming), semi_sync::load_replica(naming)].join("; ")),
         ("offline", reign::offline(version, true).unwrap_or_else(|| "-".to_owned())),
         ("read only", reign::read_only(version)),
         ("administrators only", reign::administrators_only(version).to_owned()),

@@ -16,7 +16,7 @@ const REPLICATION_GRACE: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     pub(crate) scope: Arc<Scope>,
-    beside: BTreeMap<ServerAddr, Beside>,
+    checks: BTreeMap<ServerAddr, Beside>,
     /// The last working definition of each channel, by server and channel name. An entry outlives its channel and its
     /// server. A promoted replica drops its channel just before the old primary needs a similar one, and a dead
     /// primary's feed has to be recreated.
@@ -26,10 +26,10 @@ pub(crate) struct Inventory {
 }
 
 impl Inventory {
-    pub(super) fn note(&mut self, addr: &ServerAddr, beside: Beside) {
+    pub(super) fn note(&mut self, addr: &ServerAddr, checks: Beside) {
         let before = self.survey(addr).map(|survey| (survey.at, survey.has_epoch_table));
-        if let Some(survey) = beside.survey.as_ref().filter(|survey| before.is_none_or(|(at, _)| at != survey.at)) {
-            if survey.has_epoch_table && before.is_some_and(|(_, had)| !had) {
+        if let Some(survey) = checks.survey.as_ref().filter(|survey| before.is_none_or(|(at, _)| at != survey.at)) {
+            if survey.has_epoch_table && before.is_some_and(|(_, had_table)| !had_table) {
                 self.epoch_table_since.insert(addr.clone(), survey.at);
             }
             for channel in survey.channels.iter().filter(|channel| channel.connected) {
@@ -40,35 +40,35 @@ impl Inventory {
                 self.definitions.retain(|key, _| Some(key) != oldest.as_ref());
             }
         }
-        self.beside.insert(addr.clone(), beside);
+        self.checks.insert(addr.clone(), checks);
     }
 
     pub(super) fn keep_only(&mut self, keep: impl Fn(&ServerAddr) -> bool) {
-        self.beside.retain(|addr, _| keep(addr));
+        self.checks.retain(|addr, _| keep(addr));
         self.epoch_table_since.retain(|addr, _| keep(addr));
     }
 
-    pub(super) fn beside(&self, addr: &ServerAddr) -> Option<&Beside> {
-        self.beside.get(addr)
+    pub(super) fn checks(&self, addr: &ServerAddr) -> Option<&Beside> {
+        self.checks.get(addr)
     }
 
     pub(super) fn survey(&self, addr: &ServerAddr) -> Option<&Survey> {
-        self.beside.get(addr)?.survey.as_deref()
+        self.checks.get(addr)?.survey.as_deref()
     }
 
     /// Returns an account that a replica currently uses for replication, or else one that a replica used earlier.
-    pub(crate) fn shown_account(&self) -> Option<Arc<Account>> {
-        account::best(self.beside.values().map(|beside| &beside.account))
+    pub(crate) fn replica_account(&self) -> Option<Arc<Account>> {
+        account::best(self.checks.values().map(|checks| &checks.account))
     }
 
     /// The last result of trying `account` on a server.
     pub(super) fn trial(&self, addr: &ServerAddr, account: &Account) -> Option<&Trial> {
-        self.beside.get(addr)?.trials.iter().find(|trial| trial.account.is(account))
+        self.checks.get(addr)?.trials.iter().find(|trial| trial.account.is(account))
     }
 
     /// Whether some server accepts `account`.
     pub(super) fn is_accepted(&self, account: &Account) -> bool {
-        self.beside.keys().any(|addr| self.trial(addr, account).is_some_and(|trial| trial.refusal.is_none()))
+        self.checks.keys().any(|addr| self.trial(addr, account).is_some_and(|trial| trial.refusal.is_none()))
     }
 
     fn inside(&self) -> impl Iterator<Item = (&ServerAddr, Instant, &Definition)> {
@@ -81,7 +81,7 @@ impl Inventory {
     pub(super) fn template(&self, source: &ServerAddr) -> Option<Definition> {
         // Consider current members only. Once a server has left the cluster, its feed is no longer classified as an
         // outside channel.
-        let members = self.inside().filter(|(addr, ..)| self.beside.contains_key(*addr));
+        let members = self.inside().filter(|(addr, ..)| self.checks.contains_key(*addr));
         members.max_by_key(|(addr, at, _)| (*addr == source, *at)).map(|(.., channel)| channel.clone())
     }
 
@@ -94,7 +94,7 @@ impl Inventory {
     /// Returns a stopped channel from `source`, for an operator that started after the feed was stopped. `None` if such
     /// channels differ in their filters, because it is then unknown which one was the feed.
     pub(super) fn stopped_feed(&self, source: &ServerAddr) -> Option<Definition> {
-        let channels = self.beside.keys().filter_map(|addr| self.survey(addr)).flat_map(|survey| &survey.channels);
+        let channels = self.checks.keys().filter_map(|addr| self.survey(addr)).flat_map(|survey| &survey.channels);
         let mut copies = channels.filter(|channel| channel.source.as_ref() == Some(source));
         let first = copies.next()?;
         copies.all(|other| other.filters == first.filters).then(|| first.clone())
@@ -109,10 +109,10 @@ impl Inventory {
     /// Returns a server whose channel has a `PRIVILEGE_CHECKS_USER`, and whose applier could therefore fail on one of
     /// Baton's own writes. Former channels count too, because an old primary inherits the option when it rejoins.
     pub(super) fn restricted_applier(&self) -> Option<&ServerAddr> {
-        let current = self.beside.keys().filter_map(|addr| Some((addr, self.survey(addr)?)));
+        let current = self.checks.keys().filter_map(|addr| Some((addr, self.survey(addr)?)));
         let mut current = current.filter(|(_, survey)| survey.channels.iter().any(Definition::is_restricted));
         let mut former =
-            self.inside().filter(|(addr, _, channel)| channel.is_restricted() && self.beside.contains_key(*addr));
+            self.inside().filter(|(addr, _, channel)| channel.is_restricted() && self.checks.contains_key(*addr));
         current.next().map(|(addr, _)| addr).or_else(|| former.next().map(|(addr, ..)| addr))
     }
 
@@ -127,6 +127,6 @@ impl Inventory {
         let unfiltered =
             |survey: &Survey| survey.filters.is_empty() && survey.channels.iter().all(|it| it.filters.is_empty());
         let lacks = |survey: &Survey| !survey.has_epoch_table && expected(survey) && unfiltered(survey);
-        self.beside.keys().find(|addr| self.survey(addr).is_some_and(lacks))
+        self.checks.keys().find(|addr| self.survey(addr).is_some_and(lacks))
     }
 }

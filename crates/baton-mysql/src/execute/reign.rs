@@ -23,8 +23,8 @@ use super::{
         rows::Named,
         session::Session,
     },
-    Claim, left_ms,
-    work::{Failed, Work, refused},
+    PromotionLock, remaining_ms,
+    work::{ActionContext, Failed, refused},
 };
 use baton_core::{
     id::{Epoch, ServerAddr},
@@ -35,7 +35,7 @@ use baton_core::{
 /// Maximum number of client connections that are killed from one process list.
 const KILLS_MAX: usize = 10_000;
 /// Maximum time for `RESET REPLICA ALL` on the new primary before it is made writable.
-const FORGET_WAIT: Duration = Duration::from_millis(200);
+const RESET_WAIT: Duration = Duration::from_millis(200);
 /// Maximum wait for `STOP REPLICA` on the new primary. It is short because the appliers have nothing left to apply.
 const STOP_WAIT: Duration = Duration::from_millis(300);
 /// Interval at which a pending commit of the epoch row is checked for a lock wait.
@@ -43,19 +43,19 @@ const LOCK_CHECK: Duration = Duration::from_millis(150);
 /// Number of `KILL` statements per batch.
 const KILLS_AT_ONCE: usize = 100;
 
-impl Work<'_> {
+impl ActionContext<'_> {
     /// Kills all ordinary client connections, and returns the process list that it used.
-    async fn end_clients(&mut self) -> Result<Vec<Row>, Failed> {
-        let rows = self.ask("list clients", PROCESSES).await?;
+    async fn kill_clients(&mut self) -> Result<Vec<Row>, Failed> {
+        let rows = self.query("list clients", PROCESSES).await?;
         let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
-        let me = self.ready.session.id();
+        let me = self.main.session.id();
         let own = processes.iter().find(|process| process.id == me).map(|process| process.user.clone());
         let own = own.unwrap_or_else(|| self.options.operator.user.clone());
         // On MySQL, a connection shown as `Killed` is already closing. MariaDB also shows `Killed` after `KILL QUERY`,
         // so there the connection must still be killed.
         let mysql = self.version().flavor == Flavor::MySql;
-        let open = |process: &&Process| process.is_client(&own) && !(mysql && process.command == "Killed");
-        let clients: Vec<_> = processes.iter().filter(open).map(|process| process.id).collect();
+        let is_live_client = |process: &&Process| process.is_client(&own) && !(mysql && process.command == "Killed");
+        let clients: Vec<_> = processes.iter().filter(is_live_client).map(|process| process.id).collect();
         for some in clients.chunks(KILLS_AT_ONCE).take(KILLS_MAX / KILLS_AT_ONCE) {
             self.kill(some).await?;
         }
@@ -66,15 +66,15 @@ impl Work<'_> {
     /// account may not kill one of them (error 1095), the others are still killed, and the error is returned at the
     /// end.
     pub(super) async fn kill(&mut self, ids: &[u64]) -> Result<(), Failed> {
-        let (mut open, mut denied) = (ids, None);
-        while !open.is_empty() {
-            let text: Vec<_> = open.iter().map(|id| reign::kill(*id)).collect();
-            self.in_time("end connections")?;
-            let budget_ms = left_ms(self.until);
-            let ended = self.ready.session.query("end connections", &text.join("; "), open.len(), budget_ms).await;
+        let (mut remaining, mut denied) = (ids, None);
+        while !remaining.is_empty() {
+            let text: Vec<_> = remaining.iter().map(|id| reign::kill(*id)).collect();
+            self.check_deadline("end connections")?;
+            let budget_ms = remaining_ms(self.until);
+            let ended = self.main.session.query("end connections", &text.join("; "), remaining.len(), budget_ms).await;
             match ended {
                 Err(error) if matches!(error.code, Some(1094 | 1095)) => {
-                    open = open.get(error.answered + 1..).unwrap_or_default();
+                    remaining = remaining.get(error.answered + 1..).unwrap_or_default();
                     denied = denied.or((error.code == Some(1095)).then_some(error));
                 }
                 Err(error) => return Err(refused("end connections", error)),
@@ -86,61 +86,61 @@ impl Work<'_> {
 
     /// Takes the promotion lock. This session is then the only one that may make the server writable, until a deadline
     /// on the server's clock. Fails if the server has a higher epoch, either stored or in another session.
-    pub(super) async fn claim(&mut self, epoch: Epoch, valid_ms: u64) -> Result<(), Failed> {
+    pub(super) async fn take_promotion_lock(&mut self, epoch: Epoch, valid_ms: u64) -> Result<(), Failed> {
         if let Some(newest) = self.newest_epoch().await?.filter(|newest| *newest > epoch.0) {
             return Err(Failed::Precondition(format!("epoch {newest} is written on the server, above {epoch}")));
         }
-        self.end_older_claims(epoch).await?;
-        let holder = self.ask("find the claim", reign::LOCK_HOLDER).await?;
+        self.kill_older_sessions(epoch).await?;
+        let holder = self.query("find the claim", reign::LOCK_HOLDER).await?;
         let holder = holder.first().map(Named);
         let id: Option<u64> = holder.as_ref().and_then(|row| row.number(&["id"]));
         let me: Option<u64> = holder.as_ref().and_then(|row| row.number(&["me"]));
         if let Some(id) = id.filter(|id| Some(*id) != me) {
             self.kill(&[id]).await?;
         }
-        let locked = self.ask("take the claim", reign::LOCK).await?;
+        let locked = self.query("take the claim", reign::LOCK).await?;
         if locked.first().and_then(|row| Named(row).number::<u8>(&["locked"])) != Some(1) {
             return Err(Failed::Precondition("another session holds the claim on this server".to_owned()));
         }
-        self.note_deadline(valid_ms).await
+        self.store_deadline(valid_ms).await
     }
 
     /// Stores the promotion deadline in the session. `valid_ms` counts from the start of the action.
     ///
     /// The server's clock is read first. The time that has elapsed when its response arrives is then subtracted. A
     /// server that hangs in between therefore cannot extend the deadline beyond the operator's own lease.
-    async fn note_deadline(&mut self, valid_ms: u64) -> Result<(), Failed> {
-        self.say("mark the server's clock", reign::MARK_NOW).await?;
+    async fn store_deadline(&mut self, valid_ms: u64) -> Result<(), Failed> {
+        self.execute("mark the server's clock", reign::MARK_NOW).await?;
         let valid = Duration::from_millis(valid_ms);
-        let rest = valid.saturating_sub(self.begun.elapsed());
+        let rest = valid.saturating_sub(self.started.elapsed());
         let rest_ms = u64::try_from(rest.as_millis()).unwrap_or(u64::MAX);
         if rest_ms == 0 {
             return Err(Failed::Precondition("the claim took longer than it would have been valid".to_owned()));
         }
-        self.say("note the deadline", &reign::note_deadline(rest_ms)).await?;
-        self.ready.claim = Some(Claim { until: self.begun + valid });
+        self.execute("note the deadline", &reign::note_deadline(rest_ms)).await?;
+        self.main.lock = Some(PromotionLock { until: self.started + valid });
         Ok(())
     }
 
     /// Tags this session with `epoch`, and kills the other sessions with the same or a lower epoch, except this
     /// executor's writer session. Fails if a session has a higher epoch.
-    async fn end_older_claims(&mut self, epoch: Epoch) -> Result<(), Failed> {
-        self.say("mark the session", &reign::mark(epoch)).await?;
-        let rows = match self.ask("list claims", reign::claimants(self.version())).await {
+    async fn kill_older_sessions(&mut self, epoch: Epoch) -> Result<(), Failed> {
+        self.execute("mark the session", &reign::mark(epoch)).await?;
+        let rows = match self.query("list claims", reign::claimants(self.version())).await {
             // Without access to `performance_schema`, rely on the promotion lock alone.
             Err(Failed::Refused(_, error)) if error.lacks_privilege() => return Ok(()),
             other => other?,
         };
-        let claim = |row: &Row| {
+        let tagged = |row: &Row| {
             let row = Named(row);
             Some((row.number::<u64>(&["id"])?, row.number::<u64>(&["epoch"])?))
         };
-        let claims: Vec<_> = rows.iter().filter_map(claim).collect();
-        if let Some((_, higher)) = claims.iter().find(|(_, claimed)| *claimed > epoch.0) {
+        let sessions: Vec<_> = rows.iter().filter_map(tagged).collect();
+        if let Some((_, higher)) = sessions.iter().find(|(_, tag)| *tag > epoch.0) {
             return Err(Failed::Precondition(format!("epoch {higher} claims the server, above {epoch}")));
         }
         let writer = self.slot.writer.as_ref().map(Session::id);
-        let ids: Vec<_> = claims.into_iter().map(|(id, _)| id).filter(|id| Some(*id) != writer).collect();
+        let ids: Vec<_> = sessions.into_iter().map(|(id, _)| id).filter(|id| Some(*id) != writer).collect();
         self.kill(&ids).await
     }
 
@@ -149,14 +149,14 @@ impl Work<'_> {
     /// The table's existence is checked first. A direct `SELECT` would block behind a `CREATE TABLE` whose commit is
     /// waiting for a semi-sync ACK.
     async fn newest_epoch(&mut self) -> Result<Option<u64>, Failed> {
-        if !self.ready.epochs {
-            let tables = self.ask("find the epoch table", reign::EPOCH_TABLE).await?;
-            self.ready.epochs = tables.first().and_then(|row| Named(row).number::<u64>(&["answer"])) == Some(1);
+        if !self.main.has_epoch_table {
+            let tables = self.query("find the epoch table", reign::EPOCH_TABLE).await?;
+            self.main.has_epoch_table = tables.first().and_then(|row| Named(row).number::<u64>(&["answer"])) == Some(1);
         }
-        if !self.ready.epochs {
+        if !self.main.has_epoch_table {
             return Ok(None);
         }
-        let newest = self.ask("read the epoch", reign::EPOCH_NEWEST).await?;
+        let newest = self.query("read the epoch", reign::EPOCH_NEWEST).await?;
         Ok(newest.first().and_then(|row| Named(row).number(&["answer"])).or(Some(0)))
     }
 
@@ -171,32 +171,32 @@ impl Work<'_> {
         wait_ms: u64,
     ) -> Result<(), Failed> {
         let version = self.version();
-        let seen = self.quick_look().await?;
-        self.end_half_applied(&seen).await?;
-        self.stop_for_good(epoch).await?;
-        self.still_claimed().await?;
-        self.say("let administrators write", reign::administrators_only(version)).await?;
+        let observed = self.quick_probe().await?;
+        self.roll_back_partial_transactions(&observed).await?;
+        self.stop_for_promotion(epoch).await?;
+        self.check_promotion_lock().await?;
+        self.execute("let administrators write", reign::administrators_only(version)).await?;
         let newest = self.newest_epoch().await?;
         if newest.is_some_and(|newest| newest > epoch.0) {
             return Err(Failed::Precondition(format!("a higher epoch than {epoch} is written on the server")));
         }
         // A primary that is only being made writable again keeps any channels that a user configured on it.
-        let forgets = old_primary != Some(self.addr);
+        let resets = old_primary != Some(self.addr);
         if newest == Some(epoch.0) && epoch.0 > 0 {
-            return if forgets { self.forget_at_once(epoch).await } else { Ok(()) };
+            return if resets { self.try_reset_replica(epoch).await } else { Ok(()) };
         }
         if let Some(reason) = self.epoch_would_not_replicate() {
-            if forgets {
-                self.forget_at_once(epoch).await?;
+            if resets {
+                self.try_reset_replica(epoch).await?;
             }
             // The recovery goes on without the row, as it does when the privilege is missing.
             return Err(Failed::Refused("write the epoch", SessionError::new(FailureKind::Statement, &reason)));
         }
-        let mut texts = vec![reign::epoch_write(epoch, &seen.identity.uuid, old_primary)];
+        let mut texts = vec![reign::epoch_write(epoch, &observed.identity.uuid, old_primary)];
         if newest.is_none() {
             texts.splice(0..0, reign::epoch_table_make().map(str::to_owned));
         }
-        self.still_claimed().await?;
+        self.check_promotion_lock().await?;
         let until = self.until.min(Instant::now() + Duration::from_millis(wait_ms));
         if let Some(first) = texts.first_mut() {
             *first = format!("{}; {first}", reign::mark(epoch));
@@ -214,7 +214,7 @@ impl Work<'_> {
             written => written?,
         }
         self.slot.writer = Some(writer);
-        if forgets { self.forget_at_once(epoch).await } else { Ok(()) }
+        if resets { self.try_reset_replica(epoch).await } else { Ok(()) }
     }
 
     /// Returns the reason why the epoch row could break replication on a replica, if there is one.
@@ -241,16 +241,16 @@ impl Work<'_> {
         let mut writing = Box::pin(write(writer, texts, until));
         loop {
             if let Ok(written) = timeout(LOCK_CHECK, &mut writing).await {
-                return written.map_err(not_written);
+                return written.map_err(classify_epoch_error);
             }
-            let rows = self.ask("list connections", PROCESSES).await?;
+            let rows = self.query("list connections", PROCESSES).await?;
             let waits =
                 rows.iter().filter_map(Process::read).find(|process| process.id == id).and_then(|it| it.waits_for());
             // Waits for a table lock are tolerated. Its holder may be an earlier attempt that is waiting for a
             // semi-sync ACK.
             if let Some(lock @ Lock::GlobalRead(_)) = waits {
                 self.kill(&[id]).await?;
-                return Err(Failed::Locked(self.ready.kept.lock().unwrap_or(lock)));
+                return Err(Failed::Locked(self.main.cache.lock().unwrap_or(lock)));
             }
         }
     }
@@ -263,34 +263,35 @@ impl Work<'_> {
     /// The statement therefore runs in the writer session with a short timeout. If it times out and all complete
     /// transactions are applied, the applier coordinator is killed, which usually completes the stop at once. If it
     /// does not, the statement finishes later in the abandoned session.
-    async fn stop_for_good(&mut self, epoch: Epoch) -> Result<(), Failed> {
-        let (what, text) = ("stop replication", self.stop_text(Threads::Both));
+    async fn stop_for_promotion(&mut self, epoch: Epoch) -> Result<(), Failed> {
+        let (label, text) = ("stop replication", self.stop_statement(Threads::Both));
         if !self.version().tells_what_is_applied() {
-            return self.switch_threads(what, &text).await;
+            return self.execute_thread_statement(label, &text).await;
         }
         let mut writer = match self.slot.writer.take() {
             Some(writer) => writer,
             None => self.connect_writer(epoch).await.map_err(Failed::Writer)?,
         };
-        match writer.change(what, &text, self.until.min(Instant::now() + STOP_WAIT)).await {
+        match writer.change(label, &text, self.until.min(Instant::now() + STOP_WAIT)).await {
             Ok(()) => {
                 self.slot.writer = Some(writer);
                 Ok(())
             }
             Err(error) if error.kind == FailureKind::Silent => {
-                let seen = self.quick_look().await?;
-                let rests =
-                    |channel: &Channel| channel.receiver == Receiver::Stopped && channel.drained(&seen.executed);
-                if !seen.channels.iter().all(rests) {
+                let observed = self.quick_probe().await?;
+                let settled =
+                    |channel: &Channel| channel.receiver == Receiver::Stopped && channel.drained(&observed.executed);
+                if !observed.channels.iter().all(settled) {
                     return Err(Failed::Writer(error));
                 }
                 tracing::info!(server = %self.addr, "{}: its replication stops later: it waits for what does not come", self.addr);
-                let waiting = self.ids("find appliers", &change::coordinators(self.own_channels.as_deref())).await?;
+                let waiting =
+                    self.query_ids("find appliers", &change::coordinators(self.own_channels.as_deref())).await?;
                 self.kill(&waiting).await
             }
             // The writer session was closed, or there is nothing to stop. Retry in the main session, which tolerates
             // the latter.
-            Err(_) => self.switch_threads(what, &text).await,
+            Err(_) => self.execute_thread_statement(label, &text).await,
         }
     }
 
@@ -302,14 +303,14 @@ impl Work<'_> {
     /// runs in the writer session, so that a timeout does not lose the promotion lock.
     ///
     /// [`Action::ForgetSource`]: baton_core::step::Action::ForgetSource
-    async fn forget_at_once(&mut self, epoch: Epoch) -> Result<(), Failed> {
-        let until = self.until.min(Instant::now() + FORGET_WAIT);
-        let Ok(seen) = self.quick_look().await else { return Ok(()) };
+    async fn try_reset_replica(&mut self, epoch: Epoch) -> Result<(), Failed> {
+        let until = self.until.min(Instant::now() + RESET_WAIT);
+        let Ok(observed) = self.quick_probe().await else { return Ok(()) };
         // Skip the reset while a thread is still stopping: the reset would block, and probes would block behind it.
         let stopped = |channel: &Channel| {
-            channel.receiver == Receiver::Stopped && !channel.applier_running && channel.drained(&seen.executed)
+            channel.receiver == Receiver::Stopped && !channel.applier_running && channel.drained(&observed.executed)
         };
-        if seen.channels.is_empty() || !seen.channels.iter().all(stopped) {
+        if observed.channels.is_empty() || !observed.channels.iter().all(stopped) {
             return Ok(());
         }
         let writer = match self.slot.writer.take() {
@@ -317,11 +318,11 @@ impl Work<'_> {
             None => self.connect_writer(epoch).await,
         };
         let Ok(mut writer) = writer else { return Ok(()) };
-        for channel in &seen.channels {
+        for channel in &observed.channels {
             let text = format!("{}; {}", reign::mark(epoch), change::forget_source(self.version(), &channel.name));
-            let late = Instant::now() >= until || self.still_claimed().await.is_err();
-            let said = if late { break } else { writer.change("forget the source", &text, until).await };
-            if let Err(error) = said {
+            let late = Instant::now() >= until || self.check_promotion_lock().await.is_err();
+            let reset = if late { break } else { writer.change("forget the source", &text, until).await };
+            if let Err(error) = reset {
                 tracing::info!(server = %self.addr, "{}: the source is forgotten later: {error}", self.addr);
                 return Ok(());
             }
@@ -331,36 +332,36 @@ impl Work<'_> {
     }
 
     async fn connect_writer(&self, epoch: Epoch) -> Result<Session, SessionError> {
-        let budget_ms = left_ms(self.until).min(self.options.connect_ms);
+        let budget_ms = remaining_ms(self.until).min(self.options.connect_ms);
         let program = format!("baton/epoch={epoch}");
         Session::connect(self.addr, self.options, &self.slot.known, &program, budget_ms).await
     }
 
     /// Fails unless this session still holds the promotion lock and its deadline has not passed. A later promotion
     /// attempt would have killed the session.
-    async fn still_claimed(&mut self) -> Result<(), Failed> {
-        let holder = self.ask("find the claim", reign::LOCK_HOLDER).await?;
+    async fn check_promotion_lock(&mut self) -> Result<(), Failed> {
+        let holder = self.query("find the claim", reign::LOCK_HOLDER).await?;
         let holder = holder.first().map(Named);
         let id: Option<u64> = holder.as_ref().and_then(|row| row.number(&["id"]));
         let mine = id.is_some() && id == holder.as_ref().and_then(|row| row.number(&["me"]));
-        let in_time = self.ready.claim.is_some_and(|claim| claim.until > Instant::now());
+        let in_time = self.main.lock.is_some_and(|lock| lock.until > Instant::now());
         if mine && in_time { Ok(()) } else { Err(Failed::Precondition("the claim has ended".to_owned())) }
     }
 
     /// Makes the server writable, and then releases the promotion lock. The server stays read-only if the promotion
     /// deadline has passed on its clock.
     pub(super) async fn unfence(&mut self) -> Result<Box<Observation>, Failed> {
-        self.still_claimed().await?;
-        self.say("unfence", &reign::unfence(self.version())).await?;
-        let seen = self.quick_look().await?;
-        if !seen.settings.writable() {
+        self.check_promotion_lock().await?;
+        self.execute("unfence", &reign::unfence(self.version())).await?;
+        let observed = self.quick_probe().await?;
+        if !observed.settings.writable() {
             return Err(Failed::Precondition("the claim has ended: the server stays as it is".to_owned()));
         }
-        self.ready.claim = None;
+        self.main.lock = None;
         self.slot.writer = None;
         // Ignore errors: the server is already writable, and the lock is also released when the session ends.
-        drop(self.say("give the claim back", reign::UNLOCK).await);
-        Ok(seen)
+        drop(self.execute("give the claim back", reign::UNLOCK).await);
+        Ok(observed)
     }
 }
 
@@ -377,6 +378,6 @@ async fn write(writer: &mut Session, texts: &[String], until: Instant) -> Result
 
 /// Classifies an error from writing the epoch row. Only a missing privilege is permanent. Any other error may be
 /// temporary.
-fn not_written(error: SessionError) -> Failed {
+fn classify_epoch_error(error: SessionError) -> Failed {
     if error.lacks_privilege() { Failed::Refused("write the epoch", error) } else { Failed::Writer(error) }
 }

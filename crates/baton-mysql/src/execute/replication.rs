@@ -12,30 +12,30 @@ use super::{
         dialect::change::{self, Threads},
         rows::Named,
     },
-    left_ms,
-    work::{Failed, Work},
+    remaining_ms,
+    work::{ActionContext, Failed},
 };
 use baton_core::observation::{Channel, Observation, Receiver};
 
 /// Number of checks, and the pause between them, for an applier that holds a partial transaction.
-const HALF_LOOKS: u32 = 30;
-const HALF_PAUSE: Duration = Duration::from_millis(20);
+const PARTIAL_CHECKS: u32 = 30;
+const PARTIAL_PAUSE: Duration = Duration::from_millis(20);
 /// Number of consecutive checks, and the pause between them, that must show all appliers idle. One is not enough,
 /// because a worker may not have started on the last dispatched events yet.
-const IDLE_LOOKS: u32 = 2;
+const IDLE_CHECKS: u32 = 2;
 const IDLE_PAUSE: Duration = Duration::from_millis(5);
 
 /// Time needed to stop, reconfigure and restart a receiver on a busy machine, in milliseconds.
 const ENFORCE_MS: u64 = 1500;
 
-impl Work<'_> {
+impl ActionContext<'_> {
     /// Removes this cluster's channels (`RESET REPLICA ALL`). Fails if a received transaction is not applied yet.
-    pub(super) async fn forget_source(&mut self) -> Result<(), Failed> {
+    pub(super) async fn reset_replica(&mut self) -> Result<(), Failed> {
         let version = self.version();
-        let seen = self.quick_look().await?;
-        self.stop_drained(&seen).await?;
-        for channel in &seen.channels {
-            self.say("forget the source", &change::forget_source(version, &channel.name)).await?;
+        let observed = self.quick_probe().await?;
+        self.stop_drained(&observed).await?;
+        for channel in &observed.channels {
+            self.execute("forget the source", &change::forget_source(version, &channel.name)).await?;
         }
         Ok(())
     }
@@ -49,7 +49,7 @@ impl Work<'_> {
         if receives || working.iter().any(|channel| drained(channel, before).is_err()) {
             self.stop_threads(Threads::Receiver).await?;
             self.wait_drained().await?;
-            let stopped = self.quick_look().await?;
+            let stopped = self.quick_probe().await?;
             if let Err(refusal) = stopped.channels.iter().try_for_each(|channel| drained(channel, &stopped)) {
                 if receives {
                     self.start_threads(Threads::Receiver).await?;
@@ -57,39 +57,39 @@ impl Work<'_> {
                 return Err(refusal);
             }
         }
-        let seen = self.quick_look().await?;
-        self.end_half_applied(&seen).await?;
+        let observed = self.quick_probe().await?;
+        self.roll_back_partial_transactions(&observed).await?;
         self.stop_threads(Threads::Both).await
     }
 
     /// Kills appliers that hold a partial transaction whose remainder will never arrive, which rolls that transaction
     /// back. Otherwise `STOP REPLICA` waits a minute for the remainder (MySQL 9.7.4).
     ///
-    /// This only acts when the receivers are stopped and all complete transactions are applied. `seen` must be a
+    /// This only acts when the receivers are stopped and all complete transactions are applied. `observed` must be a
     /// current probe.
-    pub(super) async fn end_half_applied(&mut self, seen: &Observation) -> Result<(), Failed> {
+    pub(super) async fn roll_back_partial_transactions(&mut self, observed: &Observation) -> Result<(), Failed> {
         if !self.version().tells_what_is_applied() {
             return Ok(());
         }
-        match self.end_parts(seen).await {
+        match self.kill_stalled_appliers(observed).await {
             // Without the privilege, `STOP REPLICA` has to wait for the server's own timeout.
             Err(Failed::Refused(_, error)) if error.lacks_privilege() => Ok(()),
             other => other,
         }
     }
 
-    async fn end_parts(&mut self, seen: &Observation) -> Result<(), Failed> {
-        let mut running = may_hold_a_part(seen);
-        let mut idle_looks = 0;
+    async fn kill_stalled_appliers(&mut self, observed: &Observation) -> Result<(), Failed> {
+        let mut running = appliers_if_partial(observed);
+        let mut idle_checks = 0;
         // Check repeatedly: a worker may not have started the transaction yet, and a worker that is killed while it
         // starts keeps running. Log positions alone are not enough, because with several workers the applied position
         // is that of the last checkpoint, up to 300 ms ago.
-        for look in 0..HALF_LOOKS {
+        for attempt in 0..PARTIAL_CHECKS {
             let Some(appliers) = running else { break };
             let (idle, applying) = self.appliers().await?;
             let idle = applying.is_empty() && idle >= appliers;
-            idle_looks = if idle { idle_looks + 1 } else { 0 };
-            if idle_looks >= IDLE_LOOKS || applying.is_empty() && look >= HALF_LOOKS / 3 {
+            idle_checks = if idle { idle_checks + 1 } else { 0 };
+            if idle_checks >= IDLE_CHECKS || applying.is_empty() && attempt >= PARTIAL_CHECKS / 3 {
                 break;
             }
             if idle {
@@ -97,8 +97,8 @@ impl Work<'_> {
                 continue;
             }
             self.kill(&applying).await?;
-            sleep(HALF_PAUSE).await;
-            running = may_hold_a_part(&*self.quick_look().await?);
+            sleep(PARTIAL_PAUSE).await;
+            running = appliers_if_partial(&*self.quick_probe().await?);
         }
         Ok(())
     }
@@ -106,7 +106,7 @@ impl Work<'_> {
     /// Returns the number of coordinators that have dispatched their whole relay log, and the connection IDs of the
     /// workers that are in the middle of a transaction.
     async fn appliers(&mut self) -> Result<(usize, Vec<u64>), Failed> {
-        let rows = self.ask("find appliers", &change::appliers(self.own_channels.as_deref())).await?;
+        let rows = self.query("find appliers", &change::appliers(self.own_channels.as_deref())).await?;
         let (applying, idle): (Vec<_>, Vec<_>) =
             rows.iter().map(Named).partition(|row| row.flag(&["applies"]) == Some(true));
         Ok((idle.len(), applying.iter().filter_map(|row| row.number(&["id"])).collect()))
@@ -116,11 +116,11 @@ impl Work<'_> {
     /// budget.
     pub(super) async fn wait_drained(&mut self) -> Result<(), Failed> {
         let version = self.version();
-        let seen = self.quick_look().await?;
-        for channel in seen.channels.iter().filter(|channel| channel.auto_position && channel.applier_running) {
-            if !channel.drained(&seen.executed) {
-                let text = change::wait_applied(version, &channel.received, left_ms(self.until) / 2);
-                self.ask("wait for the applier", &text).await?;
+        let observed = self.quick_probe().await?;
+        for channel in observed.channels.iter().filter(|channel| channel.auto_position && channel.applier_running) {
+            if !channel.drained(&observed.executed) {
+                let text = change::wait_applied(version, &channel.received, remaining_ms(self.until) / 2);
+                self.query("wait for the applier", &text).await?;
             }
         }
         Ok(())
@@ -129,32 +129,32 @@ impl Work<'_> {
     /// Sets the heartbeat interval and `replica_net_timeout`, so that the replica notices an unresponsive source
     /// quickly. The settings take effect on a new connection, so running receivers are restarted. Stopped threads stay
     /// stopped.
-    pub(super) async fn enforce(&mut self, heartbeat_ms: u64, net_timeout_s: u64) -> Result<(), Failed> {
+    pub(super) async fn enforce_settings(&mut self, heartbeat_ms: u64, net_timeout_s: u64) -> Result<(), Failed> {
         let version = self.version();
         self.check_restartable()?;
-        self.say("set the net timeout", &change::net_timeout(version, net_timeout_s)).await?;
-        let alone = version.can_change_receiver_alone();
-        let before = self.quick_look().await?;
+        self.execute("set the net timeout", &change::net_timeout(version, net_timeout_s)).await?;
+        let receiver_only = version.can_change_receiver_alone();
+        let before = self.quick_probe().await?;
         // If the time ran out after the stop, nothing would restart the receiver.
-        if left_ms(self.until) < ENFORCE_MS {
+        if remaining_ms(self.until) < ENFORCE_MS {
             return Err(Failed::Precondition(
                 "too little time is left to stop its receiver and start it again".to_owned(),
             ));
         }
-        if alone {
-            self.stop_receiver_alone(&before).await?;
+        if receiver_only {
+            self.stop_receiver_only(&before).await?;
         } else {
             self.stop_drained(&before).await?;
         }
         let mut changed = Ok(());
         for channel in &before.channels {
             let text = change::replication_settings(version, &channel.name, heartbeat_ms);
-            changed = changed.and(self.say("set the heartbeat", &text).await);
+            changed = changed.and(self.execute("set the heartbeat", &text).await);
         }
         if before.channels.iter().any(|channel| channel.receiver != Receiver::Stopped) {
             self.start_threads(Threads::Receiver).await?;
         }
-        if !alone && before.channels.iter().any(|channel| channel.applier_running) {
+        if !receiver_only && before.channels.iter().any(|channel| channel.applier_running) {
             self.start_threads(Threads::Applier).await?;
         }
         changed
@@ -164,7 +164,7 @@ impl Work<'_> {
     /// Otherwise all received transactions must be applied first.
     pub(super) async fn delay(&mut self, seconds: u32) -> Result<(), Failed> {
         let version = self.version();
-        let before = self.quick_look().await?;
+        let before = self.quick_probe().await?;
         let receives = before.channels.iter().all(|channel| channel.receiver != Receiver::Stopped);
         if receives && version.can_change_receiver_alone() {
             self.stop_threads(Threads::Applier).await?;
@@ -173,7 +173,7 @@ impl Work<'_> {
         }
         let mut changed = Ok(());
         for channel in &before.channels {
-            changed = changed.and(self.say("set the delay", &change::delay(version, &channel.name, seconds)).await);
+            changed = changed.and(self.execute("set the delay", &change::delay(version, &channel.name, seconds)).await);
         }
         self.start_threads(Threads::Both).await?;
         changed
@@ -181,7 +181,7 @@ impl Work<'_> {
 
     /// Stops only the receivers, because a channel keeps its relay logs through a reconfiguration while its applier
     /// runs. Fails if a channel with a stopped applier has unapplied transactions.
-    pub(super) async fn stop_receiver_alone(&mut self, before: &Observation) -> Result<(), Failed> {
+    pub(super) async fn stop_receiver_only(&mut self, before: &Observation) -> Result<(), Failed> {
         let mut idle = before.channels.iter().filter(|channel| !channel.applier_running);
         idle.try_for_each(|channel| drained(channel, before))?;
         self.stop_threads(Threads::Receiver).await
@@ -190,18 +190,18 @@ impl Work<'_> {
 
 /// Returns the number of running appliers if one of them may hold a partial transaction whose remainder will never
 /// arrive.
-fn may_hold_a_part(seen: &Observation) -> Option<usize> {
-    let settled = |channel: &Channel| channel.receiver == Receiver::Stopped && channel.drained(&seen.executed);
+fn appliers_if_partial(observed: &Observation) -> Option<usize> {
+    let settled = |channel: &Channel| channel.receiver == Receiver::Stopped && channel.drained(&observed.executed);
     let rest = |channel: &Channel| channel.applier_running && channel.read_position != channel.applied_position;
-    let may = seen.channels.iter().all(settled) && seen.channels.iter().any(rest);
-    may.then(|| seen.channels.iter().filter(|channel| channel.applier_running).count())
+    let may = observed.channels.iter().all(settled) && observed.channels.iter().any(rest);
+    may.then(|| observed.channels.iter().filter(|channel| channel.applier_running).count())
 }
 
 /// Fails if the channel has received transactions that are not applied yet.
-fn drained(channel: &Channel, seen: &Observation) -> Result<(), Failed> {
-    if channel.drained(&seen.executed) {
+fn drained(channel: &Channel, observed: &Observation) -> Result<(), Failed> {
+    if channel.drained(&observed.executed) {
         return Ok(());
     }
-    let waiting = channel.received.subtract(channel.applied.as_ref().unwrap_or(&seen.executed)).count();
+    let waiting = channel.received.subtract(channel.applied.as_ref().unwrap_or(&observed.executed)).count();
     Err(Failed::Precondition(format!("{waiting} transactions are received and not applied: they would be discarded")))
 }

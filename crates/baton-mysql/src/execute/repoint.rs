@@ -13,8 +13,8 @@ use super::{
         options::{Account, Tls, TlsMode},
         rows::Named,
     },
-    left_ms,
-    work::{Failed, Work},
+    remaining_ms,
+    work::{ActionContext, Failed},
 };
 use baton_core::{
     gtid::GtidSet,
@@ -28,7 +28,7 @@ const TRIAL_MS: u64 = 500;
 /// `ER_ACCESS_DENIED_ERROR`.
 const ACCESS_DENIED: u32 = 1045;
 
-impl Work<'_> {
+impl ActionContext<'_> {
     /// Makes the server replicate from `source`. An existing channel keeps its options, and a new one copies those of
     /// another replica. Fails if the server has a transaction that is not in `within`.
     pub(super) async fn repoint(
@@ -38,44 +38,44 @@ impl Work<'_> {
         within: Option<&GtidSet>,
     ) -> Result<(), Failed> {
         let version = self.version();
-        let seen = self.quick_look().await?;
-        check_movable(&seen, source, within)?;
-        let had = seen.channels.first();
-        let account = self.account_for(source, had).await?;
-        let template = if had.is_none() { self.inventory().template(source) } else { None };
-        let how = self.channel_for(source, &seen, template.as_ref()).await?;
-        if how.live {
-            self.stop_receiver_alone(&seen).await?;
+        let observed = self.quick_probe().await?;
+        check_movable(&observed, source, within)?;
+        let existing = observed.channels.first();
+        let account = self.account_for(source, existing).await?;
+        let template = if existing.is_none() { self.inventory().template(source) } else { None };
+        let config = self.channel_for(source, &observed, template.as_ref()).await?;
+        if config.live {
+            self.stop_receiver_only(&observed).await?;
         } else {
-            self.stop_drained(&seen).await?;
+            self.stop_drained(&observed).await?;
         }
-        if had.is_none() && self.is_mariadb() {
-            self.say("start at the own end", change::MARIADB_START_AT_OWN_END).await?;
+        if existing.is_none() && self.is_mariadb() {
+            self.execute("start at the own end", change::MARIADB_START_AT_OWN_END).await?;
         }
         let options = template.map(|template| template.options).unwrap_or_default();
-        let text = change::configure(version, &how, account.as_ref().map(Account::credentials), &options);
-        self.say("change the source", &text).await.map_err(Failed::without_secrets)?;
+        let text = change::configure(version, &config, account.as_ref().map(Account::credentials), &options);
+        self.execute("change the source", &text).await.map_err(Failed::without_secrets)?;
         if let Some(names) = self.own_channels.as_mut().filter(|names| names.is_empty()) {
-            names.push(how.channel);
+            names.push(config.channel);
         }
         if let Some(on) = semi_sync {
             self.semi_sync_replica(on).await?;
         }
-        self.start_threads(if how.live { Threads::Receiver } else { Threads::Both }).await
+        self.start_threads(if config.live { Threads::Receiver } else { Threads::Both }).await
     }
 
     /// Returns the account to store in the channel, or `None` to keep the current one. A working account is only
     /// replaced by one that `source` accepts.
-    async fn account_for(&self, source: &ServerAddr, had: Option<&Channel>) -> Result<Option<Account>, Failed> {
+    async fn account_for(&self, source: &ServerAddr, existing: Option<&Channel>) -> Result<Option<Account>, Failed> {
         let secret = self.options.replication.clone().filter(|account| login::fits(account, self.version()));
-        let shown = self.inventory().shown_account().as_deref().cloned();
+        let discovered = self.inventory().replica_account().as_deref().cloned();
         let denied =
             |channel: &Channel| channel.receiver_error.as_ref().is_some_and(|error| error.code == ACCESS_DENIED);
-        let works = had.is_some_and(|channel| channel.setup.user.as_deref() != Some("") && !denied(channel));
+        let works = existing.is_some_and(|channel| channel.setup.user.as_deref() != Some("") && !denied(channel));
         match secret {
-            Some(secret) if !works && shown.is_none() || self.accepts(source, &secret, had).await => Ok(Some(secret)),
-            _ if works || shown.is_none() && had.is_some() => Ok(None),
-            _ if shown.is_some() => Ok(shown),
+            Some(secret) if !works && discovered.is_none() || self.accepts(source, &secret, existing).await => Ok(Some(secret)),
+            _ if works || discovered.is_none() && existing.is_some() => Ok(None),
+            _ if discovered.is_some() => Ok(discovered),
             _ => Err(Failed::Precondition(
                 "it has no replication account, the Secret has no usable replication-username, and no replica shows one".to_owned(),
             )),
@@ -85,18 +85,18 @@ impl Work<'_> {
     async fn accepts(&self, source: &ServerAddr, account: &Account, channel: Option<&Channel>) -> bool {
         // The watch tests accounts with Baton's own TLS settings. If the channel has no TLS and the user changes, test
         // again in plaintext, because the new user may require TLS.
-        let in_clear = channel.is_some_and(|it| {
+        let plaintext = channel.is_some_and(|it| {
             !it.tls && it.setup.user.as_ref().is_some_and(|user| !user.is_empty() && *user != account.user)
         });
         let tried = self.inventory().trial(source, account).map(|trial| trial.refusal.is_none());
-        if let Some(accepted) = tried.filter(|accepted| !accepted || !in_clear) {
+        if let Some(accepted) = tried.filter(|accepted| !accepted || !plaintext) {
             return accepted;
         }
         let mut options = self.options.clone();
-        if in_clear {
+        if plaintext {
             options.tls = Tls::new(TlsMode::Disabled, None, None, BTreeMap::new());
         }
-        let budget_ms = TRIAL_MS.min(left_ms(self.until) / 3);
+        let budget_ms = TRIAL_MS.min(remaining_ms(self.until) / 3);
         let known = super::super::session::Known::default();
         matches!(login::refusal((source, self.version()), account, &options, &known, budget_ms).await, Ok(None))
     }
@@ -104,16 +104,19 @@ impl Work<'_> {
     async fn channel_for(
         &mut self,
         source: &ServerAddr,
-        seen: &Observation,
+        observed: &Observation,
         template: Option<&Definition>,
     ) -> Result<Repoint, Failed> {
-        let had = seen.channels.first();
-        let (tls, model_source) = match had {
+        let existing = observed.channels.first();
+        let (tls, template_source) = match existing {
             Some(channel) => self.existing_tls(&channel.name).await?,
             None => (self.new_tls(source, template).await?, template.and_then(|template| template.source.clone())),
         };
-        let source =
-            if tls.on && tls.verify { self.certified_address(source, model_source.as_ref()) } else { source.clone() };
+        let source = if tls.on && tls.verify {
+            self.certified_address(source, template_source.as_ref())
+        } else {
+            source.clone()
+        };
         let host_len_max = self.version().source_host_len_max();
         if source.host().len() > host_len_max {
             return Err(Failed::Precondition(format!(
@@ -122,26 +125,33 @@ impl Work<'_> {
             )));
         }
         // Use at most half of `replica_net_timeout`. A replica that times out between heartbeats reconnects constantly.
-        let often_ms = self.options.heartbeat_ms.min(seen.settings.net_timeout_s.max(1) * 500);
+        let default_heartbeat_ms = self.options.heartbeat_ms.min(observed.settings.net_timeout_s.max(1) * 500);
         let wanted_name = template.map(|template| template.name.as_str()).unwrap_or_default();
         Ok(Repoint {
-            channel: had
-                .map_or_else(|| self.free_channel_name(seen, wanted_name, "baton"), |had| Ok(had.name.clone()))?,
-            live: seen.repoints_live(),
+            channel: existing.map_or_else(
+                || self.free_channel_name(observed, wanted_name, "baton"),
+                |existing| Ok(existing.name.clone()),
+            )?,
+            live: observed.repoints_live(),
             source,
             tls,
-            heartbeat_ms: had
+            heartbeat_ms: existing
                 .and_then(|channel| channel.heartbeat_interval_ms)
                 .filter(|ms| *ms > 0)
-                .unwrap_or(often_ms),
-            connect_retry_s: had.map_or(1, |channel| channel.connect_retry_s.max(1)),
-            retry_count: had.map_or(86_400, |channel| channel.retry_count),
+                .unwrap_or(default_heartbeat_ms),
+            connect_retry_s: existing.map_or(1, |channel| channel.connect_retry_s.max(1)),
+            retry_count: existing.map_or(86_400, |channel| channel.retry_count),
         })
     }
 
     /// `wanted` if no channel has that name, else the first free name that begins with `prefix`.
-    pub(super) fn free_channel_name(&self, seen: &Observation, wanted: &str, prefix: &str) -> Result<String, Failed> {
-        let channels = || seen.channels.iter().chain(&seen.outside.channels);
+    pub(super) fn free_channel_name(
+        &self,
+        observed: &Observation,
+        wanted: &str,
+        prefix: &str,
+    ) -> Result<String, Failed> {
+        let channels = || observed.channels.iter().chain(&observed.outside.channels);
         if !self.version().has_channels() && !self.is_mariadb() {
             let taken = channels().next().map(|channel| format!("it supports one channel and has {}", channel.label()));
             return taken.map_or(Ok(String::new()), |reason| Err(Failed::Precondition(reason)));
@@ -153,7 +163,7 @@ impl Work<'_> {
 
     /// The TLS options of a channel, and its source as it is configured.
     async fn existing_tls(&mut self, channel: &str) -> Result<(ChannelTls, Option<ServerAddr>), Failed> {
-        let rows = self.ask("read the channel", &dialect::look::channels(self.version())).await?;
+        let rows = self.query("read the channel", &dialect::look::channels(self.version())).await?;
         let row = rows.iter().find(|row| definition::name(row) == channel);
         let row =
             row.ok_or_else(|| Failed::Precondition(format!("its channel '{channel}' was removed a moment ago")))?;
@@ -171,7 +181,7 @@ impl Work<'_> {
         let required = self.inventory().survey(source).is_some_and(|survey| survey.requires_tls);
         // The CA in `spec.tls` is only available to the operator. The replica has to verify its source with its own
         // `ssl_ca` file.
-        let ca = if verify { self.ask("read ssl_ca", dialect::SSL_CA).await? } else { Vec::new() };
+        let ca = if verify { self.query("read ssl_ca", dialect::SSL_CA).await? } else { Vec::new() };
         let ca = ca.first().and_then(|row| Named(row).text(&["ssl_ca"])).filter(|ca| !ca.is_empty());
         if verify && ca.is_none() {
             return Err(Failed::Precondition("it has no ssl_ca to verify its source with".to_owned()));
@@ -186,22 +196,22 @@ impl Work<'_> {
 
     /// The address of a pod for a channel that verifies the host name. A certificate has the pod's DNS name and not its IP address.
     fn certified_address(&self, source: &ServerAddr, model: Option<&ServerAddr>) -> ServerAddr {
-        let name = self.options.tls.names.get(source).map(|name| spell_like(name, model.map(ServerAddr::host)));
+        let name = self.options.tls.names.get(source).map(|name| with_domain_of(name, model.map(ServerAddr::host)));
         name.and_then(|name| ServerAddr::new(&name, source.port()).ok()).unwrap_or_else(|| source.clone())
     }
 }
 
 /// Returns a pod's DNS name with the same domain suffix as `model`, which is another pod's name that is known to pass
 /// certificate verification.
-fn spell_like(name: &str, model: Option<&str>) -> String {
+fn with_domain_of(name: &str, model: Option<&str>) -> String {
     let pod = name.split('.').next().unwrap_or(name);
-    let spelled = model.and_then(|model| model.split_once('.')).map(|(_, domain)| format!("{pod}.{domain}"));
-    spelled.filter(|spelled| is_same_dns_name(spelled, name)).unwrap_or_else(|| name.to_owned())
+    let adapted = model.and_then(|model| model.split_once('.')).map(|(_, domain)| format!("{pod}.{domain}"));
+    adapted.filter(|adapted| is_same_dns_name(adapted, name)).unwrap_or_else(|| name.to_owned())
 }
 
-fn check_movable(seen: &Observation, source: &ServerAddr, within: Option<&GtidSet>) -> Result<(), Failed> {
-    let more = within.map_or(0, |set| seen.total().subtract(set).count());
-    let reason = match seen.channels.as_slice() {
+fn check_movable(observed: &Observation, source: &ServerAddr, within: Option<&GtidSet>) -> Result<(), Failed> {
+    let more = within.map_or(0, |set| observed.total().subtract(set).count());
+    let reason = match observed.channels.as_slice() {
         _ if more > 0 => format!("it has {more} transactions that {source} has not"),
         [first, second, ..] => {
             format!("it has channels {:?} and {:?}: which to repoint is unknown", first.name, second.name)
@@ -213,15 +223,15 @@ fn check_movable(seen: &Observation, source: &ServerAddr, within: Option<&GtidSe
 
 #[cfg(test)]
 mod tests {
-    use super::spell_like;
+    use super::with_domain_of;
 
     #[test]
     fn a_pod_name_is_spelled_like_the_name_that_the_channel_verified() {
         let name = "db-1.db.shop.svc";
-        assert_eq!(spell_like(name, Some("db-0.db")), "db-1.db");
-        assert_eq!(spell_like(name, Some("db-0.db.shop.svc.cluster.local")), "db-1.db.shop.svc.cluster.local");
+        assert_eq!(with_domain_of(name, Some("db-0.db")), "db-1.db");
+        assert_eq!(with_domain_of(name, Some("db-0.db.shop.svc.cluster.local")), "db-1.db.shop.svc.cluster.local");
         for other in [Some("10.0.0.1"), Some("primary.example.com"), None] {
-            assert_eq!(spell_like(name, other), name);
+            assert_eq!(with_domain_of(name, other), name);
         }
     }
 }

@@ -10,18 +10,18 @@ use super::{
         look::processes::Process,
         session::Session,
     },
-    left_ms,
-    work::{Failed, Work},
+    remaining_ms,
+    work::{ActionContext, Failed},
 };
 use baton_core::observation::{Observation, Receiver};
 
 /// Timeout and polling interval of the wait for a receiver to connect.
-const CONNECTS: Duration = Duration::from_millis(1000);
-const CONNECTS_PAUSE: Duration = Duration::from_millis(10);
+const CONNECT_WAIT: Duration = Duration::from_millis(1000);
+const CONNECT_POLL: Duration = Duration::from_millis(10);
 /// Maximum wait for Baton's empty commit.
 const EMPTY_COMMIT_WAIT: Duration = Duration::from_secs(1);
 
-impl Work<'_> {
+impl ActionContext<'_> {
     pub(super) async fn semi_sync_source(&mut self, on: bool, wait_count: u32) -> Result<(), Failed> {
         let has_count = self.version().has_semi_sync_count();
         if on && wait_count > 1 && !has_count {
@@ -29,19 +29,19 @@ impl Work<'_> {
                 "it cannot wait for {wait_count} acknowledgements, only for one"
             )));
         }
-        let Some(words) = self.newest_words().await? else {
+        let Some(naming) = self.detect_semi_sync_naming().await? else {
             let missing = || Failed::Precondition("the semi-sync source plugin is not loaded".to_owned());
             return if on { Err(missing()) } else { Ok(()) };
         };
-        for text in semi_sync::source(words, on, has_count.then_some(wait_count)) {
-            self.say("switch semi-sync source", &text).await?;
+        for text in semi_sync::source(naming, on, has_count.then_some(wait_count)) {
+            self.execute("switch semi-sync source", &text).await?;
         }
         Ok(())
     }
 
     pub(super) async fn semi_sync_replica(&mut self, on: bool) -> Result<(), Failed> {
-        match self.newest_words().await? {
-            Some(words) => self.say("switch semi-sync replica", &semi_sync::replica(words, on)).await,
+        match self.detect_semi_sync_naming().await? {
+            Some(naming) => self.execute("switch semi-sync replica", &semi_sync::replica(naming, on)).await,
             None if on => Err(Failed::Precondition("the semi-sync replica plugin is not loaded".to_owned())),
             None => Ok(()),
         }
@@ -49,35 +49,37 @@ impl Work<'_> {
 
     /// Returns the naming scheme of the semi-sync plugins. If none is cached, it probes again, because a plugin may
     /// have just been loaded.
-    async fn newest_words(&mut self) -> Result<Option<SemiSyncWords>, Failed> {
-        if self.words().is_none() {
-            self.look().await?;
+    async fn detect_semi_sync_naming(&mut self) -> Result<Option<SemiSyncWords>, Failed> {
+        if self.semi_sync_naming().is_none() {
+            self.probe().await?;
         }
-        Ok(self.words())
+        Ok(self.semi_sync_naming())
     }
 
     /// Configures lossless semi-sync. The wait point and the timeout are set first, so that no commit can complete
     /// without an ACK once semi-sync is enabled. `on` means that enough semi-sync replicas are connected to enable it,
     /// which can make commits wait.
     pub(super) async fn lossless_semi_sync(&mut self, acks: u32, on: bool) -> Result<(), Failed> {
-        let Some(words) = self.newest_words().await? else { return self.semi_sync_source(true, acks).await };
-        for text in semi_sync::lasting(words) {
+        let Some(naming) = self.detect_semi_sync_naming().await? else {
+            return self.semi_sync_source(true, acks).await;
+        };
+        for text in semi_sync::lasting(naming) {
             // MySQL 5.6 has no wait point variable. It always waits after the commit.
-            self.say_if_known("set how semi-sync waits", &text).await?;
+            self.execute_if_supported("set how semi-sync waits", &text).await?;
         }
         if on {
             self.semi_sync_source(true, acks).await?;
-            self.say("wait without replicas", &semi_sync::wait_without_replicas(words)).await?;
+            self.execute("wait without replicas", &semi_sync::wait_without_replicas(naming)).await?;
         }
         Ok(())
     }
 
     /// Enables or disables semi-sync on a replica, restarts the receiver to apply the change, and waits briefly for it
     /// to connect. A stopped receiver is started only when semi-sync is being enabled.
-    pub(super) async fn acknowledge(&mut self, on: bool) -> Result<(), Failed> {
+    pub(super) async fn apply_semi_sync_replica(&mut self, on: bool) -> Result<(), Failed> {
         self.check_restartable()?;
         self.semi_sync_replica(on).await?;
-        let before = self.quick_look().await?;
+        let before = self.quick_probe().await?;
         let stopped = before.channels.iter().all(|channel| channel.receiver == Receiver::Stopped);
         if stopped && !on {
             return Ok(());
@@ -92,8 +94,8 @@ impl Work<'_> {
     /// The commit uses its own connection, because it can block like a client's commit. It is skipped if one is already
     /// pending that started after the newest replica connected, so that blocked commits do not pile up.
     pub(super) async fn empty_commit(&mut self) -> Result<(), Failed> {
-        let refuses = !self.quick_look().await?.settings.writable();
-        let Some(text) = semi_sync::empty_commit(self.version()).filter(|_| !refuses) else {
+        let read_only = !self.quick_probe().await?.settings.writable();
+        let Some(text) = semi_sync::empty_commit(self.version()).filter(|_| !read_only) else {
             return Err(Failed::Precondition("it refuses writes, or has no such commit".to_owned()));
         };
         if let Some(server) = self.inventory().restricted_applier() {
@@ -101,14 +103,14 @@ impl Work<'_> {
                 "the PRIVILEGE_CHECKS_USER on {server} might refuse to apply the commit"
             )));
         }
-        let rows = self.ask("list connections", PROCESSES).await?;
+        let rows = self.query("list connections", PROCESSES).await?;
         let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
         let newest = |of: &dyn Fn(&Process) -> bool| processes.iter().filter(|one| of(one)).map(|one| one.id).max();
-        if newest(&|process| process.says(text)) > newest(&Process::dumps) {
+        if newest(&|process| process.is_running(text)) > newest(&Process::dumps) {
             return Ok(());
         }
         let until = self.until.min(Instant::now() + EMPTY_COMMIT_WAIT);
-        let connect = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", left_ms(until));
+        let connect = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", remaining_ms(until));
         let mut session = Box::pin(connect).await.map_err(Failed::Writer)?;
         session.change("an empty commit", text, until).await.map_err(Failed::Writer)?;
         session.close().await;
@@ -117,10 +119,11 @@ impl Work<'_> {
 
     /// Waits up to a second for the receivers to connect. A timeout is not an error.
     pub(super) async fn wait_receiving(&mut self) -> Result<(), Failed> {
-        let until = self.until.min(Instant::now() + CONNECTS);
-        let runs = |seen: &Observation| seen.channels.iter().all(|channel| channel.receiver == Receiver::Running);
-        while !runs(&*self.quick_look().await?) && Instant::now() < until {
-            sleep(CONNECTS_PAUSE).await;
+        let until = self.until.min(Instant::now() + CONNECT_WAIT);
+        let runs =
+            |observed: &Observation| observed.channels.iter().all(|channel| channel.receiver == Receiver::Running);
+        while !runs(&*self.quick_probe().await?) && Instant::now() < until {
+            sleep(CONNECT_POLL).await;
         }
         Ok(())
     }
@@ -128,23 +131,23 @@ impl Work<'_> {
     /// Loads the missing semi-sync plugins. `super_read_only` rejects `INSTALL PLUGIN`, so it is turned off temporarily
     /// while `read_only` stays on.
     pub(super) async fn load_semi_sync(&mut self) -> Result<(), Failed> {
-        let seen = self.look().await?;
+        let observed = self.probe().await?;
         let newest = self.version().has_semi_sync_source_words();
         let default = if newest { SemiSyncWords::SourceReplica } else { SemiSyncWords::MasterSlave };
-        let words = self.words().unwrap_or(default);
-        let source = seen.semi_sync.source.is_none().then(|| semi_sync::load_source(words));
-        let replica = seen.semi_sync.replica_enabled.is_none().then(|| semi_sync::load_replica(words));
+        let naming = self.semi_sync_naming().unwrap_or(default);
+        let source = observed.semi_sync.source.is_none().then(|| semi_sync::load_source(naming));
+        let replica = observed.semi_sync.replica_enabled.is_none().then(|| semi_sync::load_replica(naming));
         let texts: Vec<_> = source.into_iter().chain(replica).collect();
-        let closed = seen.settings.super_read_only && !texts.is_empty();
-        if closed {
-            self.say("let administrators write", reign::administrators_only(self.version())).await?;
+        let was_super_read_only = observed.settings.super_read_only && !texts.is_empty();
+        if was_super_read_only {
+            self.execute("let administrators write", reign::administrators_only(self.version())).await?;
         }
         let mut loaded = Ok(());
         for text in texts {
-            loaded = loaded.and(self.say("load a semi-sync plugin", &text).await);
+            loaded = loaded.and(self.execute("load a semi-sync plugin", &text).await);
         }
-        if closed {
-            self.say("set read only", &reign::read_only(self.version())).await?;
+        if was_super_read_only {
+            self.execute("set read only", &reign::read_only(self.version())).await?;
         }
         loaded
     }

@@ -8,27 +8,27 @@ use super::{
         login,
         options::Account,
     },
-    work::{Failed, Work},
+    work::{ActionContext, Failed},
 };
 use baton_core::observation::{Channel, Receiver};
 
-impl Work<'_> {
+impl ActionContext<'_> {
     /// The statement that stops threads of this cluster's channels.
-    pub(super) fn stop_text(&self, which: Threads) -> String {
+    pub(super) fn stop_statement(&self, which: Threads) -> String {
         change::stop(self.version(), which, self.own_channels.as_deref())
     }
 
     pub(super) async fn stop_threads(&mut self, which: Threads) -> Result<(), Failed> {
-        let what = match which {
+        let label = match which {
             Threads::Receiver => "stop receiver",
             Threads::Applier => "stop applier",
             Threads::Both => "stop replication",
         };
-        self.switch_threads(what, &self.stop_text(which)).await
+        self.execute_thread_statement(label, &self.stop_statement(which)).await
     }
 
     pub(super) async fn start_threads(&mut self, which: Threads) -> Result<(), Failed> {
-        let what = match which {
+        let label = match which {
             Threads::Receiver => "start receiver",
             Threads::Applier => "start applier",
             Threads::Both => "start replication",
@@ -40,34 +40,34 @@ impl Work<'_> {
             self.own_channels.as_deref(),
             account.as_ref().map(Account::credentials),
         );
-        let started = self.switch_threads(what, &text).await;
+        let started = self.execute_thread_statement(label, &text).await;
         if account.is_some() { started.map_err(Failed::without_secrets) } else { started }
     }
 
     /// Executes a statement that starts or stops replication threads. It succeeds on a server without a channel.
-    pub(super) async fn switch_threads(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
-        match self.say(what, text).await {
+    pub(super) async fn execute_thread_statement(&mut self, label: &'static str, text: &str) -> Result<(), Failed> {
+        match self.execute(label, text).await {
             // Already running or stopped (MariaDB and old versions).
             Err(Failed::Refused(_, error)) if matches!(error.code, Some(1199 | 1254 | 1255)) => Ok(()),
             // The error number for "replication is not configured" varies by version, so check for channels instead.
-            Err(Failed::Refused(_, _)) if self.look().await?.channels.is_empty() => Ok(()),
+            Err(Failed::Refused(_, _)) if self.probe().await?.channels.is_empty() => Ok(()),
             other => other,
         }
     }
 
     /// The surveyed definitions of this cluster's channels.
     fn own_definitions(&self) -> Vec<&Definition> {
-        let channels = self.ready.kept.beside.survey.iter().flat_map(|survey| &survey.channels);
+        let channels = self.main.cache.beside.survey.iter().flat_map(|survey| &survey.channels);
         channels.filter(|channel| !self.scope.is_outside(self.addr, &channel.name, channel.source.as_ref())).collect()
     }
 
     /// Returns the account for a receiver that cannot use a stored one. In order of preference: the Secret's account if
     /// a server accepts it, an account read from another replica, or the Secret's account unverified.
-    fn spare_account(&self) -> Option<Account> {
+    fn fallback_account(&self) -> Option<Account> {
         let secret = self.options.replication.as_ref().filter(|account| login::fits(account, self.version()));
         let inventory = self.inventory();
         let accepted = secret.filter(|account| inventory.is_accepted(account)).cloned();
-        accepted.or_else(|| inventory.shown_account().as_deref().cloned()).or_else(|| secret.cloned())
+        accepted.or_else(|| inventory.replica_account().as_deref().cloned()).or_else(|| secret.cloned())
     }
 
     /// Whether the stored password was changed on the source after the receiver connected.
@@ -86,27 +86,28 @@ impl Work<'_> {
 
     /// Returns whether `START REPLICA` should run without an account, either because the stored one is known to work or
     /// because no other is available.
-    fn starts_as_it_is(&self) -> bool {
+    fn starts_without_account(&self) -> bool {
         let own = self.own_definitions();
         let stored =
             !own.is_empty() && own.iter().all(|channel| channel.stored.is_some() && !channel.lacks_stored_account());
-        self.is_mariadb() || stored && !self.stored_password_is_outdated() || self.spare_account().is_none()
+        self.is_mariadb() || stored && !self.stored_password_is_outdated() || self.fallback_account().is_none()
     }
 
     /// Returns the account to pass to `START REPLICA`, if one is needed. A stopped channel shows an empty user if it
     /// has no stored account.
     async fn start_account(&mut self) -> Result<Option<Account>, Failed> {
-        if self.starts_as_it_is() {
+        if self.starts_without_account() {
             return Ok(None);
         }
-        let seen = self.quick_look().await?;
-        let forgotten = seen.channels.iter().any(|channel| channel.setup.user.as_deref() == Some(""));
-        Ok(self.spare_account().filter(|_| forgotten || self.stored_password_is_outdated()))
+        let observed = self.quick_probe().await?;
+        let forgotten = observed.channels.iter().any(|channel| channel.setup.user.as_deref() == Some(""));
+        Ok(self.fallback_account().filter(|_| forgotten || self.stored_password_is_outdated()))
     }
 
     /// Fails if a receiver is known not to start again once it is stopped.
     pub(super) fn check_restartable(&self) -> Result<(), Failed> {
-        if self.own_definitions().iter().any(|channel| channel.lacks_stored_account()) && self.spare_account().is_none()
+        if self.own_definitions().iter().any(|channel| channel.lacks_stored_account())
+            && self.fallback_account().is_none()
         {
             let reason = "its receiver would not start again: the account was given to START REPLICA, and the Secret has no \
                           replication-username";
@@ -119,9 +120,9 @@ impl Work<'_> {
     /// stopped is started while the receiver still runs.
     pub(super) async fn stop_receiver(&mut self) -> Result<(), Failed> {
         if self.is_mariadb() {
-            let seen = self.look().await?;
+            let observed = self.probe().await?;
             let idle = |channel: &Channel| !channel.applier_running && channel.applier_error.is_none();
-            if seen.channels.iter().any(|channel| idle(channel) && channel.receiver != Receiver::Stopped) {
+            if observed.channels.iter().any(|channel| idle(channel) && channel.receiver != Receiver::Stopped) {
                 self.start_threads(Threads::Applier).await?;
             }
         }
@@ -139,15 +140,15 @@ impl Work<'_> {
             self.wait_drained().await?;
             return self.start(Threads::Receiver).await;
         }
-        let account = self.spare_account().filter(|_| self.stored_password_is_outdated());
+        let account = self.fallback_account().filter(|_| self.stored_password_is_outdated());
         let start = change::start(
             self.version(),
             Threads::Receiver,
             self.own_channels.as_deref(),
             account.as_ref().map(Account::credentials),
         );
-        let text = format!("{}; {start}", self.stop_text(Threads::Receiver));
-        self.switch_threads("restart receiver", &text).await.map_err(Failed::without_secrets)?;
+        let text = format!("{}; {start}", self.stop_statement(Threads::Receiver));
+        self.execute_thread_statement("restart receiver", &text).await.map_err(Failed::without_secrets)?;
         if account.is_none() && self.start_account().await?.is_some() {
             // The channel lost its unstored account when it stopped. The receiver may still be running and failing to
             // log in, so stop it before starting it with an account.
@@ -170,12 +171,12 @@ impl Work<'_> {
         if !self.is_mariadb() {
             return Ok(());
         }
-        let seen = self.look().await?;
+        let observed = self.probe().await?;
         let discards = |channel: &Channel| {
             let stopped = channel.receiver == Receiver::Stopped || restart && channel.applier_error.is_some();
-            stopped && !channel.applier_running && !channel.drained(&seen.executed)
+            stopped && !channel.applier_running && !channel.drained(&observed.executed)
         };
-        if seen.channels.iter().any(discards) {
+        if observed.channels.iter().any(discards) {
             let reason = "its applier is stopped: starting a thread would discard what is not applied";
             return Err(Failed::Precondition(reason.to_owned()));
         }

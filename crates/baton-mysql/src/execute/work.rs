@@ -17,9 +17,9 @@ use super::{
         options::Options,
         rows::Named,
     },
-    Ready, Slot,
+    MainSession, Sessions,
     inventory::Inventory,
-    left_ms,
+    remaining_ms,
 };
 use baton_core::{
     id::ServerAddr,
@@ -49,8 +49,8 @@ impl Failed {
     /// Removes the server's message if it may quote a password: a syntax error, or a value that is too long.
     pub(super) fn without_secrets(self) -> Self {
         match self {
-            Self::Refused(what, error) if matches!(error.code, Some(1064 | 1470 | 1525)) => {
-                Self::Refused(what, error.without_words())
+            Self::Refused(label, error) if matches!(error.code, Some(1064 | 1470 | 1525)) => {
+                Self::Refused(label, error.without_words())
             }
             other => other,
         }
@@ -64,10 +64,10 @@ impl From<SessionError> for Failed {
 }
 
 /// Context of one running action: its session, its deadline and the cluster's configuration.
-pub(super) struct Work<'a> {
+pub(super) struct ActionContext<'a> {
     pub(super) addr: &'a ServerAddr,
-    pub(super) ready: &'a mut Ready,
-    pub(super) slot: &'a mut Slot,
+    pub(super) main: &'a mut MainSession,
+    pub(super) slot: &'a mut Sessions,
     pub(super) options: &'a Options,
     pub(super) inventory: &'a Mutex<Inventory>,
     pub(super) scope: Arc<Scope>,
@@ -75,13 +75,13 @@ pub(super) struct Work<'a> {
     pub(super) own_channels: Option<Vec<String>>,
     pub(super) until: Instant,
     /// Time at which the action was requested.
-    pub(super) begun: Instant,
+    pub(super) started: Instant,
     pub(super) now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
 
-impl Work<'_> {
+impl ActionContext<'_> {
     pub(super) fn version(&self) -> Version {
-        self.ready.session.version
+        self.main.session.version
     }
 
     pub(super) fn inventory(&self) -> MutexGuard<'_, Inventory> {
@@ -106,8 +106,8 @@ impl Work<'_> {
             Action::StartReplication => self.start(Threads::Both).await?,
             Action::StopReplication => self.stop_replication().await?,
             Action::WaitApplied { set, wait_ms } => {
-                let wait_ms = (*wait_ms).min(left_ms(self.until));
-                self.ask("wait for the applier", &change::wait_applied(version, set, wait_ms)).await?;
+                let wait_ms = (*wait_ms).min(remaining_ms(self.until));
+                self.query("wait for the applier", &change::wait_applied(version, set, wait_ms)).await?;
             }
             Action::Fence => {
                 self.fence().await?;
@@ -115,31 +115,31 @@ impl Work<'_> {
                 self.stop_feeds().await?;
             }
             Action::SetReadOnly => {
-                self.say("set read only", &reign::read_only(version)).await?;
+                self.execute("set read only", &reign::read_only(version)).await?;
                 if let Some(text) = reign::offline(version, false) {
-                    self.say("end offline mode", &text).await?;
+                    self.execute("end offline mode", &text).await?;
                 }
             }
             Action::BlockWrites => self.block_writes().await?,
             Action::SemiSyncSource { on, wait_count } => self.semi_sync_source(*on, *wait_count).await?,
             Action::LosslessSemiSync { acks, on } => self.lossless_semi_sync(*acks, *on).await?,
-            Action::Acknowledge { on } => self.acknowledge(*on).await?,
+            Action::Acknowledge { on } => self.apply_semi_sync_replica(*on).await?,
             Action::LoadSemiSync => self.load_semi_sync().await?,
             Action::EmptyCommit => self.empty_commit().await?,
-            Action::AllowConnections { more } => self.say("allow connections", &change::connections(*more)).await?,
+            Action::AllowConnections { more } => self.execute("allow connections", &change::connections(*more)).await?,
             Action::SemiSyncReplica { on } => self.semi_sync_replica(*on).await?,
-            Action::Claim { epoch, valid_ms } => self.claim(*epoch, *valid_ms).await?,
+            Action::Claim { epoch, valid_ms } => self.take_promotion_lock(*epoch, *valid_ms).await?,
             Action::WriteEpoch { epoch, old_primary, wait_ms } => {
                 self.write_epoch(*epoch, old_primary.as_ref(), *wait_ms).await?;
             }
             Action::Unfence => return self.unfence().await,
-            Action::ForgetSource => self.forget_source().await?,
+            Action::ForgetSource => self.reset_replica().await?,
             Action::Repoint { source, semi_sync } => Box::pin(self.repoint(source, *semi_sync, None)).await?,
             Action::Join { source, has } => Box::pin(self.repoint(source, Some(true), Some(has))).await?,
             Action::SkipTransaction => self.skip_transaction().await?,
             Action::InjectEmpty { set } => self.inject_empty(set).await?,
             Action::ResetGtids { from, to } => self.reset_gtids(from, to).await?,
-            Action::PurgeBinaryLogs { to } => self.say("purge binary logs", &errant::purge(to)).await?,
+            Action::PurgeBinaryLogs { to } => self.execute("purge binary logs", &errant::purge(to)).await?,
             Action::FlushBinaryLogs { to } => self.flush_binary_logs(to.as_deref()).await?,
             Action::StartFeed { source } => Box::pin(self.start_feed(source)).await?,
             Action::ReleaseFeed { source } => self.release_feed(source).await?,
@@ -147,97 +147,102 @@ impl Work<'_> {
             Action::DisableEvents { events } => self.disable_events(events).await?,
             Action::DelayReplication { seconds } => self.delay(*seconds).await?,
             Action::EnforceReplicationSettings { heartbeat_ms, net_timeout_s } => {
-                self.enforce(*heartbeat_ms, *net_timeout_s).await?;
+                self.enforce_settings(*heartbeat_ms, *net_timeout_s).await?;
             }
         }
         // Clients may be waiting on these actions, and a quick probe shows everything that they change.
-        let short = matches!(
+        let quick = matches!(
             action,
             Action::BlockWrites | Action::WaitApplied { .. } | Action::Claim { .. } | Action::WriteEpoch { .. }
         );
-        Ok(if short { self.quick_look().await? } else { self.look().await? })
+        Ok(if quick { self.quick_probe().await? } else { self.probe().await? })
     }
 
     /// Takes a full probe in this session.
-    pub(super) async fn look(&mut self) -> Result<Box<Observation>, SessionError> {
-        self.glance(true).await
+    pub(super) async fn probe(&mut self) -> Result<Box<Observation>, SessionError> {
+        self.take_probe(true).await
     }
 
     /// Takes a quick probe, which reuses the cached values that change rarely. MySQL 5.6 gets a full probe, which is
     /// needed to detect a partially received transaction.
-    pub(super) async fn quick_look(&mut self) -> Result<Box<Observation>, SessionError> {
-        let whole = self.version().names_half_received();
-        self.glance(whole).await
+    pub(super) async fn quick_probe(&mut self) -> Result<Box<Observation>, SessionError> {
+        let full = self.version().names_half_received();
+        self.take_probe(full).await
     }
 
-    async fn glance(&mut self, slow: bool) -> Result<Box<Observation>, SessionError> {
+    async fn take_probe(&mut self, slow: bool) -> Result<Box<Observation>, SessionError> {
         let now = Arc::clone(&self.now);
-        let glance = Glance { slow, budget_ms: left_ms(self.until), ..Glance::default() };
-        let Ready { session, kept, .. } = &mut *self.ready;
-        let mut seen = look::take(session, kept, glance, move || now()).await?;
-        self.scope.apply(self.addr, &mut seen);
-        let names = || seen.channels.iter().map(|channel| channel.name.clone()).collect();
-        self.own_channels = (!seen.outside.channels.is_empty()).then(names);
-        Ok(seen)
+        let probe = Glance { slow, budget_ms: remaining_ms(self.until), ..Glance::default() };
+        let MainSession { session, cache, .. } = &mut *self.main;
+        let mut observed = look::take(session, cache, probe, move || now()).await?;
+        self.scope.apply(self.addr, &mut observed);
+        let names = || observed.channels.iter().map(|channel| channel.name.clone()).collect();
+        self.own_channels = (!observed.outside.channels.is_empty()).then(names);
+        Ok(observed)
     }
 
     /// Executes a statement that changes the server. The statement has no effect if it reaches the server after the
-    /// action's deadline ([`Session::change`]). Errors identify it by the label `what`, not by its SQL.
+    /// action's deadline ([`Session::change`]). Errors identify it by the label `label`, not by its SQL.
     ///
     /// [`Session::change`]: super::super::session::Session::change
-    pub(super) async fn say(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
-        self.in_time(what)?;
-        self.ready.session.change(what, text, self.until).await.map_err(|error| refused(what, error))
+    pub(super) async fn execute(&mut self, label: &'static str, text: &str) -> Result<(), Failed> {
+        self.check_deadline(label)?;
+        self.main.session.change(label, text, self.until).await.map_err(|error| refused(label, error))
     }
 
     /// Executes a statement that should still take effect if it reaches the server up to `late` after the action's
     /// deadline.
-    pub(super) async fn insist(&mut self, what: &'static str, text: &str, late: Duration) -> Result<(), Failed> {
-        self.in_time(what)?;
+    pub(super) async fn execute_with_grace(
+        &mut self,
+        label: &'static str,
+        text: &str,
+        late: Duration,
+    ) -> Result<(), Failed> {
+        self.check_deadline(label)?;
         let latest = self.until + late;
-        self.ready.session.insist(what, text, self.until, latest).await.map_err(|error| refused(what, error))
+        self.main.session.insist(label, text, self.until, latest).await.map_err(|error| refused(label, error))
     }
 
     /// Fails if the action's deadline has passed. A timeout alone is not enough, because the statement is sent even if
     /// its response is not awaited. A process that resumes after a pause must not send stale statements to a server
     /// that another executor now controls.
-    pub(super) fn in_time(&self, what: &str) -> Result<(), SessionError> {
+    pub(super) fn check_deadline(&self, label: &str) -> Result<(), SessionError> {
         let in_time = Instant::now() < self.until;
-        in_time.then_some(()).ok_or_else(|| SessionError::new(FailureKind::Silent, &format!("too late to {what}")))
+        in_time.then_some(()).ok_or_else(|| SessionError::new(FailureKind::Silent, &format!("too late to {label}")))
     }
 
     /// Runs a query and returns its rows.
-    pub(super) async fn ask(&mut self, what: &'static str, text: &str) -> Result<Vec<Row>, Failed> {
-        self.in_time(what)?;
-        let results = self.ready.session.query(what, text, 1, left_ms(self.until)).await;
-        Ok(results.map_err(|error| refused(what, error))?.into_iter().flatten().collect())
+    pub(super) async fn query(&mut self, label: &'static str, text: &str) -> Result<Vec<Row>, Failed> {
+        self.check_deadline(label)?;
+        let results = self.main.session.query(label, text, 1, remaining_ms(self.until)).await;
+        Ok(results.map_err(|error| refused(label, error))?.into_iter().flatten().collect())
     }
 
     /// Executes a `SET` statement, and ignores the error if the server does not have the variable (error 1193).
-    pub(super) async fn say_if_known(&mut self, what: &'static str, text: &str) -> Result<(), Failed> {
-        match self.say(what, text).await {
+    pub(super) async fn execute_if_supported(&mut self, label: &'static str, text: &str) -> Result<(), Failed> {
+        match self.execute(label, text).await {
             Err(Failed::Refused(_, error)) if error.code == Some(1193) => Ok(()),
             other => other,
         }
     }
 
     /// Returns the naming scheme of the semi-sync plugins, or `None` if no plugin is loaded.
-    pub(super) fn words(&self) -> Option<SemiSyncWords> {
-        self.ready.kept.words()
+    pub(super) fn semi_sync_naming(&self) -> Option<SemiSyncWords> {
+        self.main.cache.words()
     }
 
     /// Runs a query and returns the numbers in its `id` column.
-    pub(super) async fn ids(&mut self, what: &'static str, text: &str) -> Result<Vec<u64>, Failed> {
-        let rows = self.ask(what, text).await?;
+    pub(super) async fn query_ids(&mut self, label: &'static str, text: &str) -> Result<Vec<u64>, Failed> {
+        let rows = self.query(label, text).await?;
         Ok(rows.iter().filter_map(|row| Named(row).number(&["id"])).collect())
     }
 }
 
 /// Classifies a statement's error. A missed deadline is a failed precondition, and any other MySQL error is a refusal.
 /// Without a MySQL error, the outcome is unknown.
-pub(super) fn refused(what: &'static str, error: SessionError) -> Failed {
+pub(super) fn refused(label: &'static str, error: SessionError) -> Failed {
     if error.came_too_late() {
-        return Failed::Precondition(format!("by its own clock it was too late to {what}"));
+        return Failed::Precondition(format!("by its own clock it was too late to {label}"));
     }
-    if error.code.is_some() { Failed::Refused(what, error) } else { Failed::Session(error) }
+    if error.code.is_some() { Failed::Refused(label, error) } else { Failed::Session(error) }
 }

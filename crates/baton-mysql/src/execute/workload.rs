@@ -10,15 +10,15 @@ use super::{
         definition::Definition,
         dialect::{
             change::{self, Repoint, Threads},
-            events::{self as event_texts, Status},
+            events::{self as event_sql, Status},
             reign,
         },
         events,
         options::Account,
         session::Session,
     },
-    left_ms,
-    work::{Failed, Work},
+    remaining_ms,
+    work::{ActionContext, Failed},
 };
 use baton_core::{
     id::ServerAddr,
@@ -27,32 +27,32 @@ use baton_core::{
 };
 
 /// Part of the action's time budget that is reserved for turning `super_read_only` back on.
-const CLOSE_AGAIN: Duration = Duration::from_millis(500);
+const READ_ONLY_RESERVE: Duration = Duration::from_millis(500);
 /// Longest time that a fence or a switchover spends on events.
 const DEMOTE_EVENTS: Duration = Duration::from_millis(300);
 
-impl Work<'_> {
+impl ActionContext<'_> {
     pub(super) async fn start_feed(&mut self, source: &ServerAddr) -> Result<(), Failed> {
-        let seen = self.writable().await?;
-        let name = match feed(&seen, source) {
+        let observed = self.writable().await?;
+        let name = match feed(&observed, source) {
             Some(prepared) => self.checked_feed(source, prepared)?,
-            None => self.create_feed(source, &seen).await?,
+            None => self.create_feed(source, &observed).await?,
         };
         let start = change::start(self.version(), Threads::Both, Some(slice::from_ref(&name)), None);
-        self.say("start the feed", &start).await
+        self.execute("start the feed", &start).await
     }
 
     /// Returns the name of an existing channel for the feed. Fails if that channel could import different data than the
     /// original feed did.
     fn checked_feed(&self, source: &ServerAddr, prepared: &Channel) -> Result<String, Failed> {
-        let model = self.inventory().feed(source);
+        let original = self.inventory().feed(source);
 
         // A rolled-back switchover has stopped the original channel.
         let is_original = self.inventory().feed_server(source).as_ref() == Some(self.addr);
-        let reason = match model {
+        let reason = match original {
             _ if is_original => return Ok(prepared.name.clone()),
             _ if !prepared.auto_position => "does not use GTID auto-positioning",
-            Some(model) if model.filters != prepared.setup.filters => "has other filters than the feed had",
+            Some(original) if original.filters != prepared.setup.filters => "has other filters than the feed had",
             _ => return Ok(prepared.name.clone()),
         };
         Err(Failed::Precondition(format!("its {} {reason}; correct it and start it by hand", prepared.label())))
@@ -60,58 +60,63 @@ impl Work<'_> {
 
     /// Probes the server, and fails if it has stopped being the primary since the action was planned.
     async fn writable(&mut self) -> Result<Box<Observation>, Failed> {
-        let seen = self.quick_look().await?;
-        if seen.settings.writable() { Ok(seen) } else { Err(Failed::Precondition("it is read-only".to_owned())) }
+        let observed = self.quick_probe().await?;
+        if observed.settings.writable() {
+            Ok(observed)
+        } else {
+            Err(Failed::Precondition("it is read-only".to_owned()))
+        }
     }
 
     /// Creates a stopped copy of the feed that the old primary had, and returns its name.
-    async fn create_feed(&mut self, source: &ServerAddr, seen: &Observation) -> Result<String, Failed> {
+    async fn create_feed(&mut self, source: &ServerAddr, observed: &Observation) -> Result<String, Failed> {
         let version = self.version();
         let cannot = |why: &str| {
             Failed::Precondition(format!("cannot create the feed from {source}: {why}; create its channel by hand"))
         };
         let working = self.inventory().feed(source);
-        let model = working.or_else(|| self.inventory().stopped_feed(source));
-        let model = model.ok_or_else(|| cannot("its definition was never read"))?;
-        if !model.auto_position {
+        let original = working.or_else(|| self.inventory().stopped_feed(source));
+        let original = original.ok_or_else(|| cannot("its definition was never read"))?;
+        if !original.auto_position {
             return Err(cannot("it does not use GTID auto-positioning"));
         }
-        let account = self.feed_account(&model).ok_or_else(|| cannot("its password cannot be read"))?;
-        let how = Repoint {
-            channel: self.free_channel_name(seen, &model.name, "feed")?,
+        let account = self.feed_account(&original).ok_or_else(|| cannot("its password cannot be read"))?;
+        let config = Repoint {
+            channel: self.free_channel_name(observed, &original.name, "feed")?,
             live: false,
             source: source.clone(),
-            tls: model.tls.clone(),
-            heartbeat_ms: seen.settings.net_timeout_s.max(1) * 500,
-            connect_retry_s: model.connect_retry_s,
-            retry_count: model.retry_count,
+            tls: original.tls.clone(),
+            heartbeat_ms: observed.settings.net_timeout_s.max(1) * 500,
+            connect_retry_s: original.connect_retry_s,
+            retry_count: original.retry_count,
         };
-        let mut texts = vec![change::configure(version, &how, Some(account.credentials()), &model.all_options())];
-        texts.extend(change::filters(version, &how.channel, &model.filters));
-        let created = self.say("create the feed", &texts.join("; ")).await.map_err(Failed::without_secrets);
+        let mut texts = vec![change::configure(version, &config, Some(account.credentials()), &original.all_options())];
+        texts.extend(change::filters(version, &config.channel, &original.filters));
+        let created = self.execute("create the feed", &texts.join("; ")).await.map_err(Failed::without_secrets);
         // A copy with other filters would import other data, so it must not stay where it could be started.
-        let copy = self.quick_look().await?;
-        if feed(&copy, source).is_some_and(|channel| created.is_err() || channel.setup.filters != model.filters) {
-            self.say("remove the feed", &change::forget_source(version, &how.channel)).await?;
+        let copy = self.quick_probe().await?;
+        if feed(&copy, source).is_some_and(|channel| created.is_err() || channel.setup.filters != original.filters) {
+            self.execute("remove the feed", &change::forget_source(version, &config.channel)).await?;
             created?;
-            return Err(cannot(&format!("this server lacks its filters ({})", model.filters)));
+            return Err(cannot(&format!("this server lacks its filters ({})", original.filters)));
         }
-        created.map(|()| how.channel)
+        created.map(|()| config.channel)
     }
 
     /// The feed's stored account, or else the Secret's replication account if the feed logs in as the same user.
-    fn feed_account(&self, model: &Definition) -> Option<Account> {
-        let stored = model.password().map(|password| Account { user: model.user.clone(), password: password.clone() });
-        stored.or_else(|| self.options.replication.clone().filter(|account| account.user == model.user))
+    fn feed_account(&self, original: &Definition) -> Option<Account> {
+        let stored =
+            original.password().map(|password| Account { user: original.user.clone(), password: password.clone() });
+        stored.or_else(|| self.options.replication.clone().filter(|account| account.user == original.user))
     }
 
     pub(super) async fn release_feed(&mut self, source: &ServerAddr) -> Result<(), Failed> {
-        let seen = self.quick_look().await?;
-        let Some(channel) = feed(&seen, source) else { return Ok(()) };
+        let observed = self.quick_probe().await?;
+        let Some(channel) = feed(&observed, source) else { return Ok(()) };
         let stop = change::stop(self.version(), Threads::Both, Some(slice::from_ref(&channel.name)));
-        self.say("stop the feed", &stop).await?;
-        if seen.setup.portable_channels.contains(&channel.name) {
-            self.say("remove the feed", &change::forget_source(self.version(), &channel.name)).await?;
+        self.execute("stop the feed", &stop).await?;
+        if observed.setup.portable_channels.contains(&channel.name) {
+            self.execute("remove the feed", &change::forget_source(self.version(), &channel.name)).await?;
         }
         Ok(())
     }
@@ -121,17 +126,17 @@ impl Work<'_> {
         if self.own_channels.is_none() {
             return Ok(());
         }
-        let seen = self.quick_look().await?;
+        let observed = self.quick_probe().await?;
         let is_primary = self.scope.primary.as_ref() == Some(self.addr);
         let feeds =
             |channel: &&Channel| is_primary || channel.source.as_ref().is_some_and(|it| self.scope.feeds.contains(it));
-        let names: Vec<_> = seen.outside.active().filter(feeds).map(|channel| channel.name.clone()).collect();
+        let names: Vec<_> = observed.outside.active().filter(feeds).map(|channel| channel.name.clone()).collect();
         if names.is_empty() {
             return Ok(());
         }
         // An applier in the middle of a transaction needs its receiver to finish it.
         for which in [Threads::Applier, Threads::Receiver] {
-            self.say("stop the feed", &change::stop(self.version(), which, Some(&names))).await?;
+            self.execute("stop the feed", &change::stop(self.version(), which, Some(&names))).await?;
         }
         Ok(())
     }
@@ -141,29 +146,29 @@ impl Work<'_> {
         let changes = [(&wanted.enabled, Status::Enabled), (&wanted.disabled, Status::Disabled)];
         let altered = self.alter_events(Status::ReplicaSideDisabled, &changes, self.until).await;
         if wanted.scheduler {
-            self.say("start the event scheduler", &event_texts::scheduler(true)).await?;
+            self.execute("start the event scheduler", &event_sql::scheduler(true)).await?;
         }
         altered
     }
 
     pub(super) async fn disable_events(&mut self, names: &BTreeSet<EventName>) -> Result<(), Failed> {
         let version = self.version();
-        let seen = self.quick_look().await?;
-        if seen.settings.writable() {
+        let observed = self.quick_probe().await?;
+        if observed.settings.writable() {
             return Err(Failed::Precondition("it accepts writes".to_owned()));
         }
-        let until = self.until.checked_sub(CLOSE_AGAIN).unwrap_or(self.until);
+        let until = self.until.checked_sub(READ_ONLY_RESERVE).unwrap_or(self.until);
         let changes = [(names, Status::ReplicaSideDisabled)];
-        if !seen.settings.super_read_only {
+        if !observed.settings.super_read_only {
             return self.alter_events(Status::Enabled, &changes, until).await;
         }
         // An overdue event with a privileged definer would write as soon as super_read_only is off.
-        if seen.setup.events.scheduler {
-            self.say("stop the event scheduler", &event_texts::scheduler(false)).await?;
+        if observed.setup.events.scheduler {
+            self.execute("stop the event scheduler", &event_sql::scheduler(false)).await?;
         }
-        self.say("let administrators write", reign::administrators_only(version)).await?;
+        self.execute("let administrators write", reign::administrators_only(version)).await?;
         let altered = self.alter_events(Status::Enabled, &changes, until).await;
-        self.say("set read only", &reign::read_only(version)).await?;
+        self.execute("set read only", &reign::read_only(version)).await?;
         altered
     }
 
@@ -171,7 +176,7 @@ impl Work<'_> {
     /// `read_only` does not stop an event with a privileged definer. A failure does not block the recovery, because a
     /// later reconcile pass tries again.
     pub(super) async fn demote_events(&mut self) {
-        let survey = self.ready.kept.beside.survey.clone().filter(|_| self.scope.primary.as_ref() == Some(self.addr));
+        let survey = self.main.cache.beside.survey.clone().filter(|_| self.scope.primary.as_ref() == Some(self.addr));
         let Some(survey) = survey.filter(|survey| survey.events.scheduler && !self.version().has_super_read_only())
         else {
             return;
@@ -193,7 +198,7 @@ impl Work<'_> {
         if changes.iter().all(|(names, _)| names.is_empty()) {
             return Ok(());
         }
-        let connect = Session::connect(self.addr, self.options, &self.slot.known, "baton/events", left_ms(until));
+        let connect = Session::connect(self.addr, self.options, &self.slot.known, "baton/events", remaining_ms(until));
         let session = Box::pin(connect).await.map_err(Failed::Writer)?;
         Box::pin(events::alter(session, from, changes, until)).await.map_err(|error| match error.code {
             Some(_) => Failed::Refused("alter an event", error),

@@ -4,7 +4,7 @@ use mysql_async::Row;
 
 use super::{
     super::{definition, dialect::look::Part, rows::Named},
-    Answer, Kept,
+    Kept, ProbeResult,
 };
 use baton_core::{
     gtid::GtidSet,
@@ -13,20 +13,20 @@ use baton_core::{
     version::Flavor,
 };
 
-impl Answer {
+impl ProbeResult {
     /// Returns all channels, or `None` if a row cannot be parsed.
-    pub(super) fn channels(&self, kept: &mut Kept) -> Option<Vec<Channel>> {
+    pub(super) fn channels(&self, cache: &mut Kept) -> Option<Vec<Channel>> {
         let channel = |row| {
-            let mut channel = self.channel(&Named(row), kept)?;
-            if let Some(half) = self.half_received(&Named(row), &channel, kept) {
-                channel.received = channel.received.subtract(&half);
+            let mut channel = self.channel(&Named(row), cache)?;
+            if let Some(partial) = self.partially_received(&Named(row), &channel, cache) {
+                channel.received = channel.received.subtract(&partial);
             }
             Some(channel)
         };
         self.rows(Part::Channels).iter().map(channel).collect()
     }
 
-    fn channel(&self, row: &Named<'_>, kept: &mut Kept) -> Option<Channel> {
+    fn channel(&self, row: &Named<'_>, cache: &mut Kept) -> Option<Channel> {
         let name = definition::name(row.0);
         let host = row.text(&["Source_Host", "Master_Host"])?;
         let port = row.number(&["Source_Port", "Master_Port"])?;
@@ -49,10 +49,10 @@ impl Answer {
             receiver_error: thread_error(row, "Last_IO_Errno", "Last_IO_Error"),
             applier_error: thread_error(row, "Last_SQL_Errno", "Last_SQL_Error"),
             auto_position: auto.unwrap_or(false) || using,
-            applied: self.applied(&received, kept),
-            received: kept.sets.parse(received)?,
-            heartbeats: self.heartbeats(row, &name, kept),
-            heartbeat_interval_ms: heartbeat_interval(row, &name, kept),
+            applied: self.applied(&received, cache),
+            received: cache.sets.parse(received)?,
+            heartbeats: self.heartbeats(row, &name, cache),
+            heartbeat_interval_ms: heartbeat_interval(row, &name, cache),
             read_position: position(
                 row,
                 &["Source_Log_File", "Master_Log_File"],
@@ -79,13 +79,13 @@ impl Answer {
     /// It uses `gtid_slave_pos`, because the binary log may end with transactions that were written on the replica
     /// itself. The server's own GTIDs in the received position count as applied: the receiver of a former primary can
     /// start after them without ever having received them.
-    fn applied(&self, received: &str, kept: &mut Kept) -> Option<GtidSet> {
+    fn applied(&self, received: &str, cache: &mut Kept) -> Option<GtidSet> {
         let settings = self.rows(Part::Settings).first().map(Named);
         let settings = settings.filter(|_| self.version.flavor == Flavor::MariaDb)?;
         let (id, applied) = (settings.text(&["server_id"])?, settings.text(&["gtid_slave_pos"]).unwrap_or_default());
         let own = received.split(',').map(str::trim).filter(|gtid| gtid.split('-').nth(1) == Some(id.as_str()));
         let own = own.collect::<Vec<_>>().join(",");
-        Some(kept.sets.parse(applied)?.union(&kept.sets.parse(own)?))
+        Some(cache.sets.parse(applied)?.union(&cache.sets.parse(own)?))
     }
 
     /// Returns the GTID of a partially received transaction, which MySQL before 5.7.6 already lists in
@@ -93,31 +93,31 @@ impl Answer {
     ///
     /// It is the only unapplied GTID while the receiver is stopped and the single-threaded applier reports that it has
     /// read the whole relay log. The comparison uses a `gtid_executed` that was read after the channel status.
-    fn half_received(&self, row: &Named<'_>, channel: &Channel, kept: &mut Kept) -> Option<GtidSet> {
+    fn partially_received(&self, row: &Named<'_>, channel: &Channel, cache: &mut Kept) -> Option<GtidSet> {
         let now = self.rows(Part::Executed).first().map(Named)?;
-        let executed = kept.sets.parse(now.text(&["gtid_executed"])?)?;
-        let alone = now.number::<u32>(&["workers"]) == Some(0);
+        let executed = cache.sets.parse(now.text(&["gtid_executed"])?)?;
+        let single_threaded = now.number::<u32>(&["workers"]) == Some(0);
         let read_all = row.text(&["Slave_SQL_Running_State"])?.starts_with("Slave has read all relay log");
-        let idle = alone && read_all && channel.applier_running && channel.receiver == Receiver::Stopped;
-        let left = channel.received.subtract(&executed);
-        (idle && left.count() == 1).then_some(left)
+        let idle = single_threaded && read_all && channel.applier_running && channel.receiver == Receiver::Stopped;
+        let unapplied = channel.received.subtract(&executed);
+        (idle && unapplied.count() == 1).then_some(unapplied)
     }
 
-    fn heartbeats(&self, row: &Named<'_>, channel: &str, kept: &Kept) -> u64 {
+    fn heartbeats(&self, row: &Named<'_>, channel: &str, cache: &Kept) -> u64 {
         let of_channel = |row: &&Row| Named(row).text(&["CHANNEL_NAME"]).unwrap_or_default() == channel;
         let table = self.rows(Part::Heartbeats).iter().find(of_channel);
         let table = table.and_then(|row| Named(row).number(&["COUNT_RECEIVED_HEARTBEATS"]));
         let own = || row.number(&["Slave_received_heartbeats"]);
-        let status = || kept.status.iter().find(|(name, _)| name == "slave_received_heartbeats")?.1.parse().ok();
+        let status = || cache.status.iter().find(|(name, _)| name == "slave_received_heartbeats")?.1.parse().ok();
         table.or_else(own).or_else(status).unwrap_or_default()
     }
 }
 
-fn heartbeat_interval(row: &Named<'_>, channel: &str, kept: &Kept) -> Option<u64> {
-    let table = kept.intervals.iter().find(|(name, _)| name == channel).map(|(_, ms)| *ms);
+fn heartbeat_interval(row: &Named<'_>, channel: &str, cache: &Kept) -> Option<u64> {
+    let table = cache.intervals.iter().find(|(name, _)| name == channel).map(|(_, ms)| *ms);
     let own = || row.number::<f64>(&["Slave_heartbeat_period"]).map(seconds_to_ms);
     let status = || {
-        let (_, text) = kept.status.iter().find(|(name, _)| name == "slave_heartbeat_period")?;
+        let (_, text) = cache.status.iter().find(|(name, _)| name == "slave_heartbeat_period")?;
         text.parse().ok().map(seconds_to_ms)
     };
     table.or_else(own).or_else(status)

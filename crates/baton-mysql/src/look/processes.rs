@@ -64,18 +64,18 @@ impl Process {
         self.command.starts_with("Binlog Dump")
     }
 
-    /// Returns whether the current statement contains `words`. The statement may still be waiting after its client has
+    /// Returns whether the current statement contains `sql`. The statement may still be waiting after its client has
     /// disconnected.
-    pub(crate) fn says(&self, words: &str) -> bool {
-        self.info.contains(words)
+    pub(crate) fn is_running(&self, sql: &str) -> bool {
+        self.info.contains(sql)
     }
 
     /// Returns whether this is an ordinary client: not a replication or system thread, and not a session of the user
     /// `own`.
     pub(crate) fn is_client(&self, own: &str) -> bool {
         let system = ["Daemon", "Connect", "Slave_IO", "Slave_SQL", "Slave_worker"];
-        let nobody = ["system user", "event_scheduler", own];
-        !self.dumps() && !system.contains(&self.command.as_str()) && !nobody.contains(&self.user.as_str())
+        let exempt_users = ["system user", "event_scheduler", own];
+        !self.dumps() && !system.contains(&self.command.as_str()) && !exempt_users.contains(&self.user.as_str())
     }
 
     /// Returns whether the statement has run for at least a second and is committing.

@@ -22,26 +22,26 @@ pub(super) fn all_names(variables: &[(String, String)]) -> Vec<&str> {
 }
 
 /// Returns the UUIDs of the semi-sync replicas, or `None` unless all `clients` connections were listed with a UUID.
-fn acknowledging(kept: &Kept, clients: u32) -> Option<BTreeSet<String>> {
-    let all = &kept.acknowledging;
+fn acknowledging(cache: &Kept, clients: u32) -> Option<BTreeSet<String>> {
+    let all = &cache.acknowledging;
     let complete =
         u32::try_from(all.len()).is_ok_and(|count| count >= clients) && all.iter().all(|uuid| !uuid.is_empty());
     complete.then(|| all.iter().cloned().collect())
 }
 
-pub(super) fn read(kept: &Kept) -> SemiSync {
-    let Some(words) = kept.words() else {
+pub(super) fn read(cache: &Kept) -> SemiSync {
+    let Some(naming) = cache.words() else {
         return SemiSync::default();
     };
-    let (source, replica) = match words {
+    let (source, replica) = match naming {
         SemiSyncWords::SourceReplica => ("rpl_semi_sync_source", "rpl_semi_sync_replica"),
         SemiSyncWords::MasterSlave => ("rpl_semi_sync_master", "rpl_semi_sync_slave"),
     };
     let find = |all: &[(String, String)], name: String| {
         all.iter().find(|(found, _)| *found == name).map(|(_, value)| value.clone())
     };
-    let variable = |part: &str, name: &str| find(&kept.semi_sync, format!("{part}_{name}"));
-    let status = |part: &str, name: &str| find(&kept.status, format!("{part}_{name}"));
+    let variable = |part: &str, name: &str| find(&cache.semi_sync, format!("{part}_{name}"));
+    let status = |part: &str, name: &str| find(&cache.status, format!("{part}_{name}"));
     let counts = ["wait_for_replica_count", "wait_for_slave_count"];
     let no_replica = ["wait_no_replica", "wait_no_slave"];
     let on = |text: Option<String>| text.is_some_and(|text| is_on(&text));
@@ -53,7 +53,7 @@ pub(super) fn read(kept: &Kept) -> SemiSync {
             clients,
             // Use the lower of the counts before and after the listing. A connection that closed in between can no
             // longer send ACKs.
-            replicas: acknowledging(kept, kept.clients_after.map_or(clients, |after| after.min(clients))),
+            replicas: acknowledging(cache, cache.clients_after.map_or(clients, |after| after.min(clients))),
             wait_count: counts.iter().find_map(|name| number(variable(source, name))).unwrap_or(1),
             after_sync: variable(source, "wait_point").is_some_and(|point| point.eq_ignore_ascii_case("AFTER_SYNC")),
             timeout_ms: number(variable(source, "timeout")).unwrap_or_default(),

@@ -5,14 +5,14 @@ use baton_core::gtid::GtidSet;
 
 /// The sets parsed in the current and the previous probe.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Sets {
+pub(super) struct GtidCache {
     now: Vec<(String, GtidSet)>,
     before: Vec<(String, GtidSet)>,
 }
 
-impl Sets {
+impl GtidCache {
     /// Starts a new probe, and drops the sets that the last one did not use.
-    pub(super) fn turn(&mut self) {
+    pub(super) fn start_probe(&mut self) {
         self.before = std::mem::take(&mut self.now);
     }
 
@@ -35,9 +35,9 @@ mod tests {
     #[test]
     fn gtid_set_cache_is_correct_and_bounded() {
         let uuid = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
-        let mut sets = Sets::default();
+        let mut sets = GtidCache::default();
         for last in 1..100 {
-            sets.turn();
+            sets.start_probe();
             for text in [format!("{uuid}:1-{last}"), String::new(), format!("{uuid}:1-{last}")] {
                 assert_eq!(sets.parse(text.clone()), text.parse().ok());
             }

@@ -2,7 +2,7 @@
 
 use super::{
     super::{definition::Definition, dialect::look::Part, login::Trial, rights, rows::Named},
-    Answer, Beside, Kept,
+    Beside, Kept, ProbeResult,
     processes::{Process, waits_for},
 };
 use baton_core::{
@@ -14,7 +14,7 @@ use baton_core::{
 /// Privilege for skipping or injecting a tagged GTID.
 const GTID_TAG: &str = "TRANSACTION_GTID_TAG";
 
-impl Answer {
+impl ProbeResult {
     /// The most obstructive lock on the server.
     pub(super) fn lock(&self) -> Option<Lock> {
         let listed = self.rows(Part::Locks).iter().map(Named).filter_map(|row| {
@@ -34,15 +34,15 @@ impl Answer {
     }
 }
 
-pub(super) fn read(kept: &Kept, version: Version, executed: &GtidSet) -> Setup {
-    let beside = &kept.beside;
+pub(super) fn read(cache: &Kept, version: Version, executed: &GtidSet) -> Setup {
+    let checks = &cache.beside;
     let probed = Setup {
-        lock: kept.lock,
-        binlog_readers: kept.binlog_readers.clone(),
-        registered: kept.registered.clone(),
+        lock: cache.lock,
+        binlog_readers: cache.binlog_readers.clone(),
+        registered: cache.registered.clone(),
         ..Setup::default()
     };
-    let Some(survey) = &beside.survey else { return Setup { pending: true, ..probed } };
+    let Some(survey) = &checks.survey else { return Setup { pending: true, ..probed } };
     let portable = survey.channels.iter().filter(|channel| channel.auto_position && channel.password().is_some());
     let tags = (executed.has_tags() && !rights::holds(&survey.privileges, GTID_TAG)).then_some(GTID_TAG);
     let risks = survey.channels.iter().filter(|_| version.flavor == Flavor::MySql);
@@ -52,16 +52,16 @@ pub(super) fn read(kept: &Kept, version: Version, executed: &GtidSet) -> Setup {
         skips_errors: survey.skips_errors,
         no_tls: survey.no_tls,
         requires_tls: survey.requires_tls,
-        host_len: beside.host_len,
-        certificate_name: beside.certificate_name.clone(),
+        host_len: checks.host_len,
+        certificate_name: checks.certificate_name.clone(),
         restricted_applier: survey.channels.iter().any(Definition::is_restricted),
         unstored_account: survey.channels.iter().all(Definition::lacks_stored_account) && !survey.channels.is_empty(),
-        restart_risk: risks.filter_map(|channel| restart_risk(channel, beside)).next().map(str::to_owned),
-        logins: beside.trials.iter().map(login).collect(),
+        restart_risk: risks.filter_map(|channel| restart_risk(channel, checks)).next().map(str::to_owned),
+        logins: checks.trials.iter().map(login).collect(),
         portable_channels: portable.map(|channel| channel.name.clone()).collect(),
         events: survey.events.clone(),
         optional_rights: survey.missing_for_events.iter().copied().chain(tags).map(str::to_owned).collect(),
-        other_owner: beside.other_owner,
+        other_owner: checks.other_owner,
         ..probed
     }
 }
@@ -73,13 +73,13 @@ fn login(trial: &Trial) -> Login {
 
 /// MySQL forgets an account that was given to `START REPLICA` when the receiver stops, and only `mysql.slave_master_info` shows
 /// whether that is the case.
-fn restart_risk(channel: &Definition, beside: &Beside) -> Option<&'static str> {
-    let secret_works = beside.trials.iter().any(|trial| trial.from_secret && trial.refusal.is_none());
+fn restart_risk(channel: &Definition, checks: &Beside) -> Option<&'static str> {
+    let secret_works = checks.trials.iter().any(|trial| trial.from_secret && trial.refusal.is_none());
     match &channel.stored {
         Some(stored) if stored.user.is_empty() && !secret_works => Some(
             "its account was given to START REPLICA, and the Secret has no working replication account to restart it with",
         ),
-        None if !beside.secret_account => Some(
+        None if !checks.secret_account => Some(
             "Baton cannot see whether its account is stored; put replication-username into the Secret, \
              or grant SELECT ON mysql.slave_master_info",
         ),

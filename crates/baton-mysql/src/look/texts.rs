@@ -13,20 +13,21 @@ const KINDS_MAX: usize = 8;
 
 /// The SQL of the probes that were sent on this connection.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Texts(Vec<(Kind, Arc<LookText>)>);
+pub(super) struct SqlCache(Vec<(Kind, Arc<LookText>)>);
 
-impl Texts {
-    /// Returns the SQL for `ask`. The key omits the server version, so a cache must be used for one server only.
-    pub(super) fn get(&mut self, ask: Ask<'_>) -> Arc<LookText> {
-        let parts = [ask.slow, ask.replica_hosts, ask.commits, ask.holders, !ask.semi_sync.is_empty()];
-        let kind = (parts, ask.pause_ms, ask.denied.len());
+impl SqlCache {
+    /// Returns the SQL for `request`. The key omits the server version, so a cache must be used for one server only.
+    pub(super) fn get(&mut self, request: Ask<'_>) -> Arc<LookText> {
+        let parts =
+            [request.slow, request.replica_hosts, request.commits, request.holders, !request.semi_sync.is_empty()];
+        let kind = (parts, request.pause_ms, request.denied.len());
         if let Some((_, text)) = self.0.iter().find(|(known, _)| *known == kind) {
             return Arc::clone(text);
         }
         if self.0.len() == KINDS_MAX {
             self.0.remove(0);
         }
-        let text = Arc::new(look(ask));
+        let text = Arc::new(look(request));
         self.0.push((kind, Arc::clone(&text)));
         text
     }
@@ -40,9 +41,9 @@ mod tests {
 
     #[test]
     fn probe_sql_cache_is_correct_and_bounded() {
-        let mut texts = Texts::default();
+        let mut texts = SqlCache::default();
         let version = Version::mysql(9, 7, 4);
-        let ask = Ask {
+        let request = Ask {
             version,
             performance_schema: true,
             slow: true,
@@ -58,9 +59,9 @@ mod tests {
                 for (denied, semi_sync) in
                     [(&[][..], &[][..]), (&[Part::Dumps][..], &["rpl_semi_sync_master_enabled"][..])]
                 {
-                    let ask = Ask { slow, pause_ms: Some(pause_ms), denied, semi_sync, ..ask };
-                    assert_eq!(*texts.get(ask), look(ask));
-                    assert_eq!(*texts.get(ask), look(ask));
+                    let request = Ask { slow, pause_ms: Some(pause_ms), denied, semi_sync, ..request };
+                    assert_eq!(*texts.get(request), look(request));
+                    assert_eq!(*texts.get(request), look(request));
                 }
             }
         }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     super::{
-        canary::ask,
+        canary::query_number,
         checkup,
         dialect::{change, reign},
         error::SessionError,
@@ -37,102 +37,102 @@ const QUERY_MS: u64 = 500;
 /// A query that timed out or returned an oversized row is not repeated for this long.
 const QUERY_BACKOFF: Duration = Duration::from_secs(60);
 /// Interval between test connections.
-const FRESH_EVERY: Duration = Duration::from_secs(10);
+const TEST_CONNECT_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval between test connections after one has failed.
-const FRESH_RETRY: Duration = Duration::from_secs(1);
+const TEST_CONNECT_RETRY: Duration = Duration::from_secs(1);
 /// Number of consecutive failed test connections before the failure is reported. A single one may be transient.
 const REFUSALS_MIN: u32 = 2;
 
 /// Task that runs the background checks of one server.
 #[derive(Clone)]
-pub(super) struct Side {
+pub(super) struct Checker {
     pub(super) addr: ServerAddr,
     pub(super) options: watch::Receiver<Arc<Options>>,
     pub(super) pace: watch::Receiver<Pace>,
     /// Whether the watch's probe connection is working.
     pub(super) connected: watch::Receiver<bool>,
     pub(super) known: Arc<Known>,
-    pub(super) beside: watch::Sender<Beside>,
+    pub(super) checks: watch::Sender<Beside>,
     pub(super) servers: Option<Arc<MysqlServers>>,
     pub(super) now: Arc<dyn Fn() -> Mono + Send + Sync>,
 }
 
 /// The session for user-defined queries, and the end time and cause of each query's backoff.
 #[derive(Default)]
-struct Asking {
+struct UserQueries {
     session: Option<Session>,
-    rests: BTreeMap<&'static str, (Instant, String)>,
+    backoffs: BTreeMap<&'static str, (Instant, String)>,
 }
 
-impl Side {
+impl Checker {
     /// Runs until it is aborted with its watch. It pauses while probes fail or urgent probing is on. The first round
     /// starts as soon as the watch connects, even during urgent probing, because query results decide which servers may
     /// be promoted.
     pub(super) async fn run(mut self) {
-        let (mut fresh_at, mut refusals) = (None::<Instant>, 0_u32);
-        let (mut begun, mut asked_at) = (false, None::<Instant>);
-        let mut asking = Asking::default();
+        let (mut tested_at, mut refusals) = (None::<Instant>, 0_u32);
+        let (mut started, mut queried_at) = (false, None::<Instant>);
+        let mut user_queries = UserQueries::default();
         let due = |at: Option<Instant>, every: Duration| at.is_none_or(|at| at.elapsed() >= every);
         loop {
             tokio::select! {
                 () = sleep(ROUND) => {}
-                Ok(_) = self.connected.wait_for(|connected| *connected), if !begun => {}
+                Ok(_) = self.connected.wait_for(|connected| *connected), if !started => {}
             }
-            if !*self.connected.borrow() || (begun && self.pace.borrow().hurry_ms.is_some()) {
+            if !*self.connected.borrow() || (started && self.pace.borrow().hurry_ms.is_some()) {
                 continue;
             }
             let options = self.options.borrow().clone();
-            if begun && due(fresh_at, if refusals == 0 { FRESH_EVERY } else { FRESH_RETRY }) {
-                fresh_at = Some(Instant::now());
-                refusals = Box::pin(self.try_fresh(&options, refusals)).await;
+            if started && due(tested_at, if refusals == 0 { TEST_CONNECT_INTERVAL } else { TEST_CONNECT_RETRY }) {
+                tested_at = Some(Instant::now());
+                refusals = Box::pin(self.test_new_connection(&options, refusals)).await;
             }
-            begun = true;
+            started = true;
             if options.queries == Queries::default() {
-                asking.session = None;
-                if self.beside.borrow().facts != Facts::default() {
-                    self.learn(|beside| beside.facts = Facts::default());
+                user_queries.session = None;
+                if self.checks.borrow().facts != Facts::default() {
+                    self.update(|checks| checks.facts = Facts::default());
                 }
             } else {
-                let all = due(asked_at, QUERIES_EVERY);
-                asked_at = if all { Some(Instant::now()) } else { asked_at };
-                Box::pin(self.ask(&options, &mut asking, all)).await;
+                let all = due(queried_at, QUERIES_EVERY);
+                queried_at = if all { Some(Instant::now()) } else { queried_at };
+                Box::pin(self.run_user_queries(&options, &mut user_queries, all)).await;
             }
         }
     }
 
     /// Opens a test connection, runs the periodic check on it, and passes it to the action executor. Takes and returns
     /// the number of consecutive failed attempts.
-    async fn try_fresh(&self, options: &Options, refusals: u32) -> u32 {
-        let (mut session, kept) = match self.new_session(options).await {
+    async fn test_new_connection(&self, options: &Options, refusals: u32) -> u32 {
+        let (mut session, cache) = match self.new_session(options).await {
             Ok(made) => made,
             Err(error) => {
                 let refusals = refusals.saturating_add(1);
                 if refusals >= REFUSALS_MIN {
                     let failure = error.failure((self.now)());
                     // Without a connection, it is unknown whether the disk is still full, so clear that finding.
-                    self.learn(|beside| (beside.refuses_new, beside.checkup.full) = (Some(failure), false));
+                    self.update(|checks| (checks.refuses_new, checks.checkup.full) = (Some(failure), false));
                 }
                 return refusals;
             }
         };
-        self.learn(|beside| beside.tls_fallback.clone_from(&session.tls_fallback));
+        self.update(|checks| checks.tls_fallback.clone_from(&session.tls_fallback));
         let refused = session.refused.as_ref().map(|error| error.failure((self.now)()));
         let refusals = if refused.is_some() { refusals.saturating_add(1) } else { 0 };
         if refused.is_none() || refusals >= REFUSALS_MIN {
-            self.learn(|beside| beside.refuses_new = refused);
+            self.update(|checks| checks.refuses_new = refused);
         }
         let found = checkup::make(&mut session, QUERY_MS).await;
         if let Ok(found) = &found {
-            self.learn(|beside| beside.checkup.clone_from(found));
+            self.update(|checks| checks.checkup.clone_from(found));
         }
-        let silent = |error: SessionError| error.kind == FailureKind::Silent;
-        let left = match &self.servers {
+        let timed_out = |error: SessionError| error.kind == FailureKind::Silent;
+        let surplus = match &self.servers {
             // Drop a session that timed out. Its next user would mistake the late response for its own.
-            _ if found.is_err_and(silent) || rehearse(&mut session).await.is_err_and(silent) => None,
-            Some(servers) => servers.adopt(&self.addr, session, kept),
+            _ if found.is_err_and(timed_out) || warm_up(&mut session).await.is_err_and(timed_out) => None,
+            Some(servers) => servers.adopt(&self.addr, session, cache),
             None => Some(session),
         };
-        if let Some(session) = left {
+        if let Some(session) = surplus {
             session.close().await;
         }
         refusals
@@ -141,21 +141,21 @@ impl Side {
     /// Connects and takes a full probe. A test connection only counts as successful if the probe succeeds.
     async fn new_session(&self, options: &Options) -> Result<(Session, Kept), SessionError> {
         let mut session = Session::connect(&self.addr, options, &self.known, "baton/act", options.connect_ms).await?;
-        let mut kept = Kept::default();
-        let glance = Glance { slow: true, budget_ms: options.connect_ms, ..Glance::default() };
+        let mut cache = Kept::default();
+        let probe = Glance { slow: true, budget_ms: options.connect_ms, ..Glance::default() };
         let now = Arc::clone(&self.now);
-        look::take(&mut session, &mut kept, glance, move || now()).await?;
-        Ok((session, kept))
+        look::take(&mut session, &mut cache, probe, move || now()).await?;
+        Ok((session, cache))
     }
 
     /// Runs the lag query, and the other queries too if `all` is set. A fact whose query fails keeps its last value, except for the
     /// lag, which becomes unknown. The lag is not queried while the primary cannot write its heartbeat.
-    async fn ask(&self, options: &Options, asking: &mut Asking, all: bool) {
+    async fn run_user_queries(&self, options: &Options, user_queries: &mut UserQueries, all: bool) {
         let queries = &options.queries;
-        let mut facts = self.beside.borrow().facts.clone();
+        let mut facts = self.checks.borrow().facts.clone();
         let Facts { cluster_name, domain, promotion_rule, zone, region, environment, server_alias, errors, .. } =
             &mut facts;
-        let mut priority = self.beside.borrow().facts.semi_sync_priority.map(|number| number.to_string());
+        let mut priority = self.checks.borrow().facts.semi_sync_priority.map(|number| number.to_string());
         let texts = [
             (Facts::CLUSTER_NAME, &queries.cluster_name, cluster_name),
             (Facts::DOMAIN, &queries.domain, domain),
@@ -168,7 +168,7 @@ impl Side {
         ];
         for (name, query, fact) in texts.into_iter().filter(|_| all) {
             errors.remove(name);
-            match self.value(options, asking, name, query.as_deref()).await {
+            match self.run_user_query(options, user_queries, name, query.as_deref()).await {
                 Ok(value) => {
                     // An invalid value is kept, so that a misspelled promotion rule does not exclude the server as a
                     // failed query would.
@@ -181,41 +181,43 @@ impl Side {
         }
         facts.semi_sync_priority = priority.and_then(|text| text.parse().ok());
         if self.pace.borrow().lag {
-            let lag = self.value(options, asking, Facts::LAG, queries.lag.as_deref()).await.and_then(|text| {
-                let number = text.and_then(|text| trim(&text).parse::<f64>().ok()).filter(|number| number.is_finite());
-                // The lag query may return no value on the primary.
-                let expected = queries.lag.is_some() && !self.pace.borrow().held;
-                if expected && number.is_none() { Err("it returned no number".to_owned()) } else { Ok(number) }
-            });
+            let lag =
+                self.run_user_query(options, user_queries, Facts::LAG, queries.lag.as_deref()).await.and_then(|text| {
+                    let number =
+                        text.and_then(|text| trim(&text).parse::<f64>().ok()).filter(|number| number.is_finite());
+                    // The lag query may return no value on the primary.
+                    let expected = queries.lag.is_some() && !self.pace.borrow().held;
+                    if expected && number.is_none() { Err("it returned no number".to_owned()) } else { Ok(number) }
+                });
             facts.errors.remove(Facts::LAG);
             facts.errors.extend(lag.clone().err().map(|error| (Facts::LAG.to_owned(), error)));
             facts.lag_s = lag.unwrap_or_default();
         }
-        self.learn(|beside| beside.facts = facts);
+        self.update(|checks| checks.facts = facts);
     }
 
     /// Updates the results of the background checks. All later probes include them, including the probes that end
     /// actions.
-    pub(super) fn learn(&self, change: impl FnOnce(&mut Beside)) {
-        self.beside.send_modify(change);
+    pub(super) fn update(&self, change: impl FnOnce(&mut Beside)) {
+        self.checks.send_modify(change);
         if let Some(servers) = &self.servers {
-            servers.note(&self.addr, self.beside.borrow().clone());
+            servers.note(&self.addr, self.checks.borrow().clone());
         }
     }
 
     /// The value of one query, or its error. A query that is not configured has no value.
-    async fn value(
+    async fn run_user_query(
         &self,
         options: &Options,
-        asking: &mut Asking,
+        user_queries: &mut UserQueries,
         name: &'static str,
         query: Option<&str>,
     ) -> Result<Option<String>, String> {
         let Some(query) = query else { return Ok(None) };
-        if let Some((_, cause)) = asking.rests.get(name).filter(|(until, _)| *until > Instant::now()) {
+        if let Some((_, cause)) = user_queries.backoffs.get(name).filter(|(until, _)| *until > Instant::now()) {
             return Err(cause.clone());
         }
-        let mut session = match asking.session.take() {
+        let mut session = match user_queries.session.take() {
             Some(session) => session,
             None => Session::connect_for_user_queries(&self.addr, options, &self.known)
                 .await
@@ -225,20 +227,20 @@ impl Side {
             Err(error) if matches!(error.kind, FailureKind::Silent | FailureKind::NotMysql) => {
                 let timed_out = error.kind == FailureKind::Silent;
                 let cause = if timed_out { format!("it took longer than {QUERY_MS} ms") } else { error.message };
-                asking.rests.insert(name, (Instant::now() + QUERY_BACKOFF, cause.clone()));
-                self.end(options, session.id()).await;
+                user_queries.backoffs.insert(name, (Instant::now() + QUERY_BACKOFF, cause.clone()));
+                self.kill_query(options, session.id()).await;
                 Err(cause)
             }
             Err(error) if error.code.is_none() && error.kind != FailureKind::Statement => Err(error.message),
             value => {
-                asking.session = Some(session);
+                user_queries.session = Some(session);
                 value.map_err(|error| error.message)
             }
         }
     }
 
     /// Kills the connection of an abandoned query, which the server would otherwise run to completion.
-    async fn end(&self, options: &Options, id: u64) {
+    async fn kill_query(&self, options: &Options, id: u64) {
         let ended: Result<(), SessionError> = async {
             let mut session =
                 Session::connect(&self.addr, options, &self.known, "baton/queries", options.connect_ms).await?;
@@ -255,11 +257,11 @@ impl Side {
 
 /// Warms up the session by running the queries of a promotion. Their first execution takes up to ten times as long, and
 /// during a failover clients would wait for it.
-async fn rehearse(session: &mut Session) -> Result<(), SessionError> {
+async fn warm_up(session: &mut Session) -> Result<(), SessionError> {
     if !session.version.has_replication_tables() {
         return Ok(());
     }
-    if ask(session, reign::EPOCH_TABLE).await? == Some(1) {
+    if query_number(session, reign::EPOCH_TABLE).await? == Some(1) {
         session.query("rehearse a claim", reign::EPOCH_NEWEST, 1, QUERY_MS).await?;
     }
     session.query("rehearse a claim", reign::claimants(session.version), 1, QUERY_MS).await?;

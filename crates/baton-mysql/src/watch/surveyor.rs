@@ -14,9 +14,9 @@ use tokio::{
 
 use super::{
     super::{
-        canary::ask,
+        canary::query_number,
         definition::Definition,
-        dialect::survey as texts,
+        dialect::survey as sql,
         error::SessionError,
         login::{self, Trial},
         options::{Account, Options},
@@ -25,7 +25,7 @@ use super::{
         session::Session,
         survey::{self, Survey},
     },
-    side::Side,
+    side::Checker,
 };
 use baton_core::observation::{FailureKind, Filters};
 
@@ -34,20 +34,20 @@ const ROUND: Duration = Duration::from_secs(1);
 /// Time between two surveys.
 const SURVEY_EVERY: Duration = Duration::from_secs(3);
 /// Pause after a statement timed out. It may still be waiting for the disk, and more of them would use up the connections.
-const SILENT_PAUSE: Duration = Duration::from_secs(10);
+const TIMEOUT_PAUSE: Duration = Duration::from_secs(10);
 /// Time until an accepted account is tried again.
 const ACCEPTED_FOR: Duration = Duration::from_secs(10);
 /// First and longest time until a refused account is tried again. Failed logins fill the error log and can lock the account.
 const REFUSED_FOR: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(120));
 /// Wait before the owner lock is checked again. A closing session releases its two locks one after the other, which can
 /// briefly appear as another owner.
-const LOCKS_END: Duration = Duration::from_millis(50);
+const LOCK_RECHECK: Duration = Duration::from_millis(50);
 /// Budget of a statement on the owner lock, in milliseconds.
 const LOCK_MS: u64 = 1000;
 
 /// The task's state.
 pub(super) struct Surveyor {
-    side: Side,
+    checker: Checker,
     connection: Option<Connection>,
     /// Each account's last login test, the time of its next test, and its current backoff.
     retries: Vec<(Trial, Instant, Duration)>,
@@ -63,19 +63,19 @@ struct Connection {
 }
 
 impl Surveyor {
-    pub(super) fn new(side: Side) -> Self {
-        Self { side, connection: None, retries: Vec::new(), next_survey: Instant::now(), rounds: 0 }
+    pub(super) fn new(checker: Checker) -> Self {
+        Self { checker, connection: None, retries: Vec::new(), next_survey: Instant::now(), rounds: 0 }
     }
 
     /// Runs until it is aborted with its watch.
     pub(super) async fn run(mut self) {
-        let mut connected: watch::Receiver<bool> = self.side.connected.clone();
+        let mut connected: watch::Receiver<bool> = self.checker.connected.clone();
         while connected.wait_for(|connected| *connected).await.is_ok() {
             let pause = match Box::pin(self.round()).await {
                 Ok(()) => ROUND,
                 Err(error) => {
-                    tracing::debug!(server = %self.side.addr, %error, "failed to survey the server");
-                    if error.kind == FailureKind::Silent && self.rounds > 0 { SILENT_PAUSE } else { ROUND }
+                    tracing::debug!(server = %self.checker.addr, %error, "failed to survey the server");
+                    if error.kind == FailureKind::Silent && self.rounds > 0 { TIMEOUT_PAUSE } else { ROUND }
                 }
             };
             sleep(pause).await;
@@ -84,22 +84,22 @@ impl Surveyor {
 
     /// Checks the owner lock, and runs the survey if it is due. The connection is dropped after an error.
     async fn round(&mut self) -> Result<(), SessionError> {
-        let options = self.side.options.borrow().clone();
+        let options = self.checker.options.borrow().clone();
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect(&options).await?,
         };
-        let other_owner = self.keep_owner_lock(&mut connection).await?;
-        self.side.learn(|beside| beside.other_owner = other_owner);
+        let other_owner = self.reconcile_owner_lock(&mut connection).await?;
+        self.checker.update(|checks| checks.other_owner = other_owner);
         // Skip the survey during a failover, to avoid extra load on the servers.
-        let hurried = self.side.pace.borrow().hurry_ms.is_some() && self.rounds > 0;
+        let urgent = self.checker.pace.borrow().hurry_ms.is_some() && self.rounds > 0;
         // The second survey follows at once, when the cluster's scope is known.
         let due = self.rounds < 2 || Instant::now() >= self.next_survey || !Arc::ptr_eq(&connection.options, &options);
         let mut regranted = false;
-        if due && !hurried {
+        if due && !urgent {
             let survey = survey::take(&mut connection.session, connection.binlog_filters.clone()).await?;
             regranted =
-                self.side.beside.borrow().survey.as_ref().is_some_and(|old| old.privileges != survey.privileges);
+                self.checker.checks.borrow().survey.as_ref().is_some_and(|old| old.privileges != survey.privileges);
             self.publish(&connection.session, &options, survey).await;
             (self.next_survey, self.rounds) =
                 (Instant::now() + SURVEY_EVERY - ROUND / 2, self.rounds.saturating_add(1));
@@ -116,9 +116,9 @@ impl Surveyor {
     }
 
     async fn connect(&self, options: &Arc<Options>) -> Result<Connection, SessionError> {
-        let side = &self.side;
+        let checker = &self.checker;
         let mut session =
-            Session::connect(&side.addr, options, &side.known, "baton/survey", options.connect_ms).await?;
+            Session::connect(&checker.addr, options, &checker.known, "baton/survey", options.connect_ms).await?;
         if is_over_limit(&mut session).await? {
             session.close().await;
             return Err(SessionError::new(
@@ -126,32 +126,32 @@ impl Surveyor {
                 "only the connection reserved for administrators is free",
             ));
         }
-        session.query("shorten the idle timeout", texts::SHORT_IDLE, 1, LOCK_MS).await?;
+        session.query("shorten the idle timeout", sql::SHORT_IDLE, 1, LOCK_MS).await?;
         let binlog_filters = survey::binlog_filters(&mut session).await?;
         Ok(Connection { session, options: Arc::clone(options), binlog_filters, holds_lock: false })
     }
 
     /// Takes or releases the owner lock, as the cluster's scope requires. Returns the ID of the connection that holds
     /// it for another owner, if any.
-    async fn keep_owner_lock(&self, connection: &mut Connection) -> Result<Option<u64>, SessionError> {
+    async fn reconcile_owner_lock(&self, connection: &mut Connection) -> Result<Option<u64>, SessionError> {
         let Connection { session, holds_lock, .. } = connection;
-        let servers = self.side.servers.as_ref().filter(|_| session.version.has_several_locks());
+        let servers = self.checker.servers.as_ref().filter(|_| session.version.has_several_locks());
         let Some((servers, owner)) = servers.and_then(|servers| Some((servers, servers.owner()?))) else {
             return Ok(None);
         };
-        let wanted = servers.wants_lock(&self.side.addr);
+        let wanted = servers.wants_lock(&self.checker.addr);
         if *holds_lock && !wanted {
-            session.query("release the owner lock", &texts::release_owner_lock(owner), 1, LOCK_MS).await?;
+            session.query("release the owner lock", &sql::release_owner_lock(owner), 1, LOCK_MS).await?;
             *holds_lock = false;
         }
         // This also keeps the session from reaching its idle timeout.
         let (mut holder, mut ours) = holders(session, owner).await?;
         if holder.is_none() && wanted {
-            *holds_lock = ask(session, &texts::take_owner_lock(owner)).await? == Some(1);
+            *holds_lock = query_number(session, &sql::take_owner_lock(owner)).await? == Some(1);
             (holder, ours) = holders(session, owner).await?;
         }
         if holder.is_some() && holder != ours {
-            sleep(LOCKS_END).await;
+            sleep(LOCK_RECHECK).await;
             (holder, ours) = holders(session, owner).await?;
         }
         Ok(holder.filter(|_| holder != ours))
@@ -159,37 +159,39 @@ impl Surveyor {
 
     /// Tests the replication accounts, then publishes their results and the survey in one update.
     async fn publish(&mut self, session: &Session, options: &Options, survey: Survey) {
-        let side = self.side.clone();
+        let checker = self.checker.clone();
         if self.rounds > 0 {
-            side.learn(|beside| beside.account.note(self.own_account(&survey)));
+            checker.update(|checks| checks.account.note(self.own_account(&survey)));
         }
-        let shown = side.servers.as_ref().and_then(|servers| servers.inventory().shown_account());
-        let shown = shown.filter(|shown| options.replication.as_ref().is_none_or(|secret| !secret.is(shown)));
-        let accounts = [(options.replication.clone(), true), (shown.as_deref().cloned(), false)];
+        let discovered = checker.servers.as_ref().and_then(|servers| servers.inventory().replica_account());
+        let discovered =
+            discovered.filter(|discovered| options.replication.as_ref().is_none_or(|secret| !secret.is(discovered)));
+        let accounts = [(options.replication.clone(), true), (discovered.as_deref().cloned(), false)];
         let mut retries = Vec::new();
         for (account, from_secret) in accounts {
             let Some(account) = account else { continue };
             retries.extend(Box::pin(self.try_account(session, options, account, from_secret)).await);
         }
         self.retries = retries;
-        side.learn(|beside| {
-            beside.trials = self.retries.iter().map(|(trial, ..)| trial.clone()).collect();
-            beside.checkup.lacks = rights::missing(session.version, &survey.privileges);
-            beside.host_len = side.addr.host().len();
-            beside.certificate_name = options.tls.names.get(&side.addr).cloned();
-            beside.secret_account = options.replication.is_some();
-            beside.survey = Some(Arc::new(survey));
+        checker.update(|checks| {
+            checks.trials = self.retries.iter().map(|(trial, ..)| trial.clone()).collect();
+            checks.checkup.lacks = rights::missing(session.version, &survey.privileges);
+            checks.host_len = checker.addr.host().len();
+            checks.certificate_name = options.tls.names.get(&checker.addr).cloned();
+            checks.secret_account = options.replication.is_some();
+            checks.survey = Some(Arc::new(survey));
         });
     }
 
     /// The account of a replica's one working channel inside the cluster. The primary's channels come from another cluster.
     fn own_account(&self, survey: &Survey) -> Option<Account> {
         let scope =
-            self.side.servers.as_ref().map(|servers| Arc::clone(&servers.inventory().scope)).unwrap_or_default();
-        let inside = |channel: &&Definition| !scope.is_outside(&self.side.addr, &channel.name, channel.source.as_ref());
+            self.checker.servers.as_ref().map(|servers| Arc::clone(&servers.inventory().scope)).unwrap_or_default();
+        let inside =
+            |channel: &&Definition| !scope.is_outside(&self.checker.addr, &channel.name, channel.source.as_ref());
         let channels: Vec<_> = survey.channels.iter().filter(inside).collect();
         let [channel] = channels[..] else { return None };
-        let works = channel.connected && !self.side.pace.borrow().held;
+        let works = channel.connected && !self.checker.pace.borrow().held;
         Some(Account { user: channel.user.clone(), password: channel.password().filter(|_| works)?.clone() })
     }
 
@@ -207,8 +209,9 @@ impl Surveyor {
         if before.as_ref().is_some_and(|(_, at, _)| Instant::now() < *at) {
             return before;
         }
-        let server = (&self.side.addr, session.version);
-        let Ok(refusal) = login::refusal(server, &account, options, &self.side.known, options.connect_ms).await else {
+        let server = (&self.checker.addr, session.version);
+        let Ok(refusal) = login::refusal(server, &account, options, &self.checker.known, options.connect_ms).await
+        else {
             return before;
         };
         let refused_for = before.filter(|(trial, ..)| trial.refusal.is_some()).map(|(.., pause)| pause * 2);
@@ -221,14 +224,14 @@ impl Surveyor {
 /// Returns whether the session took the one reserved connection beyond `max_connections`, which fencing or an
 /// administrator may need.
 async fn is_over_limit(session: &mut Session) -> Result<bool, SessionError> {
-    let rows = session.query("count the connections", texts::CONNECTIONS, 2, LOCK_MS).await?;
+    let rows = session.query("count the connections", sql::CONNECTIONS, 2, LOCK_MS).await?;
     let numbers: Vec<u64> = rows.iter().flatten().filter_map(|row| Named(row).number(&["Value"])).collect();
     Ok(matches!(numbers[..], [connected, limit] if connected > limit))
 }
 
 /// The connections that hold the owner lock and the signature of `owner`.
 async fn holders(session: &mut Session, owner: &str) -> Result<(Option<u64>, Option<u64>), SessionError> {
-    let rows = session.query("check the owner lock", &texts::owner_lock(owner), 1, LOCK_MS).await?;
+    let rows = session.query("check the owner lock", &sql::owner_lock(owner), 1, LOCK_MS).await?;
     let connection = |column| rows.iter().flatten().find_map(|row| Named(row).number(&[column]));
     Ok((connection("holder"), connection("ours")))
 }

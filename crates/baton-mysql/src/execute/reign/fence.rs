@@ -13,8 +13,8 @@ use super::super::{
         rows::Named,
         session::Session,
     },
-    left_ms,
-    work::{Failed, Work, refused},
+    remaining_ms,
+    work::{ActionContext, Failed, refused},
 };
 use baton_core::observation::FailureKind;
 
@@ -24,11 +24,11 @@ const LATE_FENCE: Duration = Duration::from_secs(60);
 /// Maximum time that setting `super_read_only` waits for in-flight commits when `offline_mode` is already on.
 const READ_ONLY_WAIT: Duration = Duration::from_millis(400);
 /// Time after which a pending `SET GLOBAL read_only` is checked for a lock wait.
-const HELD_UP: Duration = Duration::from_millis(50);
+const LOCK_CHECK: Duration = Duration::from_millis(50);
 /// Part of the action's time budget that is reserved for enabling semi-sync again.
-const UNDO: Duration = Duration::from_millis(100);
+const UNDO_RESERVE: Duration = Duration::from_millis(100);
 
-impl Work<'_> {
+impl ActionContext<'_> {
     /// Fences the server. In any other order, a commit that no replica has could be confirmed to its client (M2, M3):
     ///
     /// 1. Turn `offline_mode` on. This disconnects clients whose commits wait for a semi-sync ACK, without confirming
@@ -41,24 +41,24 @@ impl Work<'_> {
         match reign::offline(self.version(), true) {
             // A hung server executes this statement when it resumes, before it serves clients.
             Some(text) => {
-                self.insist("offline mode", &text, LATE_FENCE).await?;
-                match self.end_clients().await {
+                self.execute_with_grace("offline mode", &text, LATE_FENCE).await?;
+                match self.kill_clients().await {
                     // The server must become read-only even if Baton may not kill one of the clients.
                     Ok(_) | Err(Failed::Refused(..)) => {}
                     Err(error) => return Err(error),
                 }
             }
-            None => Box::pin(self.shut_out()).await?,
+            None => Box::pin(self.block_clients_without_offline_mode()).await?,
         }
-        self.switch_source(false).await?;
-        self.refuse_writes().await?;
-        self.end_clients().await.map(drop)
+        self.set_semi_sync_source(false).await?;
+        self.make_read_only().await?;
+        self.kill_clients().await.map(drop)
     }
 
-    async fn switch_source(&mut self, on: bool) -> Result<(), Failed> {
-        let texts = self.words().map(|words| semi_sync::source(words, on, None));
+    async fn set_semi_sync_source(&mut self, on: bool) -> Result<(), Failed> {
+        let texts = self.semi_sync_naming().map(|naming| semi_sync::source(naming, on, None));
         for text in texts.unwrap_or_default() {
-            self.say_if_known("switch semi-sync source", &text).await?;
+            self.execute_if_supported("switch semi-sync source", &text).await?;
         }
         Ok(())
     }
@@ -69,37 +69,37 @@ impl Work<'_> {
     /// statement waits for in-flight commits, no new write can start. A process list taken during the wait therefore
     /// includes every client with a pending commit. Those clients are killed before semi-sync is disabled, so that
     /// their commits are not confirmed.
-    async fn shut_out(&mut self) -> Result<(), Failed> {
+    async fn block_clients_without_offline_mode(&mut self) -> Result<(), Failed> {
         // Free connection slots for the second session, in case the server is at `max_connections`.
-        self.end_clients().await?;
-        let waits = self.look().await?.semi_sync.source.is_some_and(|source| source.enabled);
-        let budget_ms = left_ms(self.until).min(self.options.connect_ms);
+        self.kill_clients().await?;
+        let semi_sync_on = self.probe().await?.semi_sync.source.is_some_and(|source| source.enabled);
+        let budget_ms = remaining_ms(self.until).min(self.options.connect_ms);
         let second = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", budget_ms);
         // Without a second session, fence as far as one session can. Clients may then reconnect before the server is
         // read-only.
         let Ok(mut second) = Box::pin(second).await else { return Ok(()) };
         let (id, text) = (second.id(), reign::read_only(self.version()));
-        let until = self.until.checked_sub(UNDO).unwrap_or(self.until);
-        let mut refuses = Box::pin(second.change("set read only", &text, until));
+        let until = self.until.checked_sub(UNDO_RESERVE).unwrap_or(self.until);
+        let mut set_read_only = Box::pin(second.change("set read only", &text, until));
         loop {
-            let done = timeout(HELD_UP, &mut refuses).await;
-            let listed = self.end_clients().await?;
+            let done = timeout(LOCK_CHECK, &mut set_read_only).await;
+            let listed = self.kill_clients().await?;
             match done {
-                Ok(done) => return done.map_err(not_refused),
+                Ok(done) => return done.map_err(classify_read_only_error),
                 Err(_) if listed.iter().any(|row| waits_for_lock(row, id)) => break,
                 Err(_) => {}
             }
         }
-        if waits {
-            self.switch_source(false).await?;
+        if semi_sync_on {
+            self.set_semi_sync_source(false).await?;
         }
-        let done = refuses.await;
-        if waits && done.is_err() {
+        let done = set_read_only.await;
+        if semi_sync_on && done.is_err() {
             // The pending `read_only` statement still blocks new writes. Once the server abandons it, commits must wait
             // for semi-sync ACKs again.
-            self.switch_source(true).await?;
+            self.set_semi_sync_source(true).await?;
         }
-        done.map_err(not_refused)
+        done.map_err(classify_read_only_error)
     }
 
     /// Makes the server read-only. The statement waits for in-flight commits.
@@ -107,18 +107,18 @@ impl Work<'_> {
     /// If those commits hang and the server has `offline_mode`, that is a sufficient fence: their clients are already
     /// disconnected without a confirmation, and new clients are rejected. The session is then replaced, which cancels
     /// the pending statement.
-    async fn refuse_writes(&mut self) -> Result<(), Failed> {
+    async fn make_read_only(&mut self) -> Result<(), Failed> {
         let version = self.version();
-        let patience = if version.has_offline_mode() { READ_ONLY_WAIT } else { Duration::MAX };
-        let bound = Instant::now().checked_add(patience).map_or(self.until, |bound| bound.min(self.until));
+        let max_wait = if version.has_offline_mode() { READ_ONLY_WAIT } else { Duration::MAX };
+        let bound = Instant::now().checked_add(max_wait).map_or(self.until, |bound| bound.min(self.until));
         let text = reign::read_only(version);
-        self.in_time("set read only")?;
-        match self.ready.session.change("set read only", &text, bound).await {
+        self.check_deadline("set read only")?;
+        match self.main.session.change("set read only", &text, bound).await {
             Ok(()) => Ok(()),
             Err(error) if error.kind == FailureKind::Silent && bound < self.until => {
-                let budget_ms = left_ms(self.until).min(self.options.connect_ms);
+                let budget_ms = remaining_ms(self.until).min(self.options.connect_ms);
                 let session = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", budget_ms);
-                self.ready.session = Box::pin(session).await?;
+                self.main.session = Box::pin(session).await?;
                 Ok(())
             }
             Err(error) => Err(refused("set read only", error)),
@@ -133,25 +133,25 @@ impl Work<'_> {
     pub(in crate::execute) async fn block_writes(&mut self) -> Result<(), Failed> {
         // Take the full probe while clients can still write. Once they are blocked, there is only time for quick
         // probes.
-        self.look().await?;
-        let holders = reign::holders(self.version(), self.ready.session.performance_schema);
-        let rows = self.ask("look for long statements", holders).await?;
+        self.probe().await?;
+        let holders = reign::holders(self.version(), self.main.session.performance_schema);
+        let rows = self.query("look for long statements", holders).await?;
         if let Some(holder) = rows.iter().find_map(holder) {
             return Err(Failed::Precondition(holder.to_string()));
         }
         self.demote_events().await;
-        self.say("limit the wait", reign::LOCK_WAIT_SHORT).await?;
-        let refuses = self.say("refuse writes", &reign::read_only(self.version())).await;
+        self.execute("limit the wait", reign::LOCK_WAIT_SHORT).await?;
+        let set_read_only = self.execute("refuse writes", &reign::read_only(self.version())).await;
         // Ignore errors: a closed session does not need its timeout restored.
-        drop(self.say("lift the limit", reign::LOCK_WAIT_USUAL).await);
-        if let Err(Failed::Refused(_, error)) = &refuses
-            && self.quick_look().await?.settings.closed()
+        drop(self.execute("lift the limit", reign::LOCK_WAIT_USUAL).await);
+        if let Err(Failed::Refused(_, error)) = &set_read_only
+            && self.quick_probe().await?.settings.closed()
         {
             // `read_only` and `super_read_only` take their locks one after the other, so the failed statement may have
             // made the server partly read-only. Report an unknown outcome instead of a refusal.
             return Err(Failed::Session(error.clone()));
         }
-        refuses?;
+        set_read_only?;
         // The server is already read-only, so a failure here must not be reported as if nothing had changed.
         self.stop_feeds().await.map_err(|failed| match failed {
             Failed::Refused(_, error) => Failed::Session(error),
@@ -162,7 +162,7 @@ impl Work<'_> {
 }
 
 /// Classifies an error of the second session, which set `read_only`. Losing that session does not affect the main one.
-fn not_refused(error: SessionError) -> Failed {
+fn classify_read_only_error(error: SessionError) -> Failed {
     if error.code.is_some() { refused("set read only", error) } else { Failed::Writer(error) }
 }
 
