@@ -249,7 +249,7 @@ fn run(operator: Operator) -> ExitCode {
         Ok(Some(Err(error @ AppError::Lost(_)))) => fail(&error.to_string(), 3),
         Ok(Some(Err(error))) => fail(&error.to_string(), 1),
         Ok(None) => ExitCode::from(143),
-        Err(error) => fail(&format!("cannot listen for signals: {error}"), 1),
+        Err(error) => fail(&format!("failed to install the signal handlers: {error}"), 1),
     }
 }
 
@@ -274,7 +274,7 @@ impl Signals {
             if stopping {
                 return;
             }
-            tracing::info!(signal = name, "{name}: stopping in order; a second signal ends at once");
+            tracing::info!(signal = name, "shutting down gracefully; a second signal exits immediately");
             stop.cancel();
         }
     }

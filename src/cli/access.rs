@@ -93,21 +93,30 @@ impl Access {
     /// A message for the user if a value is invalid or the flags are inconsistent.
     pub(super) fn settings(self) -> Result<Settings, String> {
         let address = self.api_address;
-        let header = |text: String| text.parse().map_err(|_| format!("{text:?} is no name of a header"));
+        let header = |text: String| {
+            text.parse().map_err(|_| {
+                format!("{text:?} is not a valid HTTP header name; check --api-user-header and --api-groups-header")
+            })
+        };
         let method = match self.api_authentication {
             Authentication::None if !address.ip().is_loopback() => {
                 return Err(format!(
-                    "anybody could use the API on {address}, hint: use a loopback address, or --api-authentication"
+                    "refusing to serve the API on {address} without authentication; set \
+                     --api-authentication, or use a loopback --api-address"
                 ));
             }
             Authentication::None => Method::None,
-            Authentication::Basic => Method::Basic(self.api_users.ok_or("Basic needs --api-users")?),
+            Authentication::Basic => {
+                Method::Basic(self.api_users.ok_or("--api-authentication Basic requires --api-users")?)
+            }
             Authentication::Proxy => {
                 let from: Result<Vec<_>, String> =
                     non_empty(self.api_proxies).iter().map(|proxy| proxy.parse()).collect();
-                let from = from.map_err(|error| format!("--api-proxies: {error}"))?;
+                let from = from.map_err(|error| format!("invalid --api-proxies: {error}"))?;
                 if from.is_empty() {
-                    return Err("Proxy needs --api-proxies: anybody can send a header".to_owned());
+                    return Err("--api-authentication Proxy requires --api-proxies, because any client could forge \
+                         the user header"
+                        .to_owned());
                 }
                 Method::Proxy(Proxies {
                     from,
@@ -117,13 +126,13 @@ impl Access {
             }
             Authentication::Token => Method::Token,
             Authentication::Certificate if self.api_client_ca.is_none() => {
-                return Err("Certificate needs --api-client-ca".to_owned());
+                return Err("--api-authentication Certificate requires --api-client-ca".to_owned());
             }
             Authentication::Certificate => Method::Certificate,
         };
         let tls = match (self.api_tls, self.api_client_ca) {
             (Some(folder), client_ca) => Some(Files { folder, client_ca }),
-            (None, Some(_)) => return Err("--api-client-ca needs --api-tls".to_owned()),
+            (None, Some(_)) => return Err("--api-client-ca requires --api-tls".to_owned()),
             (None, None) => None,
         };
         let power = Power { users: non_empty(self.api_power_users), groups: non_empty(self.api_power_groups) };
@@ -158,7 +167,7 @@ mod tests {
         assert!(matches!(settings("").unwrap().method, Method::None));
         let open = "--api-address 0.0.0.0:3000";
         for (line, expected) in [
-            (open.to_owned(), "anybody could use"),
+            (open.to_owned(), "without authentication"),
             (format!("{open} --api-authentication Basic"), "--api-users"),
             (format!("{open} --api-authentication Proxy"), "--api-proxies"),
             (format!("{open} --api-authentication Proxy --api-proxies=,"), "--api-proxies"),

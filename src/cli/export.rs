@@ -114,7 +114,8 @@ pub(super) fn run(export: Export) -> ExitCode {
 }
 
 fn order(args: Export) -> Result<Order, String> {
-    let pem = |path: PathBuf| fs::read(&path).map(Pem).map_err(|error| format!("{}: {error}", path.display()));
+    let pem =
+        |path: PathBuf| fs::read(&path).map(Pem).map_err(|error| format!("failed to read {}: {error}", path.display()));
     let ca = args.tls_ca.map(pem).transpose()?;
     let client = match args.tls_certificate.zip(args.tls_key) {
         Some((certificate, key)) => Some((pem(certificate)?, pem(key)?)),
@@ -137,7 +138,7 @@ fn order(args: Export) -> Result<Order, String> {
 }
 
 fn secret(name: &str) -> Result<String, String> {
-    env::var(name).map_err(|error| format!("{name}: {error}"))
+    env::var(name).map_err(|error| format!("failed to read {name}: {error}"))
 }
 
 fn bucket(args: Bucket) -> Result<Option<s3::Bucket>, String> {
@@ -160,7 +161,7 @@ fn save(order: &Order) -> Result<(), String> {
     let manifest = runtime.block_on(export::save(order)).map_err(|error| error.to_string())?;
     tracing::info!(
         server = %order.server, file = manifest.file, bytes = manifest.bytes, sha256 = manifest.sha256,
-        "{} transactions of {} are in {}", manifest.count, order.server, order.place(&manifest),
+        count = manifest.count, location = %order.place(&manifest), "exported the errant transactions",
     );
     Ok(())
 }

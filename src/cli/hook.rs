@@ -158,7 +158,8 @@ fn variables() -> BTreeMap<String, String> {
 }
 
 async fn send(args: Http) -> Result<String, String> {
-    let headers = serde_json::from_str(&args.headers).map_err(|error| format!("BATON_HTTP_HEADERS: {error}"))?;
+    let headers = serde_json::from_str(&args.headers)
+        .map_err(|error| format!("BATON_HTTP_HEADERS is not a JSON object of strings: {error}"))?;
     let mut secret_headers = args.secret.as_deref().map(read_secret_dir).transpose()?.unwrap_or_default();
     let request = Request {
         url: args.url,
@@ -172,13 +173,13 @@ async fn send(args: Http) -> Result<String, String> {
     // An error page may quote the request's headers.
     let secrets = request.secret_headers.values().flat_map(|value| header_secrets(value));
     let status = http::send(&request, &variables()).await.map_err(|error| redact(&error, secrets))?;
-    Ok(format!("answered with {status}"))
+    Ok(format!("the server responded with HTTP {status}"))
 }
 
 /// Reads a mounted Secret into a map from file name to content. Skips names that start with a dot, which are internal
 /// to the Kubernetes volume.
 fn read_secret_dir(folder: &Path) -> Result<BTreeMap<String, String>, String> {
-    let read_error = |error: std::io::Error| format!("{}: {error}", folder.display());
+    let read_error = |error: std::io::Error| format!("failed to read the Secret in {}: {error}", folder.display());
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(folder).map_err(read_error)? {
         let entry = entry.map_err(read_error)?;
@@ -200,7 +201,7 @@ fn port(text: &str) -> Result<u16, std::num::ParseIntError> {
 }
 
 fn secret(name: &str) -> Result<String, String> {
-    env::var(name).map(|text| trim_newline(&text)).map_err(|error| format!("{name}: {error}"))
+    env::var(name).map(|text| trim_newline(&text)).map_err(|error| format!("failed to read {name}: {error}"))
 }
 
 async fn update_dns(args: Dns) -> Result<String, String> {
@@ -214,11 +215,11 @@ async fn update_dns(args: Dns) -> Result<String, String> {
     };
     let Dns { server, zone, name, ttl_seconds: ttl_s, .. } = args;
     let to = args.to.host();
-    let message = format!("{name} leads to {to}");
-    let place = Place { server, zone, name, ttl_s, key };
+
+    let place = Place { server, zone, name: name.clone(), ttl_s, key };
     let limit = Duration::from_secs(args.limit.timeout_seconds);
     let changed = place.lead_to(to, args.epoch, limit).await.map_err(|error| error.to_string())?;
-    Ok(if changed { message } else { format!("{message} already") })
+    Ok(if changed { format!("{name} now points to {to}") } else { format!("{name} already points to {to}") })
 }
 
 async fn execute(args: Sql) -> Result<String, String> {
@@ -233,14 +234,15 @@ async fn execute(args: Sql) -> Result<String, String> {
     };
     let known = variables();
     let names = args.params.iter().filter(|name| !name.is_empty());
-    let values = names.map(|name| known.get(name).cloned().ok_or_else(|| format!("there is no variable {name}")));
+    let values = names
+        .map(|name| known.get(name).cloned().ok_or_else(|| format!("unknown hook variable {name}; see docs/hooks.md")));
     let values = values.collect::<Result<Vec<_>, _>>()?;
     let limit = Duration::from_secs(args.limit.timeout_seconds);
     // The hook's author wrote the message of a `SIGNAL` statement, so show it without the error number.
     let describe = |error: SessionError| error.signal_text().unwrap_or(&error.message).to_owned();
     let redacted = |error| redact(&describe(error), unlike_user(database.account.credentials()));
     let changed = database.run(&args.statement, values, limit).await.map_err(redacted)?;
-    Ok(format!("{changed} rows changed"))
+    Ok(format!("the statement changed {changed} rows"))
 }
 
 #[cfg(test)]
@@ -252,13 +254,13 @@ mod tests {
     fn termination_log_is_written_only_on_success_and_never_created() {
         let folder = Folder::new().unwrap();
         let log = folder.path().join("termination-log");
-        let message = Ok("answered with 200".to_owned());
+        let message = Ok("the server responded with HTTP 200".to_owned());
         report(&message, &log);
         assert!(!log.exists());
         fs::write(&log, "").unwrap();
-        report(&Err("cannot connect".to_owned()), &log);
-        assert_eq!(fs::read_to_string(&log).unwrap(), "", "the end of its log says more");
+        report(&Err("failed to connect".to_owned()), &log);
+        assert_eq!(fs::read_to_string(&log).unwrap(), "", "on failure, Kubernetes uses the end of the container's log");
         report(&message, &log);
-        assert_eq!(fs::read_to_string(&log).unwrap(), "answered with 200");
+        assert_eq!(fs::read_to_string(&log).unwrap(), "the server responded with HTTP 200");
     }
 }

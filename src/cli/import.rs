@@ -117,7 +117,11 @@ fn import_orchestrator(args: Orchestrator) -> Result<(), Refused> {
 
 fn import_mha(args: &Mha) -> Result<(), Refused> {
     let named = args.file.file_stem().map(|stem| stem.to_string_lossy().into_owned()).filter(|stem| stem != "-");
-    let name = args.name.clone().or(named).ok_or_else(|| "standard input has no name: give --name".to_owned())?;
+    let name = args
+        .name
+        .clone()
+        .or(named)
+        .ok_or_else(|| "--name is required when the configuration is read from standard input".to_owned())?;
     let mut warnings = Vec::new();
     let global = args.global.as_deref().map(|path| load(path, &mut warnings)).transpose()?;
     let text = load(&args.file, &mut warnings)?;
@@ -147,7 +151,7 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     } else {
         fs::read_to_string(path)
     };
-    read.map_err(|error| format!("{}: {error}", path.display()))
+    read.map_err(|error| format!("failed to read {}: {error}", path.display()))
 }
 
 fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, common: &CommonArgs) -> Result<(), Refused> {
@@ -156,11 +160,12 @@ fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, common: 
     imported.report.next = warnings;
     let report = imported.report.to_string();
     match &common.report {
-        Some(path) => fs::write(path, report).map_err(|error| format!("{}: {error}", path.display()))?,
+        Some(path) => fs::write(path, report)
+            .map_err(|error| format!("failed to write the report to {}: {error}", path.display()))?,
         None => std::io::stderr().lock().write_all(report.as_bytes()).map_err(|error| error.to_string())?,
     }
     if imported.objects.is_empty() {
-        return Err("the file names no cluster: give --cluster NAME=HOST:PORT".to_owned().into());
+        return Err("the configuration file defines no cluster; pass --cluster NAME=HOST:PORT".to_owned().into());
     }
     let manifests = manifest::yaml(&imported.objects).map_err(|error| error.to_string())?;
     std::io::stdout().lock().write_all(manifests.as_bytes()).map_err(|error| error.to_string().into())

@@ -165,13 +165,14 @@ fn run_failover(failover: Failover) -> ExitCode {
     runtime.shutdown_background();
     match outcome {
         Ok(Ended::Idle(reason)) => {
-            tracing::info!("nothing to do: {reason}");
+            tracing::info!(%reason, "this Job has no failover to execute");
             ExitCode::SUCCESS
         }
         Ok(Ended::Carried(record)) if record.phase == Phase::Succeeded => ExitCode::SUCCESS,
-        Ok(Ended::Carried(record)) => {
-            fail(&format!("{}: {:?}: {}", record.record, record.phase, record.message), EXIT_FAILED)
-        }
+        Ok(Ended::Carried(record)) => fail(
+            &format!("MysqlFailover {} ended in phase {:?}: {}", record.record, record.phase, record.message),
+            EXIT_FAILED,
+        ),
         Err(error @ JobError::Lost(_)) => fail(&error.to_string(), EXIT_LEASE_LOST),
         Err(error) => fail(&error.to_string(), 1),
     }

@@ -27,7 +27,13 @@ pub(super) fn run(args: &Replay) -> ExitCode {
     }
     lines.iter().for_each(|line| print_line(line));
     let (recorded_by, version) = (&recording.version, env!("CARGO_PKG_VERSION"));
-    fail(&format!("this program decides otherwise: - is what {recorded_by} decided, + what {version} does"), 1)
+    fail(
+        &format!(
+            "the decisions differ: lines with - were recorded by Baton {recorded_by}, and lines with + come \
+         from Baton {version}"
+        ),
+        1,
+    )
 }
 
 /// Diff marker of an unchanged line.

@@ -43,9 +43,7 @@ impl Collector {
         let url = non_empty(self.otlp_traces_endpoint).or_else(|| non_empty(self.otlp_endpoint).map(below))?;
         if !url.starts_with("http://") && !url.starts_with("https://") {
             // The URL is not logged, because it may contain credentials.
-            tracing::warn!(
-                "no traces are sent: the address of who collects them does not begin with http:// or https://"
-            );
+            tracing::warn!("tracing is disabled because the OTLP endpoint does not start with http:// or https://");
             return None;
         }
         let defaults = [("service.name", "baton"), ("service.version", env!("CARGO_PKG_VERSION"))];

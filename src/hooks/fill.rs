@@ -24,7 +24,7 @@ pub fn fill(text: &str, inside: Inside, value: impl Fn(&str) -> Option<String>) 
             rest = rest.get(before.len()..).unwrap_or_default();
             break;
         };
-        let value = value(name).ok_or_else(|| format!("there is no variable {name}"))?;
+        let value = value(name).ok_or_else(|| format!("unknown hook variable {name}; see docs/hooks.md"))?;
         filled.push_str(&escape(&value, inside));
         rest = next;
     }
@@ -74,6 +74,6 @@ mod tests {
     #[test]
     fn non_variables_are_kept_and_unknown_variables_are_errors() {
         assert_eq!(filled("costs 5$ $(REASON", Inside::Text).unwrap(), "costs 5$ $(REASON");
-        assert_eq!(filled("$(NOBODY)", Inside::Text).unwrap_err(), "there is no variable NOBODY");
+        assert_eq!(filled("$(UNKNOWN)", Inside::Text).unwrap_err(), "unknown hook variable UNKNOWN; see docs/hooks.md");
     }
 }

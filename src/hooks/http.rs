@@ -53,14 +53,14 @@ pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Re
         page.extend_from_slice(&part);
     }
     let text: String = String::from_utf8_lossy(&page).trim().chars().take(EXCERPT_LEN_MAX).collect();
-    Err(format!("answered with {status}: {text}"))
+    Err(format!("the server responded with HTTP {status}: {text}"))
 }
 
 /// Sends a request and returns the body of a successful response.
 ///
 /// # Errors
-/// The request failed, the status is not 2xx, or the body is longer than `max_bytes` bytes. The message does not quote the
-/// body.
+/// The request failed, the status is not 2xx, or the body is longer than `max_bytes` bytes. The message does not quote
+/// the body.
 pub async fn fetch(request: &Request, max_bytes: usize) -> Result<Vec<u8>, String> {
     read(open(request).await?, max_bytes).await
 }
@@ -68,7 +68,11 @@ pub async fn fetch(request: &Request, max_bytes: usize) -> Result<Vec<u8>, Strin
 /// Sends a request, and returns a successful response before its body is read.
 pub(crate) async fn open(request: &Request) -> Result<Response, String> {
     let response = dispatch(request, &BTreeMap::new()).await?;
-    if response.status().is_success() { Ok(response) } else { Err(format!("answered with {}", response.status())) }
+    if response.status().is_success() {
+        Ok(response)
+    } else {
+        Err(format!("the server responded with HTTP {}", response.status()))
+    }
 }
 
 /// Sends a request and returns the status and body of the response, for any status code.
@@ -81,7 +85,7 @@ pub async fn exchange(request: &Request, max_bytes: usize) -> Result<(StatusCode
 }
 
 async fn read(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
-    let too_long = || format!("the answer is longer than {max_bytes} bytes");
+    let too_long = || format!("the response is larger than the limit of {max_bytes} bytes");
     if response.content_length().is_some_and(|length| usize::try_from(length).map_or(true, |length| length > max_bytes))
     {
         return Err(too_long());
@@ -120,7 +124,7 @@ async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Re
     if let Some(pem) = &request.ca {
         let found = Certificate::from_pem_bundle(pem).unwrap_or_default();
         if found.is_empty() {
-            return Err("ca.crt of the Secret has no certificate".to_owned());
+            return Err("the key ca.crt in the Secret contains no PEM certificate".to_owned());
         }
         client = client.tls_certs_only(found);
     }
@@ -133,8 +137,11 @@ fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> 
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     let mut add = |name: &str, text: &str| {
         // This rejects line breaks, which could inject another header.
-        let text = HeaderValue::from_str(text).map_err(|_| format!("the value of header {name} cannot be sent"))?;
-        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| format!("{name} is no header"))?;
+        let text = HeaderValue::from_str(text).map_err(|_| {
+            format!("the value of HTTP header {name} contains an invalid character, such as a line break")
+        })?;
+        let name =
+            HeaderName::from_bytes(name.as_bytes()).map_err(|_| format!("{name} is not a valid HTTP header name"))?;
         headers.insert(name, text);
         Ok::<_, String>(())
     };
@@ -151,8 +158,8 @@ fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> 
 /// Formats an error with its causes. Omits the URL, which may contain secrets.
 pub(crate) fn words(error: &reqwest::Error) -> String {
     let mut text = match () {
-        () if error.is_timeout() => "no answer in time".to_owned(),
-        () if error.is_connect() => "cannot connect".to_owned(),
+        () if error.is_timeout() => "the request timed out".to_owned(),
+        () if error.is_connect() => "failed to connect".to_owned(),
         () => "the request failed".to_owned(),
     };
     let mut cause = std::error::Error::source(error);
@@ -200,7 +207,7 @@ mod tests {
     async fn only_the_start_of_a_huge_error_page_is_read() {
         let (request, server) = huge_page("500 Internal Server Error").await;
         let error = send(&request, &BTreeMap::new()).await.unwrap_err();
-        assert_eq!(error, format!("answered with 500 Internal Server Error: {}", "x".repeat(256)));
+        assert_eq!(error, format!("the server responded with HTTP 500 Internal Server Error: {}", "x".repeat(256)));
         assert!(server.await.unwrap() < 50, "more than the socket buffers hold was read");
     }
 
@@ -208,7 +215,10 @@ mod tests {
     async fn a_response_past_the_limit_is_refused_without_reading_it() {
         for head in ["200 OK", "200 OK\r\nContent-Length: 300000000"] {
             let (request, server) = huge_page(head).await;
-            assert_eq!(exchange(&request, 1000).await.unwrap_err(), "the answer is longer than 1000 bytes");
+            assert_eq!(
+                exchange(&request, 1000).await.unwrap_err(),
+                "the response is larger than the limit of 1000 bytes"
+            );
             assert!(server.await.unwrap() < 50, "more than the socket buffers hold was read");
         }
     }
@@ -234,6 +244,6 @@ mod tests {
         };
         assert_eq!(sent("POST", None).await, r#"{"BATON_EPOCH":"7"}"#);
         assert_eq!(sent("GET", None).await, "");
-        assert_eq!(sent("GET", Some("$(BATON_EPOCH)")).await, "7", "what the owner wants is sent");
+        assert_eq!(sent("GET", Some("$(BATON_EPOCH)")).await, "7", "a configured body is sent even with GET");
     }
 }

@@ -24,13 +24,16 @@ const TRIES: u32 = 3;
 #[derive(Debug, Error)]
 pub enum ConsulError {
     /// Consul is unreachable or rejected the request, or the primary's host name cannot be resolved.
-    #[error("consul {0}: {1}")]
+    #[error("failed to update Consul at {0}: {1}")]
     Failed(String, String),
     /// Consul did not respond in time.
-    #[error("consul {0} did not answer in time")]
+    #[error("Consul at {0} did not respond in time")]
     Late(String),
     /// The keys were already written for a higher epoch.
-    #[error("{0} tells the primary of a later reign: {1}; if the cluster was made anew, remove that key from consul")]
+    #[error(
+        "Consul key {0} was not updated because it holds the primary of a later epoch ({1}); if the \
+         MysqlCluster was recreated, delete that key"
+    )]
     Superseded(String, u64),
 }
 
@@ -112,7 +115,9 @@ impl Place {
     /// Returns the keys for the primary `to`, with their values in Base64.
     async fn wanted(&self, to: &ServerAddr) -> Result<BTreeMap<String, String>, ConsulError> {
         let found = lookup_host((to.host(), to.port())).await;
-        let found = found.map_err(|error| self.failed(&format!("{}: {error}", to.host())))?;
+        let found = found.map_err(|error| {
+            self.failed(&format!("failed to resolve the primary's host name {}: {error}", to.host()))
+        })?;
         let ips: Vec<_> = found.map(|socket| socket.ip()).collect();
         let entry = |(part, value): (&str, String)| (format!("{}{part}", self.key), BASE64.encode(value.as_bytes()));
         Ok(keys::told(to, &ips).map(entry).into())
@@ -122,8 +127,8 @@ impl Place {
         match self.request("GET", &format!("kv/{}?recurse=true", self.key), String::new(), limit).await? {
             (404, _) => Ok(BTreeMap::new()),
             (200, body) => {
-                let entries: Vec<Entry> =
-                    serde_json::from_slice(&body).map_err(|error| self.failed(&format!("its answer: {error}")))?;
+                let entries: Vec<Entry> = serde_json::from_slice(&body)
+                    .map_err(|error| self.failed(&format!("invalid response: {error}")))?;
                 Ok(entries.into_iter().map(|entry| (entry.key.clone(), entry)).collect())
             }
             other => Err(self.refused(&other)),
@@ -176,7 +181,7 @@ impl Place {
 
     fn refused(&self, (status, body): &(u16, Vec<u8>)) -> ConsulError {
         let excerpt: String = String::from_utf8_lossy(body).trim().chars().take(200).collect();
-        self.failed(&format!("answered with {status}: {excerpt}"))
+        self.failed(&format!("the server responded with HTTP {status}: {excerpt}"))
     }
 }
 

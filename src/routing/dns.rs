@@ -39,10 +39,10 @@ const ADDRESS_TYPES: [RecordType; 3] = [RecordType::A, RecordType::AAAA, RecordT
 #[derive(Debug, Error)]
 pub enum DnsError {
     /// The string is not a valid DNS name.
-    #[error("{0} is no name in DNS: {1}")]
+    #[error("{0} is not a valid DNS name: {1}")]
     Name(String, ProtoError),
     /// The name is outside the configured zone.
-    #[error("{name} is not in zone {zone}")]
+    #[error("DNS name {name} is not in zone {zone}")]
     Outside {
         /// Configured DNS name.
         name: String,
@@ -50,24 +50,25 @@ pub enum DnsError {
         zone: String,
     },
     /// The TSIG key is invalid.
-    #[error("TSIG key: {0}")]
+    #[error("invalid TSIG key: {0}")]
     Key(String),
     /// The name server cannot be resolved or reached.
-    #[error("name server {0}: {1}")]
+    #[error("request to DNS server {0} failed: {1}")]
     Unreachable(String, String),
     /// The name server did not respond in time.
-    #[error("name server {0} did not answer in time")]
+    #[error("DNS server {0} did not respond in time")]
     Late(String),
     /// The name server returned an error code.
-    #[error("name server {0} answered {1}")]
+    #[error("DNS server {0} rejected the request: {1}")]
     Refused(String, ResponseCode),
     /// The name was already updated for a higher epoch.
     #[error(
-        "{0} leads to the primary of a later reign: {1}; if the cluster was made anew, remove the TXT record _baton.{0}"
+        "{0} was not updated because it points to the primary of a later epoch ({1}); if the \
+         MysqlCluster was recreated, delete the TXT record _baton.{0}"
     )]
     Superseded(String, u64),
     /// The name server accepted the update, but the name still does not point to the requested server alone.
-    #[error("name server {0} accepted the change and did not make it: the name may have other records")]
+    #[error("DNS server {0} accepted the update but did not apply it; check the name for conflicting records")]
     Ignored(String),
 }
 
@@ -242,12 +243,16 @@ fn update(zone: Name, wanted: &Record, known: &[Record], epoch_record: &Record) 
 
 fn signer(key: &Key) -> Result<TSigner, DnsError> {
     let secret = BASE64.decode(key.secret.expose_secret().trim().as_bytes());
-    let secret = secret.map_err(|_| DnsError::Key("its secret is not Base64".to_owned()))?;
+    let secret = secret.map_err(|_| DnsError::Key("the secret is not valid Base64".to_owned()))?;
     let algorithm = match key.algorithm.trim() {
         "hmac-sha256" => TsigAlgorithm::HmacSha256,
         "hmac-sha384" => TsigAlgorithm::HmacSha384,
         "hmac-sha512" => TsigAlgorithm::HmacSha512,
-        other => return Err(DnsError::Key(format!("{other} is not one of hmac-sha256, hmac-sha384, hmac-sha512"))),
+        other => {
+            return Err(DnsError::Key(format!(
+                "unsupported algorithm {other}; use hmac-sha256, hmac-sha384 or hmac-sha512"
+            )));
+        }
     };
     TSigner::new(secret, algorithm, parse_name(key.name.trim())?, FUDGE_S)
         .map_err(|error| DnsError::Key(error.to_string()))
@@ -266,7 +271,7 @@ impl<'a> Session<'a> {
         let server = &place.server;
         let unreachable = |error: &dyn ToString| DnsError::Unreachable(server.clone(), error.to_string());
         let mut found = lookup_host(server).await.map_err(|error| unreachable(&error))?;
-        let addr = found.next().ok_or_else(|| unreachable(&"it has no address"))?;
+        let addr = found.next().ok_or_else(|| unreachable(&"the host name has no IP address"))?;
         let (stream, sender) = TcpClientStream::new(addr, None, Some(limit), TokioRuntimeProvider::new());
         let stream = stream.await.map_err(|error| unreachable(&error))?;
         let mut multiplexer = DnsMultiplexer::new(stream, sender).with_timeout(limit);

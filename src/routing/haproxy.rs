@@ -22,19 +22,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 #[derive(Debug, Error)]
 pub enum HaProxyError {
     /// The connection to the Runtime API failed, or its response was too long.
-    #[error("haproxy {0}: {1}")]
+    #[error("request to the HAProxy Runtime API at {0} failed: {1}")]
     Unreachable(String, std::io::Error),
     /// HAProxy did not respond in time.
-    #[error("haproxy {0} did not answer in time")]
+    #[error("HAProxy at {0} did not respond in time")]
     Late(String),
     /// HAProxy has no such backend server.
-    #[error("haproxy {0} has no server {1}")]
+    #[error("HAProxy at {0} has no backend server {1}; check haproxy.server in spec.routing.proxies")]
     NoServer(String, String),
     /// The primary's address is a host name, but the Runtime API requires an IP address.
-    #[error("{0} is not an IP address, and the Runtime API takes no other: name the server by its address")]
+    #[error(
+        "cannot route HAProxy to {0}: the Runtime API accepts only IP addresses; list the MySQL servers by \
+         IP address"
+    )]
     NotAnAddress(ServerAddr),
     /// HAProxy did not apply the new address.
-    #[error("haproxy {0} did not change {1}: {2}")]
+    #[error("HAProxy at {0} did not change the address of backend server {1}: {2}")]
     Refused(String, String, String),
 }
 
@@ -123,7 +126,9 @@ impl Place {
             let mut limited = stream.take(RESPONSE_MAX + 1);
             limited.read_to_end(&mut response).await?;
             if limited.limit() == 0 {
-                return Err(std::io::Error::other(format!("the answer is longer than {RESPONSE_MAX} bytes")));
+                return Err(std::io::Error::other(format!(
+                    "the response is larger than the limit of {RESPONSE_MAX} bytes"
+                )));
             }
             Ok(String::from_utf8_lossy(&response).into_owned())
         };

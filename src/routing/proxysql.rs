@@ -25,16 +25,19 @@ const OFFLINE_ROWS_MAX: u32 = 64;
 #[derive(Debug, Error)]
 pub enum ProxySqlError {
     /// The address of the admin interface is not a valid `host:port`.
-    #[error("the admin interface of proxysql: {0}")]
+    #[error("invalid address of the ProxySQL admin interface: {0}")]
     Address(#[from] AddrError),
     /// ProxySQL is unreachable or rejected a statement.
-    #[error("proxysql {0}: {1}")]
+    #[error("request to ProxySQL at {0} failed: {1}")]
     Failed(String, mysql_async::Error),
     /// ProxySQL did not respond in time.
-    #[error("proxysql {0} did not answer in time")]
+    #[error("ProxySQL at {0} did not respond in time")]
     Late(String),
     /// ProxySQL accepted the statements, but the hostgroup has other members at runtime.
-    #[error("proxysql {0} accepted the change of hostgroup {1} and did not make it: its own monitor may move servers")]
+    #[error(
+        "ProxySQL at {0} accepted the change to hostgroup {1} but did not apply it; check whether \
+         ProxySQL's monitor moves servers (mysql_replication_hostgroups)"
+    )]
     Ignored(String, u32),
 }
 

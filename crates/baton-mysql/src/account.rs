@@ -48,7 +48,7 @@ pub async fn read(session: &mut Session, budget_ms: u64) -> Result<Option<Accoun
     if query_number(session, change::SHOWS_ACCOUNT).await? != Some(1) {
         return Ok(None);
     }
-    let rows = match session.query("ask for the account of the channel", change::ACCOUNT, 1, budget_ms).await {
+    let rows = match session.query("the replication account query", change::ACCOUNT, 1, budget_ms).await {
         Err(error) if error.lacks_privilege() => return Ok(None),
         result => result?,
     };
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn account_is_remembered_after_replica_is_promoted() {
         let mut promoted = Found::default();
-        assert!(!promoted.none(), "nobody has asked yet");
+        assert!(!promoted.none(), "the server has not been checked yet");
         promoted.note(None);
         assert!(promoted.none());
         promoted.note(Some(account("before")));
@@ -79,7 +79,11 @@ mod tests {
         let user = |all: &[&Found]| best(all.iter().copied()).map(|account| account.user.clone());
         assert_eq!(user(&[&promoted, &replica]).as_deref(), Some("before"));
         replica.note(Some(account("now")));
-        assert_eq!(user(&[&promoted, &replica]).as_deref(), Some("now"), "it may have been changed since");
+        assert_eq!(
+            user(&[&promoted, &replica]).as_deref(),
+            Some("now"),
+            "an account in use is preferred to a former one"
+        );
     }
 
     #[test]

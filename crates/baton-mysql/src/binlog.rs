@@ -58,10 +58,10 @@ pub enum ExportError {
     #[error(transparent)]
     Session(#[from] SessionError),
     /// The binary log with the first requested transaction has been purged.
-    #[error("the binary logs of {0} that have the first of these transactions are purged")]
+    #[error("the binary log with the first errant transaction has been purged on {0}")]
     Purged(ServerAddr),
     /// Some requested transactions are not in the binary logs.
-    #[error("the binary logs of {server} lack {missing}")]
+    #[error("the binary logs of {server} do not contain the transactions {missing}")]
     Missing {
         /// Server address.
         server: ServerAddr,
@@ -69,10 +69,10 @@ pub enum ExportError {
         missing: GtidSet,
     },
     /// An event is malformed.
-    #[error("the binary log of {0} cannot be read: {1}")]
+    #[error("failed to read the binary log of {0}: {1}")]
     Broken(ServerAddr, String),
     /// Writing the output failed.
-    #[error("cannot write: {0}")]
+    #[error("failed to write the exported binary log: {0}")]
     Write(#[from] io::Error),
 }
 
@@ -87,8 +87,8 @@ pub struct Exported {
     pub found: GtidSet,
 }
 
-/// Exports the transactions `errant` from the server `addr`. `write` receives the chunks of the resulting binary log, in
-/// order.
+/// Exports the transactions `errant` from the server `addr`. `write` receives the chunks of the resulting binary log,
+/// in order.
 ///
 /// # Errors
 /// [`ExportError`]. The export fails unless it finds all requested transactions.
@@ -138,7 +138,7 @@ pub async fn locate(addr: &ServerAddr, options: &Options, errant: &GtidSet) -> R
     Ok(found)
 }
 
-/// Returns the newest binary log that starts before all transactions in `errant`, or `None` if that log has been purged.
+/// Returns the newest binary log that starts before all transactions in `errant`, or `None` if it has been purged.
 pub(super) async fn first_file(session: &mut Session, errant: &GtidSet) -> Result<Option<String>, SessionError> {
     for name in names(session).await? {
         if errant.subtract(&previous_gtids(session, &name).await?) == *errant {
@@ -150,14 +150,14 @@ pub(super) async fn first_file(session: &mut Session, errant: &GtidSet) -> Resul
 
 /// Lists the binary logs, newest first.
 async fn names(session: &mut Session) -> Result<Vec<String>, SessionError> {
-    let rows = session.query("list the binary logs", binlog::LIST, 1, STEP_MS).await?;
+    let rows = session.query("SHOW BINARY LOGS", binlog::LIST, 1, STEP_MS).await?;
     let names = rows.iter().flatten().filter_map(|row| Named(row).text(&["Log_name"]));
     Ok(names.rev().collect())
 }
 
 /// Returns the GTIDs that were written before the binary log `name` started.
 async fn previous_gtids(session: &mut Session, name: &str) -> Result<GtidSet, SessionError> {
-    let rows = session.query("look into a binary log", &binlog::beginning(name), 1, STEP_MS).await?;
+    let rows = session.query("SHOW BINLOG EVENTS", &binlog::beginning(name), 1, STEP_MS).await?;
     let before = rows
         .iter()
         .flatten()
@@ -168,13 +168,18 @@ async fn previous_gtids(session: &mut Session, name: &str) -> Result<GtidSet, Se
         Flavor::MySql => text.parse(),
         Flavor::MariaDb => GtidSet::of_binlog_state(text.trim_matches(['[', ']'])),
     };
-    before.map_err(|error| SessionError::new(FailureKind::Statement, &format!("unusable answer: {error}")))
+    before.map_err(|error| {
+        SessionError::new(
+            FailureKind::Statement,
+            &format!("failed to parse the GTID set at the start of a binary log: {error}"),
+        )
+    })
 }
 
 async fn next(stream: &mut BinlogStream) -> Result<Option<Event>, SessionError> {
     // The driver panics on an event that is shorter than its header says. The stream is not used after an error.
     let event = timeout(Duration::from_millis(STEP_MS), AssertUnwindSafe(stream.next()).catch_unwind()).await;
-    let event = event.map_err(|_| SessionError::silent("the request for binary logs", STEP_MS))?;
+    let event = event.map_err(|_| SessionError::silent("the binary log dump request", STEP_MS))?;
     let event = event.map_err(|_| SessionError::new(FailureKind::Statement, "malformed binary log event"))?;
     event.transpose().map_err(SessionError::from)
 }
@@ -269,7 +274,7 @@ fn bytes(event: &Event) -> io::Result<Vec<u8>> {
     if let (Some(alg @ BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32), Some(sum)) = (alg, event.checksum())
         && event.calc_checksum(alg).to_le_bytes() != sum
     {
-        return Err(io::Error::other("the checksum of an event is wrong"));
+        return Err(io::Error::other("checksum mismatch in a binary log event"));
     }
     let mut bytes = Vec::with_capacity(event.data().len() + 32);
     event.write(BinlogVersion::Version4, &mut bytes)?;
@@ -279,7 +284,7 @@ fn bytes(event: &Event) -> io::Result<Vec<u8>> {
 /// Returns the source and the sequence number in a GTID event, in the notation of GTID sets.
 fn gtid(event: &Event) -> io::Result<(String, u64)> {
     let data = event.data();
-    let short = || io::Error::other("an event is too short");
+    let short = || io::Error::other("truncated GTID event");
     let number = |at: usize| {
         let bytes = data.get(at..at + 8).and_then(|bytes| <[u8; 8]>::try_from(bytes).ok());
         bytes.map(u64::from_le_bytes).ok_or_else(short)
@@ -319,7 +324,11 @@ mod tests {
         let all = format!("{A}:1-5");
         assert_eq!(lost(&all, &all, Flavor::MySql), "");
         assert_eq!(lost(&all, &format!("{A}:1-3:5"), Flavor::MySql), format!("{A}:4"));
-        assert_eq!(lost("0-1:96-130", "0-1:121-130", Flavor::MariaDb), "", "others used the rest");
+        assert_eq!(
+            lost("0-1:96-130", "0-1:121-130", Flavor::MariaDb),
+            "",
+            "the other sequence numbers belong to other servers"
+        );
         assert_eq!(lost("0-1:96-130", "0-1:121-129", Flavor::MariaDb), "0-1:96-120:130");
         assert_eq!(lost("0-1:96-130,1-1:3", "0-1:96-130", Flavor::MariaDb), "1-1:3");
     }

@@ -39,7 +39,7 @@ impl Canary {
         let known = Known::default();
         loop {
             if let Err(error) = self.commit_repeatedly(&known).await {
-                tracing::debug!(server = %self.addr, "{}: no write canary: {error}", self.addr);
+                tracing::debug!(server = %self.addr, %error, "failed to commit the test write to baton.canary");
             }
             sleep(PAUSE).await;
         }
@@ -56,11 +56,11 @@ impl Canary {
                     if !writable(&mut session).await? {
                         return Ok(());
                     }
-                    session.query("make the canary's table", text, 1, COMMIT_MS).await?;
+                    session.query("the creation of table baton.canary", text, 1, COMMIT_MS).await?;
                 }
             }
             while writable(&mut session).await? {
-                session.query("the canary's commit", sql::WRITE, 1, COMMIT_MS).await?;
+                session.query("the test write to baton.canary", sql::WRITE, 1, COMMIT_MS).await?;
                 sleep(PAUSE).await;
             }
         }
@@ -77,7 +77,9 @@ pub(super) async fn writable(session: &mut Session) -> Result<bool, SessionError
 
 /// Runs a query and returns the number in the `answer` column of its first row.
 pub(super) async fn query_number(session: &mut Session, text: &str) -> Result<Option<u64>, SessionError> {
-    let rows = session.query("a question before a write", text, 1, QUERY_MS).await?;
+    let rows = session.query("a state check query", text, 1, QUERY_MS).await?;
     let first = rows.first().and_then(|rows| rows.first()).map(Named);
-    first.map(|row| row.number(&["answer"])).ok_or_else(|| SessionError::new(FailureKind::Statement, "no answer"))
+    first
+        .map(|row| row.number(&["answer"]))
+        .ok_or_else(|| SessionError::new(FailureKind::Statement, "a state check query returned no rows"))
 }

@@ -31,7 +31,10 @@ pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, Sess
     if !(session.performance_schema && session.version.tells_sources_of_settings()) {
         return Ok(unknown);
     }
-    let result = match session.query("check settings and disks", &text(session.version), 1, budget_ms).await {
+    let result = match session
+        .query("the query for startup settings and disk errors", &text(session.version), 1, budget_ms)
+        .await
+    {
         Err(error) if error.kind == FailureKind::Statement || error.lacks_privilege() => return Ok(unknown),
         result => result?,
     };

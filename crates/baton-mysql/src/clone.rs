@@ -48,7 +48,7 @@ pub enum CloneError {
     #[error("{0}")]
     Open(String),
     /// The clone is complete, but `mysqld` has to be started again.
-    #[error("the copy is complete, and mysqld must be started there: nothing did (error 3707)")]
+    #[error("the clone is complete, but no supervisor restarted mysqld (error 3707); start mysqld on the server")]
     NotRestarted,
     /// Any other failure. The server's `performance_schema.clone_status` shows how far the clone got.
     #[error("{0}")]
@@ -88,8 +88,8 @@ impl Cloner {
         look::take(&mut self.session, &mut Kept::default(), options, move || now()).await
     }
 
-    /// Takes a full probe and reads the facts that decide whether the server can take part in a clone. If `errant` gives
-    /// its errant transactions, this also checks how the process that wrote them ended. The facts are empty for
+    /// Takes a full probe and reads the facts that decide whether the server can take part in a clone. If `errant`
+    /// gives its errant transactions, this also checks how the process that wrote them ended. The facts are empty for
     /// versions without `CLONE`.
     ///
     /// # Errors
@@ -100,11 +100,11 @@ impl Cloner {
     }
 
     async fn facts(&mut self, errant: Option<&GtidSet>) -> Result<Facts, SessionError> {
-        let plugin = self.query_row("ask for the plugin", &clone::facts()).await?;
-        let binlog = self.query_row("ask for filters", clone::binlog_status(self.session.version)).await?;
-        let alike = self.query_row("ask for settings", clone::ALIKE).await?;
-        let ca = self.query_row("ask for certificates", dialect::SSL_CA).await?;
-        let foreign = self.query_row("ask for tables", clone::FOREIGN).await?;
+        let plugin = self.query_row("the clone plugin query", &clone::facts()).await?;
+        let binlog = self.query_row("SHOW BINARY LOG STATUS", clone::binlog_status(self.session.version)).await?;
+        let alike = self.query_row("the query for page size and character set", clone::ALIKE).await?;
+        let ca = self.query_row("SELECT @@ssl_ca", dialect::SSL_CA).await?;
+        let foreign = self.query_row("the query for non-InnoDB tables", clone::FOREIGN).await?;
         let rights = rights::held(&mut self.session, STEP_MS).await?;
         let stopped = match errant {
             Some(errant) => stopped::was_clean_shutdown(&mut self.session, errant).await?,
@@ -133,7 +133,7 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn copying(&mut self) -> Result<Option<Copying>, SessionError> {
-        match self.query_row("ask for the copy", clone::STATUS).await {
+        match self.query_row("the query on performance_schema.clone_status", clone::STATUS).await {
             Ok(row) => Ok(row.as_ref().map(Named).map(|row| Copying {
                 state: row.text(&["state"]).unwrap_or_default(),
                 session: row.number(&["session"]),
@@ -152,13 +152,13 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn close(&mut self, uuid: &str) -> Result<(), SessionError> {
-        let closed = self.query_row("ask whether it refuses writes", clone::CLOSED).await?;
+        let closed = self.query_row("SELECT @@super_read_only", clone::CLOSED).await?;
         if closed.and_then(|row| Named(&row).number::<u8>(&["closed"])) == Some(1) {
             // Setting it again would change its `VARIABLE_SOURCE`, which is the proof that it has been on since
             // startup.
             return Ok(());
         }
-        self.execute("refuse writes again", &clone::undo(uuid)).await
+        self.execute("SET GLOBAL super_read_only = ON", &clone::undo(uuid)).await
     }
 
     /// Aborts a clone by killing its connection.
@@ -166,7 +166,7 @@ impl Cloner {
     /// # Errors
     /// [`SessionError`].
     pub async fn end(&mut self, session: u64) -> Result<(), SessionError> {
-        self.execute("end the copy", &reign::kill(session)).await
+        self.execute("KILL of the clone", &reign::kill(session)).await
     }
 
     /// Replaces the server's data with the donor's, within `budget_ms`. The clone must start before `until` and within
@@ -184,13 +184,15 @@ impl Cloner {
         let refused = |error: SessionError| CloneError::Refused(error.to_string());
         // Read the server's clock before computing the remaining time, so that a pause of this process cannot extend
         // the deadline.
-        self.execute("ask for the time", reign::MARK_NOW).await.map_err(refused)?;
+        self.execute("the server clock query", reign::MARK_NOW).await.map_err(refused)?;
         let valid_ms = until.since_ms((self.now)()).min(VALID_MS);
-        self.execute("note the deadline", &reign::note_deadline(valid_ms)).await.map_err(refused)?;
+        self.execute("SET @baton_deadline", &reign::note_deadline(valid_ms)).await.map_err(refused)?;
         let replica = !self.look().await.map_err(refused)?.channels.is_empty();
-        let locked = self.query_row("take the right to rebuild", clone::LOCK).await.map_err(refused)?;
+        let locked = self.query_row("GET_LOCK('baton.rebuild')", clone::LOCK).await.map_err(refused)?;
         if locked.and_then(|row| Named(&row).number::<u8>(&["locked"])) != Some(1) {
-            return Err(CloneError::Refused("somebody else is about to rebuild it".to_owned()));
+            return Err(CloneError::Refused(
+                "another session is rebuilding this server and holds the lock 'baton.rebuild'".to_owned(),
+            ));
         }
         match self.run_clone(plan, options, replica, budget_ms).await {
             Err(CloneError::Refused(reason)) => match self.restore_settings(&plan.uuid).await {
@@ -203,11 +205,11 @@ impl Cloner {
 
     /// Restores the settings that a refused clone changed, if any.
     async fn restore_settings(&mut self, uuid: &str) -> Result<(), SessionError> {
-        let touched = self.query_row("ask what was changed", clone::TOUCHED).await?;
+        let touched = self.query_row("SELECT @baton_rebuild", clone::TOUCHED).await?;
         if touched.and_then(|row| Named(&row).number::<u8>(&["touched"])) == Some(0) {
             return Ok(());
         }
-        self.execute("undo what was changed", &clone::undo(uuid)).await
+        self.execute("the restore of super_read_only and offline_mode", &clone::undo(uuid)).await
     }
 
     async fn run_clone(
@@ -228,10 +230,11 @@ impl Cloner {
             replica,
         };
         let texts = clone::begin(&guard, &copy);
-        match self.session.query("overwrite the server", &texts.join("; "), texts.len(), budget_ms).await {
+        match self.session.query("CLONE INSTANCE", &texts.join("; "), texts.len(), budget_ms).await {
             Ok(_) => Ok(()),
             Err(error) if error.code == Some(clone::REFUSED) => {
-                let reason = "in the moment in which it was to begin, it was not as it had been";
+                let reason = "the clone was not started: its deadline passed, or the server's UUID, GTID set, \
+                     read-only settings or locks changed after the last check";
                 Err(CloneError::Refused(reason.to_owned()))
             }
             Err(error) if error.code == Some(clone::NOT_RESTARTED) => Err(CloneError::NotRestarted),
@@ -273,7 +276,7 @@ fn account(current: &str) -> String {
 #[must_use]
 pub fn words(error: &SessionError) -> String {
     match error.kind {
-        FailureKind::Silent => "no answer in time".to_owned(),
+        FailureKind::Silent => "the server did not respond in time".to_owned(),
         _ => error.message.clone(),
     }
 }

@@ -32,7 +32,7 @@ pub async fn prepare(addr: ServerAddr, options: watch::Receiver<Arc<Options>>) {
         match Box::pin(create_table(&addr, &current, &known)).await {
             Ok(true) => return,
             Ok(false) => {}
-            Err(error) => tracing::debug!(server = %addr, "{addr}: no table of epochs yet: {error}"),
+            Err(error) => tracing::debug!(server = %addr, %error, "failed to create table baton.epoch; retrying"),
         }
         sleep(pause).await;
         pause = RETRY_MAX.min(pause * 2);
@@ -55,7 +55,7 @@ pub async fn read(addr: ServerAddr, options: watch::Receiver<Arc<Options>>, newe
                 });
                 return;
             }
-            Err(error) => tracing::debug!(server = %addr, "{addr}: the newest epoch cannot be read yet: {error}"),
+            Err(error) => tracing::debug!(server = %addr, %error, "failed to read table baton.epoch; retrying"),
         }
         sleep(pause).await;
         pause = RETRY_MAX.min(pause * 2);
@@ -88,10 +88,10 @@ async fn create_table(addr: &ServerAddr, options: &Options, known: &Known) -> Re
             if !writable(&mut session).await? {
                 return Ok(false);
             }
-            session.change("make the table of epochs", text, until).await?;
+            session.change("the creation of table baton.epoch", text, until).await?;
         }
         exists = true;
-        tracing::info!(server = %addr, "{addr}: made the table baton.epoch, which a failover will need");
+        tracing::info!(server = %addr, "created table baton.epoch, in which failovers record their epoch");
     }
     session.close().await;
     Ok(exists)

@@ -32,10 +32,10 @@ pub struct SessionError {
 }
 
 impl SessionError {
-    /// Creates a timeout error.
+    /// Creates a timeout error. `label` names the request, as a statement (`STOP REPLICA`) or a noun phrase.
     #[must_use]
     pub fn silent(label: &str, waited_ms: u64) -> Self {
-        Self::new(FailureKind::Silent, &format!("no answer to {label} within {waited_ms} ms"))
+        Self::new(FailureKind::Silent, &format!("no response to {label} within {waited_ms} ms"))
     }
 
     /// Creates an error of the given kind, without a MySQL error number.
@@ -48,7 +48,10 @@ impl SessionError {
     #[must_use]
     pub fn without_words(self) -> Self {
         let code = self.code.unwrap_or_default();
-        Self { message: format!("error {code}: the words are left out, for they may repeat a secret"), ..self }
+        Self {
+            message: format!("error {code}: the server's message is omitted because it may contain a password"),
+            ..self
+        }
     }
 
     /// Returns whether the statement reached the server after its deadline on the server's clock, and so had no effect
@@ -91,10 +94,12 @@ impl From<Error> for SessionError {
                 answered: 0,
             },
             Error::Io(IoError::Io(io)) => Self::new(io_kind(io), &io_message(io)),
-            Error::Io(IoError::Tls(tls)) => Self::new(FailureKind::Tls, &format!("TLS: {tls}")),
+            Error::Io(IoError::Tls(tls)) => Self::new(FailureKind::Tls, &format!("TLS error: {tls}")),
             Error::Driver(driver) => Self::new(driver_kind(driver), &driver_message(driver)),
-            Error::Other(other) => Self::new(FailureKind::NotMysql, &format!("not a MySQL answer: {other}")),
-            Error::Url(_) => Self::new(FailureKind::Address, "unusable address"),
+            Error::Other(other) => {
+                Self::new(FailureKind::NotMysql, &format!("the response is not valid MySQL protocol: {other}"))
+            }
+            Error::Url(_) => Self::new(FailureKind::Address, "invalid server address"),
         }
     }
 }
@@ -173,12 +178,12 @@ fn driver_kind(driver: &DriverError) -> FailureKind {
 fn driver_message(driver: &DriverError) -> String {
     match driver {
         DriverError::ConnectionClosed => "connection closed".to_owned(),
-        DriverError::NoClientSslFlagFromServer => "the server offers no TLS".to_owned(),
+        DriverError::NoClientSslFlagFromServer => "the server does not support TLS".to_owned(),
         DriverError::UnknownAuthPlugin { name } => unsupported_plugin(name),
         DriverError::CleartextPluginDisabled => unsupported_plugin("mysql_clear_password"),
         DriverError::MysqlOldPasswordDisabled => unsupported_plugin("mysql_old_password"),
         // The other variants include raw packets or values, which could contain anything.
-        _ => "the answer is not one of a MySQL server".to_owned(),
+        _ => "the response is not valid MySQL protocol".to_owned(),
     }
 }
 

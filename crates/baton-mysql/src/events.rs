@@ -18,7 +18,7 @@ const LIST_MS: u64 = 1000;
 
 /// The events that the account can see.
 pub(super) async fn list(session: &mut Session) -> Result<Vec<Event>, SessionError> {
-    let rows = session.optional_rows("list events", sql::LIST, LIST_MS).await?;
+    let rows = session.optional_rows("the query on information_schema.EVENTS", sql::LIST, LIST_MS).await?;
     Ok(rows.iter().flatten().filter_map(event).collect())
 }
 
@@ -47,12 +47,12 @@ pub(super) async fn alter(
     until: Instant,
 ) -> Result<(), SessionError> {
     let events = list(&mut session).await?;
-    session.change("turn binary logging off", sql::UNLOGGED, until).await?;
+    session.change("SET sql_log_bin = 0", sql::UNLOGGED, until).await?;
     let mut result = Ok(());
     for event in events.iter().filter(|event| event.status == from) {
         let Some((_, status)) = changes.iter().find(|(names, _)| names.contains(&event.name)) else { continue };
-        session.change("set the event's character set", &sql::names(event), until).await?;
-        match session.change("alter an event", &sql::alter(event, *status), until).await {
+        session.change("SET character_set_client", &sql::names(event), until).await?;
+        match session.change("ALTER EVENT", &sql::alter(event, *status), until).await {
             Err(error) if error.code.is_none() => return Err(error),
             altered => result = result.and(altered),
         }

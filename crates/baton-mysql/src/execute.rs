@@ -204,9 +204,12 @@ impl MysqlServers {
 
     async fn perform(&self, addr: &ServerAddr, action: &Action, time: Timing) -> Result<Box<Observation>, Failed> {
         let slot = self.slot(addr);
-        let mut slot = timeout(remaining(time.until), slot.lock_owned())
-            .await
-            .map_err(|_| SessionError::new(FailureKind::Silent, "another action is still under way"))?;
+        let mut slot = timeout(remaining(time.until), slot.lock_owned()).await.map_err(|_| {
+            SessionError::new(
+                FailureKind::Silent,
+                "timed out waiting for Baton's previous action on this server to finish",
+            )
+        })?;
         let options = self.options.borrow().clone();
         let reused = slot.main.is_some();
         match self.attempt(addr, action, &options, &mut slot, time).await {
@@ -304,7 +307,9 @@ impl MysqlServers {
         let locked = found.as_ref().is_some_and(|main| main.lock.is_some());
         if needs_promotion_lock(action) && !locked {
             slot.main = found;
-            return Err(Failed::Precondition("there is no claim, or its session is gone".to_owned()));
+            return Err(Failed::Precondition(
+                "the promotion lock is not held: it was never taken, or its connection was lost".to_owned(),
+            ));
         }
         if let Some(main) = found {
             return Ok(main);

@@ -35,7 +35,7 @@ pub(crate) async fn refusal(
 ) -> Result<Option<String>, SessionError> {
     if !fits(account, version) {
         return Ok(Some(format!(
-            "its password is longer than the {} characters that a channel can store",
+            "the password is longer than the {} characters that a replication channel can store",
             version.source_password_len_max()
         )));
     }
@@ -43,11 +43,12 @@ pub(crate) async fn refusal(
     let mut session = match Box::pin(Session::connect(addr, &options, known, "baton/login-check", budget_ms)).await {
         // Omit the server's message. It includes the client address, which differs between operator replicas.
         Err(SessionError { kind: FailureKind::Credentials, code: Some(code), .. }) => {
-            return Ok(Some(format!("the login fails with error {code}")));
+            return Ok(Some(format!("the login fails with MySQL error {code}")));
         }
         connected => connected?,
     };
     let held = rights::held(&mut session, budget_ms).await?;
     session.close().await;
-    Ok((!rights::holds(&held, "REPLICATION SLAVE")).then(|| "it lacks REPLICATION SLAVE".to_owned()))
+    Ok((!rights::holds(&held, "REPLICATION SLAVE"))
+        .then(|| "the account lacks the REPLICATION SLAVE privilege".to_owned()))
 }

@@ -160,7 +160,7 @@ pub async fn take(
         });
         let started = now();
         let LookText { text, parts } = &*sql;
-        let results = session.query("a look", text, parts.len(), probe.budget_ms.saturating_add(pause_ms)).await;
+        let results = session.query("the probe", text, parts.len(), probe.budget_ms.saturating_add(pause_ms)).await;
         let results = match results {
             Err(error) if error.lacks_privilege() => {
                 let part = parts.get(error.answered).copied().filter(|part| part.optional()).ok_or(error)?;
@@ -323,9 +323,11 @@ impl ProbeResult {
     }
 
     fn observation(&self, cache: &mut Kept, at: Mono, took_ms: u64) -> Result<Box<Observation>, SessionError> {
-        let unusable = |label: &str| SessionError::new(FailureKind::Statement, &format!("unusable answer: {label}"));
-        let row = self.rows(Part::Settings).first().map(Named).ok_or_else(|| unusable("no settings"))?;
-        let executed = self.executed(&row, cache).ok_or_else(|| unusable("GTID set"))?;
+        let unusable = |field: &str| {
+            SessionError::new(FailureKind::Statement, &format!("failed to parse {field} in the probe result"))
+        };
+        let row = self.rows(Part::Settings).first().map(Named).ok_or_else(|| unusable("the global variables"))?;
+        let executed = self.executed(&row, cache).ok_or_else(|| unusable("the executed GTID set"))?;
         let purged = cache.sets.parse(row.text(&["gtid_purged"]).unwrap_or_default());
         let purged = purged.ok_or_else(|| unusable("gtid_purged"))?;
         let channels = self.channels(cache);
@@ -338,7 +340,7 @@ impl ProbeResult {
             executed,
             purged,
             written: written(&row).ok_or_else(|| unusable("gtid_binlog_state"))?,
-            channels: channels.ok_or_else(|| unusable("replication status"))?,
+            channels: channels.ok_or_else(|| unusable("SHOW REPLICA STATUS"))?,
             downstream: cache.downstream.clone(),
             semi_sync: semi_sync::read(cache),
             commits: cache.commits,

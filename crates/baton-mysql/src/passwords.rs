@@ -13,7 +13,7 @@ use baton_core::{
 };
 
 /// The error of a user's query whose result is not used.
-const WITHHELD: &str = "its result contains a password and is not used";
+const WITHHELD: &str = "the query result was discarded because it contains a password";
 
 /// The accounts of the cluster's Secret.
 #[derive(Debug, Clone, Default)]
@@ -83,7 +83,7 @@ pub(super) fn check_query(query: &str) -> Result<(), SessionError> {
     let all_columns = text.contains('*') || words().any(|word| word == "table");
     let of_channel = text.contains("slave_master_info") && (all_columns || text.contains("user_password"));
     if of_channel || words().any(|word| word == "authentication_string") {
-        let message = "it is not run because it can read a password; select other columns by name";
+        let message = "the query was not run because it can read a password; select other columns by name";
         return Err(SessionError::new(FailureKind::Statement, message));
     }
     Ok(())

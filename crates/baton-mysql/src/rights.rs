@@ -44,7 +44,7 @@ const MARIADB: &[&str] = &[
 /// # Errors
 /// [`SessionError`].
 pub async fn held(session: &mut Session, budget_ms: u64) -> Result<BTreeSet<String>, SessionError> {
-    let rows = session.query("ask for rights", GRANTS, 1, budget_ms).await?;
+    let rows = session.query("SHOW GRANTS", GRANTS, 1, budget_ms).await?;
     Ok(rows.iter().flatten().filter_map(text).flat_map(|grant| parse_grant(&grant)).collect())
 }
 
@@ -109,7 +109,10 @@ mod tests {
         let found = parse_grant("GRANT BACKUP_ADMIN,clone_admin ON *.* TO `baton`@`%` WITH GRANT OPTION");
         assert_eq!(found, ["BACKUP_ADMIN", "CLONE_ADMIN"].map(str::to_owned).into());
         assert!(parse_grant("GRANT CLONE_ADMIN ON `a`.* TO `baton`@`%`").is_empty());
-        assert!(parse_grant("GRANT `CLONE_ADMIN`@`%` TO `baton`@`%`").is_empty(), "a role of that name");
+        assert!(
+            parse_grant("GRANT `CLONE_ADMIN`@`%` TO `baton`@`%`").is_empty(),
+            "a role with the name of a privilege is not that privilege"
+        );
     }
 
     #[test]

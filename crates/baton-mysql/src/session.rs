@@ -156,7 +156,7 @@ impl Session {
             session.discover_admin_port(known).await?;
             Ok(session)
         };
-        timeout(limit, connect).await.unwrap_or_else(|_| Err(SessionError::silent("the connection", budget_ms)))
+        timeout(limit, connect).await.unwrap_or_else(|_| Err(SessionError::silent("the connection attempt", budget_ms)))
     }
 
     async fn prepare(mut conn: Conn, tls: bool) -> Result<Self, SessionError> {
@@ -212,7 +212,12 @@ impl Session {
     ) -> Result<Vec<Vec<Row>>, SessionError> {
         let (started, limit) = (Instant::now(), Duration::from_millis(budget_ms));
         let result = timeout(limit, self.run_all(text, results)).await;
-        tracing::trace!(session = self.id(), took_us = started.elapsed().as_micros(), "{label}");
+        tracing::trace!(
+            session = self.id(),
+            took_us = started.elapsed().as_micros(),
+            statement = label,
+            "ran a statement"
+        );
         result.map_err(|_| SessionError::silent(label, budget_ms))?.map_err(|error| self.passwords.redact(error))
     }
 
@@ -226,7 +231,7 @@ impl Session {
         match self.query(label, text, 1, budget_ms).await {
             Ok(results) => Ok(results.into_iter().next()),
             Err(error) if error.code.is_some() => {
-                tracing::debug!(%error, "failed to {label}");
+                tracing::debug!(%error, statement = label, "the server rejected an optional query");
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -296,7 +301,7 @@ impl Session {
         for attempt in 1.. {
             let queried_at = Instant::now();
             let remaining_ms = ms(until.saturating_duration_since(queried_at)).max(1);
-            self.query("mark the server's clock", dialect::MARK, 1, remaining_ms).await?;
+            self.query("the server clock query", dialect::MARK, 1, remaining_ms).await?;
             if queried_at.elapsed() <= MARK_RTT_MAX || attempt >= MARK_TRIES {
                 break;
             }
@@ -313,7 +318,7 @@ impl Session {
             while let Some(row) = response.next().await.map_err(|error| failed(error.into()))? {
                 size = size.saturating_add(rows::size(&row));
                 if size > RESULT_MAX {
-                    let message = format!("the result is larger than the limit of {RESULT_MAX} bytes");
+                    let message = format!("the query result is larger than the limit of {RESULT_MAX} bytes");
                     return Err(failed(SessionError::new(FailureKind::Statement, &message)));
                 }
                 result_set.push(row);
@@ -341,7 +346,11 @@ impl Session {
     /// row.
     pub async fn user_query(&mut self, text: &str, budget_ms: u64) -> Result<Option<String>, SessionError> {
         if !dialect::only_reads(text) {
-            return Err(SessionError::new(FailureKind::Statement, "only a SELECT without INTO or a SHOW is asked"));
+            return Err(SessionError::new(
+                FailureKind::Statement,
+                "the query was not run because it is not read-only; use SHOW, or SELECT without INTO, FOR \
+                 UPDATE or locking functions",
+            ));
         }
         passwords::check_query(text)?;
         let query = async {
@@ -353,9 +362,10 @@ impl Session {
             row
         };
         let limit = Duration::from_millis(budget_ms);
-        let row = timeout(limit, query).await.map_err(|_| SessionError::silent("a query of the cluster", budget_ms))?;
+        let row =
+            timeout(limit, query).await.map_err(|_| SessionError::silent("a query in spec.queries", budget_ms))?;
         if row.as_ref().is_err_and(is_oversized) {
-            let message = format!("it returned a row larger than the limit of {USER_ROW_MAX} bytes");
+            let message = format!("the query returned a row larger than the limit of {USER_ROW_MAX} bytes");
             return Err(SessionError::new(FailureKind::NotMysql, &message));
         }
         let row = row.map_err(|error| self.passwords.redact(error.into()))?;
@@ -369,13 +379,13 @@ impl Session {
     /// [`SessionError`].
     pub(super) async fn into_binlog(mut self, file: &str, budget_ms: u64) -> Result<BinlogStream, SessionError> {
         if self.version.flavor == Flavor::MariaDb {
-            self.query("prepare to read binary logs", dialect::binlog::MARIADB_READS_GTIDS, 0, budget_ms).await?;
+            self.query("SET @mariadb_slave_capability", dialect::binlog::MARIADB_READS_GTIDS, 0, budget_ms).await?;
         }
         // Use a server ID that no replica has, because the source disconnects any other reader with the same ID.
         let reader = READER_ID + std::process::id() % READERS;
         let request = BinlogStreamRequest::new(reader).with_filename(file.as_bytes()).with_non_blocking();
         let stream = timeout(Duration::from_millis(budget_ms), self.conn.get_binlog_stream(request)).await;
-        let stream = stream.map_err(|_| SessionError::silent("the request for binary logs", budget_ms))?;
+        let stream = stream.map_err(|_| SessionError::silent("the binary log dump request", budget_ms))?;
         stream.map_err(SessionError::from)
     }
 
@@ -468,14 +478,15 @@ async fn resolve(addr: &ServerAddr, networks: &Networks, limit: Duration) -> Res
         return Ok(vec![ip]);
     }
     let unknown =
-        |why: &str| SessionError::new(FailureKind::Address, &format!("cannot resolve {}: {why}", addr.host()));
+        |why: &str| SessionError::new(FailureKind::Address, &format!("failed to resolve {}: {why}", addr.host()));
     let lookup = timeout(limit, tokio::net::lookup_host((addr.host(), addr.port()))).await;
-    let found = lookup.map_err(|_| unknown("no answer in time"))?.map_err(|error| unknown(&error.to_string()))?;
+    let found =
+        lookup.map_err(|_| unknown("the DNS lookup timed out"))?.map_err(|error| unknown(&error.to_string()))?;
     let (ips, outside): (Vec<_>, Vec<_>) = found.map(|it| it.ip()).partition(|ip| networks.allow(addr.host(), *ip));
     match (ips.is_empty(), outside.is_empty()) {
         (false, _) => Ok(ips),
-        (true, true) => Err(unknown("no address")),
-        (true, false) => Err(unknown("no address inside discovery.networks")),
+        (true, true) => Err(unknown("the name has no IP address")),
+        (true, false) => Err(unknown("the name has no IP address inside spec.discovery.networks")),
     }
 }
 

@@ -20,7 +20,7 @@ const ROTATE_LEN: [u64; 2] = [27, 31];
 /// logs are purged or too many to inspect.
 pub(super) async fn was_clean_shutdown(session: &mut Session, errant: &GtidSet) -> Result<bool, SessionError> {
     let Some(first) = first_file(session, errant).await? else { return Ok(true) };
-    let rows = session.query("list the binary logs", binlog::LIST, 1, STEP_MS).await?;
+    let rows = session.query("SHOW BINARY LOGS", binlog::LIST, 1, STEP_MS).await?;
     let file = |row: &Row| {
         let row = Named(row);
         // Event positions do not include the 512-byte header of an encrypted binary log.
@@ -47,7 +47,7 @@ async fn ends_with(
 ) -> Result<bool, SessionError> {
     for length in lengths {
         let text = binlog::at(file, size.saturating_sub(length));
-        match session.query("look at the end of a binary log", &text, 1, STEP_MS).await {
+        match session.query("SHOW BINLOG EVENTS at the end of a file", &text, 1, STEP_MS).await {
             Ok(rows) => {
                 let found = rows.iter().flatten().next().and_then(|row| Named(row).text(&["Event_type"]));
                 if found.is_some_and(|found| found == wanted) {

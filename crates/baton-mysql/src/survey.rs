@@ -53,7 +53,7 @@ async fn rows(session: &mut Session, label: &str, text: &str) -> Result<Vec<Row>
 /// Reads `binlog-do-db` and `binlog-ignore-db`, which cannot change while the server runs.
 pub(crate) async fn binlog_filters(session: &mut Session) -> Result<Filters, SessionError> {
     let mut filters = Filters::default();
-    for row in rows(session, "read the binary log filters", sql::binlog_filters(session.version)).await? {
+    for row in rows(session, "SHOW BINARY LOG STATUS", sql::binlog_filters(session.version)).await? {
         for kind in [FilterKind::BinlogDoDb, FilterKind::BinlogIgnoreDb] {
             filters.add(kind, &Named(&row).text(&[kind.name()]).unwrap_or_default());
         }
@@ -64,7 +64,7 @@ pub(crate) async fn binlog_filters(session: &mut Session) -> Result<Filters, Ses
 /// Reads the server's configuration. `filters` is the result of [`binlog_filters`].
 pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<Survey, SessionError> {
     let at = Instant::now();
-    let variables = rows(session, "read variables", sql::VARIABLES).await?;
+    let variables = rows(session, "SHOW GLOBAL VARIABLES", sql::VARIABLES).await?;
     let variables: Vec<_> = variables.iter().filter_map(pair).collect();
     let variable = |name: &str| variables.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str());
     let global = global_filters(session).await?;
@@ -102,7 +102,7 @@ async fn global_filters(session: &mut Session) -> Result<Option<Vec<(String, Str
     if !session.version.has_channel_filters() || !session.performance_schema {
         return Ok(None);
     }
-    let rows = session.optional_rows("read the replication filters", sql::GLOBAL_FILTERS, STATEMENT_MS).await?;
+    let rows = session.optional_rows("the replication filter query", sql::GLOBAL_FILTERS, STATEMENT_MS).await?;
     Ok(rows.map(|rows| rows.iter().filter_map(pair).collect()))
 }
 
@@ -110,19 +110,20 @@ async fn has_certificate(session: &mut Session, have_ssl: Option<&str>) -> Resul
     if let Some(value) = have_ssl {
         return Ok(is_on(value));
     }
-    let expiry = rows(session, "read the certificate's expiry", sql::CERTIFICATE).await?;
+    let expiry = rows(session, "the certificate expiry query", sql::CERTIFICATE).await?;
     Ok(expiry.iter().filter_map(pair).all(|(_, expiry)| !expiry.is_empty()))
 }
 
 async fn channels(session: &mut Session) -> Result<Vec<Definition>, SessionError> {
     let version = session.version;
-    let status = rows(session, "list channels", &dialect::look::channels(version)).await?;
+    let status = rows(session, "SHOW REPLICA STATUS", &dialect::look::channels(version)).await?;
     let (mut configuration, mut accounts) = (Vec::new(), Vec::new());
     if !status.is_empty() && version.has_replication_tables() {
-        configuration = rows(session, "read channel options", sql::CHANNEL_OPTIONS).await?;
+        configuration = rows(session, "the channel options query", sql::CHANNEL_OPTIONS).await?;
     }
     if !status.is_empty() && query_number(session, change::SHOWS_ACCOUNT).await? == Some(1) {
-        accounts = rows(session, "read channel accounts", &sql::stored_accounts(version, session.tls)).await?;
+        accounts =
+            rows(session, "the query on mysql.slave_master_info", &sql::stored_accounts(version, session.tls)).await?;
     }
     Ok(status.iter().map(|row| Definition::read(row, &configuration, &accounts)).collect())
 }

@@ -210,7 +210,7 @@ impl Watch {
             match timeout(Duration::from_millis(answer_ms), &mut connecting).await {
                 Ok(connected) => return connected,
                 Err(_) => {
-                    let silent = SessionError::silent("a new connection", answer_ms).failure((self.now)());
+                    let silent = SessionError::silent("the reconnection attempt", answer_ms).failure((self.now)());
                     // If the receiver is gone, the next report notices it.
                     drop(self.report(Err(silent)).await);
                 }

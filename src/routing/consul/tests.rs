@@ -121,9 +121,12 @@ async fn keys_use_the_orchestrator_layout() {
     ];
     assert_eq!(lock(&store).texts(), wanted);
     assert_eq!(lock(&store).queries, [Some("&dc=east".to_owned())]);
-    assert!(!place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(), "nothing is written when they tell it");
+    assert!(!place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(), "correct keys are not written again");
     lock(&store).set("mysql/master/shop/port", &BASE64.encode(b"1"), 4);
-    assert!(place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(), "what somebody changed is mended");
+    assert!(
+        place.lead_to(&addr("127.0.0.1:3307"), 4, LIMIT).await.unwrap(),
+        "a key that was changed manually is restored"
+    );
     assert_eq!(lock(&store).texts(), wanted);
 }
 

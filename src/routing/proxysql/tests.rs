@@ -172,8 +172,8 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
                 (20, 'db-3', 3306, 'OFFLINE_SOFT', 1, 500, 1), (30, 'other', 3306, 'ONLINE', 1, 1, 0)";
     let admin = Admin::start(rows).await;
     let initial = groups("db-1:3306", &["db-2:3306", "db-3:3306"]);
-    assert!(place(&admin).lead_to(&initial, LIMIT).await.unwrap(), "one was taken out by hand");
-    assert!(!place(&admin).lead_to(&initial, LIMIT).await.unwrap(), "nothing is written when all is as it should be");
+    assert!(place(&admin).lead_to(&initial, LIMIT).await.unwrap(), "a server that was set to OFFLINE_SOFT is restored");
+    assert!(!place(&admin).lead_to(&initial, LIMIT).await.unwrap(), "correct hostgroups are not written again");
 
     let moved = groups("db-2:3306", &["db-3:3306", "db-4:3307"]);
     assert!(place(&admin).lead_to(&moved, LIMIT).await.unwrap());
@@ -182,7 +182,7 @@ async fn hostgroups_follow_the_primary_and_keep_their_settings() {
     assert_eq!(
         admin.run("SELECT count(*) FROM disk WHERE status = 'ONLINE'").unwrap(),
         [["4"]],
-        "it is there after a restart"
+        "the change is saved to disk"
     );
 
     let no_readers = [Group { id: 20, members: Members::Readers(BTreeSet::new()) }];

@@ -23,8 +23,8 @@ pub fn select(file: &[u8], wanted: &GtidSet) -> io::Result<(Vec<u8>, GtidSet)> {
     let mut format = FormatDescriptionEvent::new(BinlogVersion::Version4);
     let (mut filter, mut selected) = (TransactionFilter::new(wanted), Vec::new());
     while !rest.is_empty() {
-        let (bytes, after) =
-            split_event(rest, &format).ok_or_else(|| io::Error::other("an event has a wrong length"))?;
+        let (bytes, after) = split_event(rest, &format)
+            .ok_or_else(|| io::Error::other("invalid length in a binary log event header"))?;
         let event = Event::read(&format, bytes)?;
         if event.header().event_type_raw() == kind::FORMAT {
             format = event.read_event::<FormatDescriptionEvent<'_>>()?.into_owned().with_footer(event.footer());
@@ -160,6 +160,6 @@ mod tests {
         let (_, wanted, mut file) = log(&[(kind::GTID, true, vec![1, 2, 3])], true);
         let at = file.len() - CHECKSUM_LEN - 1;
         file[at] ^= 1;
-        assert_eq!(select(&file, &wanted).unwrap_err().to_string(), "the checksum of an event is wrong");
+        assert_eq!(select(&file, &wanted).unwrap_err().to_string(), "checksum mismatch in a binary log event");
     }
 }

@@ -29,23 +29,26 @@ pub fn instructions(
     };
     let mut steps = vec![
         format!(
-            "Find the binary log to begin with, FILE: the newest one of SHOW BINARY LOGS on {server} of which SHOW BINLOG \
-             EVENTS IN 'FILE' LIMIT 3 shows none of them in its {first} event"
+            "Find FILE, the binary log in which the errant transactions start: run SHOW BINARY LOGS on \
+             {server}, and take the newest file whose {first} event (SHOW BINLOG EVENTS IN 'FILE' LIMIT \
+             3) includes none of them"
         ),
-        format!("Look at them: {read} --base64-output=DECODE-ROWS --verbose FILE"),
+        format!("Inspect the errant transactions: {read} --base64-output=DECODE-ROWS --verbose FILE"),
     ];
     steps.push(match saved {
-        Some(location) => format!("They are saved: {location}"),
-        None => format!("Save them: {read} --result-file=extra.sql FILE"),
+        Some(location) => format!("The errant transactions were exported to {location}"),
+        None => format!("Export the errant transactions: {read} --result-file=extra.sql FILE"),
     });
     let skip = if version.flavor == Flavor::MySql { " --skip-gtids" } else { "" };
     let client = if version.flavor == Flavor::MySql { "mysql" } else { "mariadb" };
     let target = format!("--host={} --port={} --user=USER --password", primary.host(), primary.port());
     steps.push(format!(
-        "If the cluster is to have them, apply them to the primary after you looked at them: {read}{skip} FILE | {client} {target}"
+        "To keep the errant transactions, inspect them and then apply them to the primary: \
+         {read}{skip} FILE | {client} {target}"
     ));
     steps.push(format!(
-        "Put {server} under maintenance (spec.maintenance) before you rebuild it, and end that afterwards: Baton then makes it a replica"
+        "Add {server} to spec.maintenance before you rebuild it. Remove the entry afterward, and Baton \
+         makes the server a replica"
     ));
     steps.push(rebuild(version, server, primary));
     steps
@@ -56,7 +59,9 @@ fn reader(version: Version, errant: &GtidSet) -> (&'static str, String) {
     let text = errant.to_string();
     match version.flavor {
         Flavor::MySql if text.len() <= SET_MAX => ("mysqlbinlog", format!("--include-gtids='{text}'")),
-        Flavor::MySql => ("mysqlbinlog", "--include-gtids='SET' with the set of extra.set as SET,".to_owned()),
+        Flavor::MySql => {
+            ("mysqlbinlog", "--include-gtids='SET' (replace SET with extra.set from the status)".to_owned())
+        }
         // `mariadb-binlog` selects by server ID and position, not by GTID set.
         Flavor::MariaDb => {
             let servers: Vec<_> = text.split(',').filter_map(|part| part.split_once(':')?.0.split_once('-')).collect();
@@ -66,9 +71,13 @@ fn reader(version: Version, errant: &GtidSet) -> (&'static str, String) {
                     format!("--server-id={id} --start-position={domain}-{id}-{}", first.saturating_sub(1))
                 }
                 ([(_, id)], _) => {
-                    format!("--server-id={id} --start-position=POS with the place of the first of them as POS,")
+                    format!(
+                        "--server-id={id} --start-position=POS (replace POS with the offset of the first \
+                         errant transaction)"
+                    )
                 }
-                _ => "--server-id=ID --start-position=POS for each server of extra.set as ID, from its first one on,"
+                _ => "--server-id=ID --start-position=POS (run once for each server ID in extra.set, with \
+                     the offset of its first errant transaction as POS)"
                     .to_owned(),
             };
             ("mariadb-binlog", selection)
@@ -77,23 +86,24 @@ fn reader(version: Version, errant: &GtidSet) -> (&'static str, String) {
 }
 
 fn rebuild(version: Version, server: &ServerAddr, primary: &ServerAddr) -> String {
-    let discards = format!("Rebuild {server}, which discards all it has");
+    let discards = format!("Rebuild {server}, which discards all its data");
     match version.flavor {
         Flavor::MySql if version.has_clone() => format!(
-            "{discards}: on it SET GLOBAL offline_mode = ON; SET GLOBAL read_only = ON; SET GLOBAL super_read_only = OFF; \
-             INSTALL PLUGIN clone SONAME 'mysql_clone.so'; SET GLOBAL clone_valid_donor_list = '{donor}'; \
-             CLONE INSTANCE FROM 'USER'@'{host}':{port} IDENTIFIED BY 'PASSWORD'; the donor needs the plugin too, and a \
-             replica of the same version may be the donor",
+            "{discards}. The donor needs the clone plugin too, and may also be a replica of the same \
+             version. Run on {server}: SET GLOBAL offline_mode = ON; SET GLOBAL read_only = ON; SET \
+             GLOBAL super_read_only = OFF; INSTALL PLUGIN clone SONAME 'mysql_clone.so'; SET GLOBAL \
+             clone_valid_donor_list = '{donor}'; CLONE INSTANCE FROM 'USER'@'{host}':{port} IDENTIFIED \
+             BY 'PASSWORD';",
             donor = format_args!("{}:{}", primary.host(), primary.port()),
             host = primary.host(),
             port = primary.port(),
         ),
         Flavor::MySql => {
-            format!("{discards}: restore a backup of a replica on it, and set gtid_purged to what the backup has")
+            format!("{discards}: restore a backup of a replica on it, and set gtid_purged to the backup's GTID set")
         }
         Flavor::MariaDb => format!(
-            "{discards}: restore a backup of a replica on it (mariadb-backup --backup --slave-info), RESET MASTER, and set \
-             gtid_slave_pos to what the backup has"
+            "{discards}: restore a backup of a replica on it (mariadb-backup --backup --slave-info), \
+             run RESET MASTER, and set gtid_slave_pos to the backup's GTID position"
         ),
     }
 }

@@ -36,7 +36,10 @@ impl ActionContext<'_> {
         let observed = self.quick_probe().await?;
         let stopped = |channel: &&Channel| channel.applier_error.is_some() && !channel.applier_running;
         let Some(channel) = observed.channels.iter().find(stopped).filter(|_| observed.channels.len() == 1) else {
-            return Err(precondition("it does not have one channel whose applier stopped with an error"));
+            return Err(precondition(
+                "cannot skip a transaction: the server must have exactly one replication channel, with an \
+                 applier thread that stopped on an error",
+            ));
         };
         // Check this before setting the skip counter. If the start were refused afterward, the counter would stay set,
         // and a later start by any user would skip a transaction.
@@ -44,10 +47,11 @@ impl ActionContext<'_> {
         if self.is_mariadb() || observed.settings.gtid_mode != GtidMode::On {
             if !observed.outside.channels.is_empty() {
                 return Err(precondition(
-                    "it has a channel from outside the cluster, which the skip counter may apply to",
+                    "cannot skip a transaction: sql_slave_skip_counter could affect a channel that \
+                     replicates from outside the cluster",
                 ));
             }
-            self.execute("skip a transaction", errant::SKIP_NEXT).await?;
+            self.execute("SET GLOBAL sql_slave_skip_counter = 1", errant::SKIP_NEXT).await?;
         } else {
             let failed = self.failed_gtid(&observed, channel).await?;
             self.inject_empty(&failed).await?;
@@ -58,17 +62,19 @@ impl ActionContext<'_> {
     /// Returns the GTID of the transaction at which the applier of `channel` failed.
     async fn failed_gtid(&mut self, observed: &Observation, channel: &Channel) -> Result<GtidSet, Failed> {
         let version = self.version();
-        let unknown = || precondition("which transaction it stopped at is not known");
+        let unknown = || {
+            precondition("cannot skip a transaction: failed to determine the GTID at which the applier thread stopped")
+        };
         if version.has_replication_tables() {
             let rows =
-                self.query("find the transaction that failed", &errant::failed_in(version, &channel.name)).await?;
+                self.query("the query for the failed transaction", &errant::failed_in(version, &channel.name)).await?;
             let names: Vec<_> = rows.iter().filter_map(|row| Named(row).text(&["name"])).collect();
             let [name] = &names[..] else { return Err(unknown()) };
             return name.parse().ok().filter(|set: &GtidSet| set.count() == 1).ok_or_else(unknown);
         }
         // A single applier works in order. If all unapplied GTIDs have the same source UUID, the lowest one is the one
         // that failed.
-        let workers = self.query("count appliers", errant::WORKERS).await?;
+        let workers = self.query("SELECT @@slave_parallel_workers", errant::WORKERS).await?;
         let one =
             workers.first().and_then(|row| Named(row).number::<u32>(&["workers"])).is_some_and(|count| count <= 1);
         let remaining = channel.received.subtract(&observed.executed);
@@ -84,21 +90,26 @@ impl ActionContext<'_> {
     pub(super) async fn flush_binary_logs(&mut self, to: Option<&str>) -> Result<(), Failed> {
         let mut remaining = 1;
         if let Some(to) = to {
-            let rows = self.query("list the binary logs", binlog::LIST).await?;
+            let rows = self.query("SHOW BINARY LOGS", binlog::LIST).await?;
             let newest = rows.last().and_then(|row| Named(row).text(&["Log_name"])).unwrap_or_default();
-            let other = || precondition(&format!("{to} is none of the next {FLUSHED_MAX} after {newest}"));
+            let other = || {
+                precondition(&format!(
+                    "cannot rotate the binary log to {to}: that file is not among the {FLUSHED_MAX} that \
+                 follow the current file {newest}"
+                ))
+            };
             remaining = errant::ahead(&newest, to).filter(|count| *count <= FLUSHED_MAX).ok_or_else(other)?;
         }
         for _ in 0..remaining {
-            self.execute("flush the binary logs", errant::FLUSH).await?;
+            self.execute("FLUSH BINARY LOGS", errant::FLUSH).await?;
         }
         Ok(())
     }
 
     pub(super) async fn inject_empty(&mut self, set: &GtidSet) -> Result<(), Failed> {
-        let injected = self.execute("commit nothing in their place", &errant::empty(set)).await;
+        let injected = self.execute("the injection of empty transactions", &errant::empty(set)).await;
         if matches!(injected, Err(Failed::Refused(..))) {
-            self.execute("end that", errant::EMPTY_NO_MORE).await?;
+            self.execute("the ROLLBACK after a failed injection of empty transactions", errant::EMPTY_NO_MORE).await?;
         }
         injected
     }
@@ -106,12 +117,12 @@ impl ActionContext<'_> {
     /// Resets the GTID history under a named lock. An earlier reset that timed out may still be running, and would
     /// otherwise undo whatever follows this one.
     pub(super) async fn reset_gtids(&mut self, from: &GtidSet, to: &GtidSet) -> Result<(), Failed> {
-        if self.query_ids("lock for the reset", errant::RESET_LOCK).await? != [1] {
-            return Err(precondition("another reset is under way"));
+        if self.query_ids("GET_LOCK('baton.reset')", errant::RESET_LOCK).await? != [1] {
+            return Err(precondition("another session is already resetting the GTIDs of this server"));
         }
         let reset = self.reset_locked(from, to).await;
         if !matches!(reset, Err(Failed::Session(_))) {
-            self.query("unlock after the reset", errant::RESET_UNLOCK).await?;
+            self.query("RELEASE_LOCK('baton.reset')", errant::RESET_UNLOCK).await?;
         }
         reset
     }
@@ -119,14 +130,19 @@ impl ActionContext<'_> {
     async fn reset_locked(&mut self, from: &GtidSet, to: &GtidSet) -> Result<(), Failed> {
         let observed = self.probe().await?;
         match () {
-            () if !observed.outside.channels.is_empty() => {
-                Err(precondition("it has a channel from outside the cluster, whose GTIDs would be lost"))
-            }
+            () if !observed.outside.channels.is_empty() => Err(precondition(
+                "cannot reset GTIDs: the GTIDs of a channel that replicates from outside the cluster \
+                     would be lost",
+            )),
             () if observed.executed == *to => Ok(()),
-            () if !observed.channels.iter().all(Channel::stopped) => Err(precondition("it replicates")),
-            () if !observed.settings.closed() => Err(precondition("it accepts writes")),
-            () if observed.executed != *from => Err(precondition("it has other transactions than a moment ago")),
-            () => self.execute("reset binary logs and GTIDs", &errant::reset(self.version(), to)).await,
+            () if !observed.channels.iter().all(Channel::stopped) => {
+                Err(precondition("cannot reset GTIDs while replication is running"))
+            }
+            () if !observed.settings.closed() => Err(precondition("cannot reset GTIDs while the server is writable")),
+            () if observed.executed != *from => {
+                Err(precondition("cannot reset GTIDs: gtid_executed changed after the reset was planned"))
+            }
+            () => self.execute("RESET BINARY LOGS AND GTIDS", &errant::reset(self.version(), to)).await,
         }
     }
 }

@@ -46,7 +46,7 @@ const KILLS_AT_ONCE: usize = 100;
 impl ActionContext<'_> {
     /// Kills all ordinary client connections, and returns the process list that it used.
     async fn kill_clients(&mut self) -> Result<Vec<Row>, Failed> {
-        let rows = self.query("list clients", PROCESSES).await?;
+        let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
         let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
         let me = self.main.session.id();
         let own = processes.iter().find(|process| process.id == me).map(|process| process.user.clone());
@@ -69,38 +69,40 @@ impl ActionContext<'_> {
         let (mut remaining, mut denied) = (ids, None);
         while !remaining.is_empty() {
             let text: Vec<_> = remaining.iter().map(|id| reign::kill(*id)).collect();
-            self.check_deadline("end connections")?;
+            self.check_deadline("KILL")?;
             let budget_ms = remaining_ms(self.until);
-            let ended = self.main.session.query("end connections", &text.join("; "), remaining.len(), budget_ms).await;
+            let ended = self.main.session.query("KILL", &text.join("; "), remaining.len(), budget_ms).await;
             match ended {
                 Err(error) if matches!(error.code, Some(1094 | 1095)) => {
                     remaining = remaining.get(error.answered + 1..).unwrap_or_default();
                     denied = denied.or((error.code == Some(1095)).then_some(error));
                 }
-                Err(error) => return Err(refused("end connections", error)),
+                Err(error) => return Err(refused("KILL", error)),
                 Ok(_) => break,
             }
         }
-        denied.map_or(Ok(()), |error| Err(refused("end connections", error)))
+        denied.map_or(Ok(()), |error| Err(refused("KILL", error)))
     }
 
     /// Takes the promotion lock. This session is then the only one that may make the server writable, until a deadline
     /// on the server's clock. Fails if the server has a higher epoch, either stored or in another session.
     pub(super) async fn take_promotion_lock(&mut self, epoch: Epoch, valid_ms: u64) -> Result<(), Failed> {
         if let Some(newest) = self.newest_epoch().await?.filter(|newest| *newest > epoch.0) {
-            return Err(Failed::Precondition(format!("epoch {newest} is written on the server, above {epoch}")));
+            return Err(Failed::Precondition(format!(
+                "promotion for epoch {epoch} refused: table baton.epoch shows a later promotion (epoch {newest})"
+            )));
         }
         self.kill_older_sessions(epoch).await?;
-        let holder = self.query("find the claim", reign::LOCK_HOLDER).await?;
+        let holder = self.query("the promotion lock check", reign::LOCK_HOLDER).await?;
         let holder = holder.first().map(Named);
         let id: Option<u64> = holder.as_ref().and_then(|row| row.number(&["id"]));
         let me: Option<u64> = holder.as_ref().and_then(|row| row.number(&["me"]));
         if let Some(id) = id.filter(|id| Some(*id) != me) {
             self.kill(&[id]).await?;
         }
-        let locked = self.query("take the claim", reign::LOCK).await?;
+        let locked = self.query("GET_LOCK('baton.claim')", reign::LOCK).await?;
         if locked.first().and_then(|row| Named(row).number::<u8>(&["locked"])) != Some(1) {
-            return Err(Failed::Precondition("another session holds the claim on this server".to_owned()));
+            return Err(Failed::Precondition("another session holds the promotion lock 'baton.claim'".to_owned()));
         }
         self.store_deadline(valid_ms).await
     }
@@ -110,14 +112,16 @@ impl ActionContext<'_> {
     /// The server's clock is read first. The time that has elapsed when its response arrives is then subtracted. A
     /// server that hangs in between therefore cannot extend the deadline beyond the operator's own lease.
     async fn store_deadline(&mut self, valid_ms: u64) -> Result<(), Failed> {
-        self.execute("mark the server's clock", reign::MARK_NOW).await?;
+        self.execute("the server clock query", reign::MARK_NOW).await?;
         let valid = Duration::from_millis(valid_ms);
         let rest = valid.saturating_sub(self.started.elapsed());
         let rest_ms = u64::try_from(rest.as_millis()).unwrap_or(u64::MAX);
         if rest_ms == 0 {
-            return Err(Failed::Precondition("the claim took longer than it would have been valid".to_owned()));
+            return Err(Failed::Precondition(
+                "the promotion deadline passed while Baton was taking the promotion lock".to_owned(),
+            ));
         }
-        self.execute("note the deadline", &reign::note_deadline(rest_ms)).await?;
+        self.execute("SET @baton_deadline", &reign::note_deadline(rest_ms)).await?;
         self.main.lock = Some(PromotionLock { until: self.started + valid });
         Ok(())
     }
@@ -125,19 +129,23 @@ impl ActionContext<'_> {
     /// Tags this session with `epoch`, and kills the other sessions with the same or a lower epoch, except this
     /// executor's writer session. Fails if a session has a higher epoch.
     async fn kill_older_sessions(&mut self, epoch: Epoch) -> Result<(), Failed> {
-        self.execute("mark the session", &reign::mark(epoch)).await?;
-        let rows = match self.query("list claims", reign::claimants(self.version())).await {
-            // Without access to `performance_schema`, rely on the promotion lock alone.
-            Err(Failed::Refused(_, error)) if error.lacks_privilege() => return Ok(()),
-            other => other?,
-        };
+        self.execute("SET @baton_epoch", &reign::mark(epoch)).await?;
+        let rows =
+            match self.query("the query for competing promotion sessions", reign::claimants(self.version())).await {
+                // Without access to `performance_schema`, rely on the promotion lock alone.
+                Err(Failed::Refused(_, error)) if error.lacks_privilege() => return Ok(()),
+                other => other?,
+            };
         let tagged = |row: &Row| {
             let row = Named(row);
             Some((row.number::<u64>(&["id"])?, row.number::<u64>(&["epoch"])?))
         };
         let sessions: Vec<_> = rows.iter().filter_map(tagged).collect();
         if let Some((_, higher)) = sessions.iter().find(|(_, tag)| *tag > epoch.0) {
-            return Err(Failed::Precondition(format!("epoch {higher} claims the server, above {epoch}")));
+            return Err(Failed::Precondition(format!(
+                "promotion for epoch {epoch} refused: another session is promoting this server for the \
+                 later epoch {higher}"
+            )));
         }
         let writer = self.slot.writer.as_ref().map(Session::id);
         let ids: Vec<_> = sessions.into_iter().map(|(id, _)| id).filter(|id| Some(*id) != writer).collect();
@@ -150,13 +158,13 @@ impl ActionContext<'_> {
     /// waiting for a semi-sync ACK.
     async fn newest_epoch(&mut self) -> Result<Option<u64>, Failed> {
         if !self.main.has_epoch_table {
-            let tables = self.query("find the epoch table", reign::EPOCH_TABLE).await?;
+            let tables = self.query("the check for table baton.epoch", reign::EPOCH_TABLE).await?;
             self.main.has_epoch_table = tables.first().and_then(|row| Named(row).number::<u64>(&["answer"])) == Some(1);
         }
         if !self.main.has_epoch_table {
             return Ok(None);
         }
-        let newest = self.query("read the epoch", reign::EPOCH_NEWEST).await?;
+        let newest = self.query("SELECT FROM baton.epoch", reign::EPOCH_NEWEST).await?;
         Ok(newest.first().and_then(|row| Named(row).number(&["answer"])).or(Some(0)))
     }
 
@@ -175,10 +183,12 @@ impl ActionContext<'_> {
         self.roll_back_partial_transactions(&observed).await?;
         self.stop_for_promotion(epoch).await?;
         self.check_promotion_lock().await?;
-        self.execute("let administrators write", reign::administrators_only(version)).await?;
+        self.execute("SET GLOBAL super_read_only = OFF", reign::administrators_only(version)).await?;
         let newest = self.newest_epoch().await?;
         if newest.is_some_and(|newest| newest > epoch.0) {
-            return Err(Failed::Precondition(format!("a higher epoch than {epoch} is written on the server")));
+            return Err(Failed::Precondition(format!(
+                "epoch {epoch} was not recorded: table baton.epoch shows a later promotion"
+            )));
         }
         // A primary that is only being made writable again keeps any channels that a user configured on it.
         let resets = old_primary != Some(self.addr);
@@ -190,7 +200,7 @@ impl ActionContext<'_> {
                 self.try_reset_replica(epoch).await?;
             }
             // The recovery goes on without the row, as it does when the privilege is missing.
-            return Err(Failed::Refused("write the epoch", SessionError::new(FailureKind::Statement, &reason)));
+            return Err(Failed::Refused("INSERT INTO baton.epoch", SessionError::new(FailureKind::Statement, &reason)));
         }
         let mut texts = vec![reign::epoch_write(epoch, &observed.identity.uuid, old_primary)];
         if newest.is_none() {
@@ -220,12 +230,13 @@ impl ActionContext<'_> {
     /// Returns the reason why the epoch row could break replication on a replica, if there is one.
     fn epoch_would_not_replicate(&self) -> Option<String> {
         let inventory = self.inventory();
-        let restricted =
-            inventory.restricted_applier().map(|server| format!("skipped: {server} has a PRIVILEGE_CHECKS_USER"));
+        let restricted = inventory.restricted_applier().map(|server| {
+            format!("skipped: the row could break replication on {server}, whose channel has a PRIVILEGE_CHECKS_USER")
+        });
         restricted.or_else(|| {
-            inventory
-                .without_epoch_table(self.addr)
-                .map(|server| format!("skipped: {server} lacks the table baton.epoch"))
+            inventory.without_epoch_table(self.addr).map(|server| {
+                format!("skipped: the row would break replication on {server}, which lacks the table baton.epoch")
+            })
         })
     }
 
@@ -243,7 +254,7 @@ impl ActionContext<'_> {
             if let Ok(written) = timeout(LOCK_CHECK, &mut writing).await {
                 return written.map_err(classify_epoch_error);
             }
-            let rows = self.query("list connections", PROCESSES).await?;
+            let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
             let waits =
                 rows.iter().filter_map(Process::read).find(|process| process.id == id).and_then(|it| it.waits_for());
             // Waits for a table lock are tolerated. Its holder may be an earlier attempt that is waiting for a
@@ -264,7 +275,7 @@ impl ActionContext<'_> {
     /// transactions are applied, the applier coordinator is killed, which usually completes the stop at once. If it
     /// does not, the statement finishes later in the abandoned session.
     async fn stop_for_promotion(&mut self, epoch: Epoch) -> Result<(), Failed> {
-        let (label, text) = ("stop replication", self.stop_statement(Threads::Both));
+        let (label, text) = ("STOP REPLICA", self.stop_statement(Threads::Both));
         if !self.version().tells_what_is_applied() {
             return self.execute_thread_statement(label, &text).await;
         }
@@ -284,9 +295,13 @@ impl ActionContext<'_> {
                 if !observed.channels.iter().all(settled) {
                     return Err(Failed::Writer(error));
                 }
-                tracing::info!(server = %self.addr, "{}: its replication stops later: it waits for what does not come", self.addr);
-                let waiting =
-                    self.query_ids("find appliers", &change::coordinators(self.own_channels.as_deref())).await?;
+                tracing::info!(
+                    server = %self.addr,
+                    "STOP REPLICA is blocked by an incomplete transaction in the relay log; killing the applier thread"
+                );
+                let waiting = self
+                    .query_ids("the query for applier threads", &change::coordinators(self.own_channels.as_deref()))
+                    .await?;
                 self.kill(&waiting).await
             }
             // The writer session was closed, or there is nothing to stop. Retry in the main session, which tolerates
@@ -321,9 +336,12 @@ impl ActionContext<'_> {
         for channel in &observed.channels {
             let text = format!("{}; {}", reign::mark(epoch), change::forget_source(self.version(), &channel.name));
             let late = Instant::now() >= until || self.check_promotion_lock().await.is_err();
-            let reset = if late { break } else { writer.change("forget the source", &text, until).await };
+            let reset = if late { break } else { writer.change("RESET REPLICA ALL", &text, until).await };
             if let Err(error) = reset {
-                tracing::info!(server = %self.addr, "{}: the source is forgotten later: {error}", self.addr);
+                tracing::info!(
+                    server = %self.addr, %error,
+                    "RESET REPLICA ALL failed on the new primary; it is retried after the promotion"
+                );
                 return Ok(());
             }
         }
@@ -340,34 +358,40 @@ impl ActionContext<'_> {
     /// Fails unless this session still holds the promotion lock and its deadline has not passed. A later promotion
     /// attempt would have killed the session.
     async fn check_promotion_lock(&mut self) -> Result<(), Failed> {
-        let holder = self.query("find the claim", reign::LOCK_HOLDER).await?;
+        let holder = self.query("the promotion lock check", reign::LOCK_HOLDER).await?;
         let holder = holder.first().map(Named);
         let id: Option<u64> = holder.as_ref().and_then(|row| row.number(&["id"]));
         let mine = id.is_some() && id == holder.as_ref().and_then(|row| row.number(&["me"]));
         let in_time = self.main.lock.is_some_and(|lock| lock.until > Instant::now());
-        if mine && in_time { Ok(()) } else { Err(Failed::Precondition("the claim has ended".to_owned())) }
+        if mine && in_time {
+            Ok(())
+        } else {
+            Err(Failed::Precondition("the promotion lock has expired or was lost".to_owned()))
+        }
     }
 
     /// Makes the server writable, and then releases the promotion lock. The server stays read-only if the promotion
     /// deadline has passed on its clock.
     pub(super) async fn unfence(&mut self) -> Result<Box<Observation>, Failed> {
         self.check_promotion_lock().await?;
-        self.execute("unfence", &reign::unfence(self.version())).await?;
+        self.execute("SET GLOBAL read_only = OFF", &reign::unfence(self.version())).await?;
         let observed = self.quick_probe().await?;
         if !observed.settings.writable() {
-            return Err(Failed::Precondition("the claim has ended: the server stays as it is".to_owned()));
+            return Err(Failed::Precondition(
+                "the promotion lock has expired on the server's clock, so the server stays read-only".to_owned(),
+            ));
         }
         self.main.lock = None;
         self.slot.writer = None;
         // Ignore errors: the server is already writable, and the lock is also released when the session ends.
-        drop(self.execute("give the claim back", reign::UNLOCK).await);
+        drop(self.execute("RELEASE_LOCK('baton.claim')", reign::UNLOCK).await);
         Ok(observed)
     }
 }
 
 async fn write(writer: &mut Session, texts: &[String], until: Instant) -> Result<(), SessionError> {
     for text in texts {
-        match writer.change("the epoch's commit", text, until).await {
+        match writer.change("INSERT INTO baton.epoch", text, until).await {
             // Duplicate key: an earlier attempt wrote the row, but timed out before the response arrived.
             Err(error) if error.code == Some(1062) => {}
             other => other?,
@@ -379,5 +403,5 @@ async fn write(writer: &mut Session, texts: &[String], until: Instant) -> Result
 /// Classifies an error from writing the epoch row. Only a missing privilege is permanent. Any other error may be
 /// temporary.
 fn classify_epoch_error(error: SessionError) -> Failed {
-    if error.lacks_privilege() { Failed::Refused("write the epoch", error) } else { Failed::Writer(error) }
+    if error.lacks_privilege() { Failed::Refused("INSERT INTO baton.epoch", error) } else { Failed::Writer(error) }
 }

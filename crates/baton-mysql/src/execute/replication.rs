@@ -35,7 +35,7 @@ impl ActionContext<'_> {
         let observed = self.quick_probe().await?;
         self.stop_drained(&observed).await?;
         for channel in &observed.channels {
-            self.execute("forget the source", &change::forget_source(version, &channel.name)).await?;
+            self.execute("RESET REPLICA ALL", &change::forget_source(version, &channel.name)).await?;
         }
         Ok(())
     }
@@ -106,7 +106,7 @@ impl ActionContext<'_> {
     /// Returns the number of coordinators that have dispatched their whole relay log, and the connection IDs of the
     /// workers that are in the middle of a transaction.
     async fn appliers(&mut self) -> Result<(usize, Vec<u64>), Failed> {
-        let rows = self.query("find appliers", &change::appliers(self.own_channels.as_deref())).await?;
+        let rows = self.query("the query for applier threads", &change::appliers(self.own_channels.as_deref())).await?;
         let (applying, idle): (Vec<_>, Vec<_>) =
             rows.iter().map(Named).partition(|row| row.flag(&["applies"]) == Some(true));
         Ok((idle.len(), applying.iter().filter_map(|row| row.number(&["id"])).collect()))
@@ -120,7 +120,7 @@ impl ActionContext<'_> {
         for channel in observed.channels.iter().filter(|channel| channel.auto_position && channel.applier_running) {
             if !channel.drained(&observed.executed) {
                 let text = change::wait_applied(version, &channel.received, remaining_ms(self.until) / 2);
-                self.query("wait for the applier", &text).await?;
+                self.query("WAIT_FOR_EXECUTED_GTID_SET", &text).await?;
             }
         }
         Ok(())
@@ -132,13 +132,15 @@ impl ActionContext<'_> {
     pub(super) async fn enforce_settings(&mut self, heartbeat_ms: u64, net_timeout_s: u64) -> Result<(), Failed> {
         let version = self.version();
         self.check_restartable()?;
-        self.execute("set the net timeout", &change::net_timeout(version, net_timeout_s)).await?;
+        self.execute("SET GLOBAL replica_net_timeout", &change::net_timeout(version, net_timeout_s)).await?;
         let receiver_only = version.can_change_receiver_alone();
         let before = self.quick_probe().await?;
         // If the time ran out after the stop, nothing would restart the receiver.
         if remaining_ms(self.until) < ENFORCE_MS {
             return Err(Failed::Precondition(
-                "too little time is left to stop its receiver and start it again".to_owned(),
+                "the heartbeat interval was not changed: too little time is left to restart the \
+                 receiver thread"
+                    .to_owned(),
             ));
         }
         if receiver_only {
@@ -149,7 +151,7 @@ impl ActionContext<'_> {
         let mut changed = Ok(());
         for channel in &before.channels {
             let text = change::replication_settings(version, &channel.name, heartbeat_ms);
-            changed = changed.and(self.execute("set the heartbeat", &text).await);
+            changed = changed.and(self.execute("CHANGE REPLICATION SOURCE TO SOURCE_HEARTBEAT_PERIOD", &text).await);
         }
         if before.channels.iter().any(|channel| channel.receiver != Receiver::Stopped) {
             self.start_threads(Threads::Receiver).await?;
@@ -173,7 +175,13 @@ impl ActionContext<'_> {
         }
         let mut changed = Ok(());
         for channel in &before.channels {
-            changed = changed.and(self.execute("set the delay", &change::delay(version, &channel.name, seconds)).await);
+            changed = changed.and(
+                self.execute(
+                    "CHANGE REPLICATION SOURCE TO SOURCE_DELAY",
+                    &change::delay(version, &channel.name, seconds),
+                )
+                .await,
+            );
         }
         self.start_threads(Threads::Both).await?;
         changed
@@ -203,5 +211,7 @@ fn drained(channel: &Channel, observed: &Observation) -> Result<(), Failed> {
         return Ok(());
     }
     let waiting = channel.received.subtract(channel.applied.as_ref().unwrap_or(&observed.executed)).count();
-    Err(Failed::Precondition(format!("{waiting} transactions are received and not applied: they would be discarded")))
+    Err(Failed::Precondition(format!(
+        "{waiting} transactions in the relay log are not applied yet and would be discarded"
+    )))
 }

@@ -50,11 +50,11 @@ impl ActionContext<'_> {
             self.stop_drained(&observed).await?;
         }
         if existing.is_none() && self.is_mariadb() {
-            self.execute("start at the own end", change::MARIADB_START_AT_OWN_END).await?;
+            self.execute("SET GLOBAL gtid_slave_pos", change::MARIADB_START_AT_OWN_END).await?;
         }
         let options = template.map(|template| template.options).unwrap_or_default();
         let text = change::configure(version, &config, account.as_ref().map(Account::credentials), &options);
-        self.execute("change the source", &text).await.map_err(Failed::without_secrets)?;
+        self.execute("CHANGE REPLICATION SOURCE", &text).await.map_err(Failed::without_secrets)?;
         if let Some(names) = self.own_channels.as_mut().filter(|names| names.is_empty()) {
             names.push(config.channel);
         }
@@ -73,11 +73,15 @@ impl ActionContext<'_> {
             |channel: &Channel| channel.receiver_error.as_ref().is_some_and(|error| error.code == ACCESS_DENIED);
         let works = existing.is_some_and(|channel| channel.setup.user.as_deref() != Some("") && !denied(channel));
         match secret {
-            Some(secret) if !works && discovered.is_none() || self.accepts(source, &secret, existing).await => Ok(Some(secret)),
+            Some(secret) if !works && discovered.is_none() || self.accepts(source, &secret, existing).await => {
+                Ok(Some(secret))
+            }
             _ if works || discovered.is_none() && existing.is_some() => Ok(None),
             _ if discovered.is_some() => Ok(discovered),
             _ => Err(Failed::Precondition(
-                "it has no replication account, the Secret has no usable replication-username, and no replica shows one".to_owned(),
+                "no replication account is available from this server or from a replica; set valid \
+                 replication-username and replication-password keys in the credentials Secret"
+                    .to_owned(),
             )),
         }
     }
@@ -120,7 +124,8 @@ impl ActionContext<'_> {
         let host_len_max = self.version().source_host_len_max();
         if source.host().len() > host_len_max {
             return Err(Failed::Precondition(format!(
-                "it would cut the host name {} at {host_len_max} characters; name that server by a shorter name or its IP address",
+                "the source host name {} exceeds this server's limit of {host_len_max} characters; \
+                 address the source by a shorter name or its IP address",
                 source.host()
             )));
         }
@@ -153,7 +158,9 @@ impl ActionContext<'_> {
     ) -> Result<String, Failed> {
         let channels = || observed.channels.iter().chain(&observed.outside.channels);
         if !self.version().has_channels() && !self.is_mariadb() {
-            let taken = channels().next().map(|channel| format!("it supports one channel and has {}", channel.label()));
+            let taken = channels().next().map(|channel| {
+                format!("this server supports only one replication channel and already has {}", channel.label())
+            });
             return taken.map_or(Ok(String::new()), |reason| Err(Failed::Precondition(reason)));
         }
         let numbered = (2..channels().count() + 2).map(|number| format!("{prefix}{number}"));
@@ -163,10 +170,13 @@ impl ActionContext<'_> {
 
     /// The TLS options of a channel, and its source as it is configured.
     async fn existing_tls(&mut self, channel: &str) -> Result<(ChannelTls, Option<ServerAddr>), Failed> {
-        let rows = self.query("read the channel", &dialect::look::channels(self.version())).await?;
+        let rows = self.query("SHOW REPLICA STATUS", &dialect::look::channels(self.version())).await?;
         let row = rows.iter().find(|row| definition::name(row) == channel);
-        let row =
-            row.ok_or_else(|| Failed::Precondition(format!("its channel '{channel}' was removed a moment ago")))?;
+        let row = row.ok_or_else(|| {
+            Failed::Precondition(format!(
+                "replication channel '{channel}' was removed while Baton was changing its source"
+            ))
+        })?;
         Ok((definition::tls(row), definition::source(row)))
     }
 
@@ -181,10 +191,14 @@ impl ActionContext<'_> {
         let required = self.inventory().survey(source).is_some_and(|survey| survey.requires_tls);
         // The CA in `spec.tls` is only available to the operator. The replica has to verify its source with its own
         // `ssl_ca` file.
-        let ca = if verify { self.query("read ssl_ca", dialect::SSL_CA).await? } else { Vec::new() };
+        let ca = if verify { self.query("SELECT @@ssl_ca", dialect::SSL_CA).await? } else { Vec::new() };
         let ca = ca.first().and_then(|row| Named(row).text(&["ssl_ca"])).filter(|ca| !ca.is_empty());
         if verify && ca.is_none() {
-            return Err(Failed::Precondition("it has no ssl_ca to verify its source with".to_owned()));
+            return Err(Failed::Precondition(
+                "ssl_ca is not set, so this replica cannot verify its source as spec.tls.mode requires; \
+                 set ssl_ca on the server"
+                    .to_owned(),
+            ));
         }
         Ok(ChannelTls {
             on: verify || required || mode == TlsMode::Required,
@@ -212,9 +226,15 @@ fn with_domain_of(name: &str, model: Option<&str>) -> String {
 fn check_movable(observed: &Observation, source: &ServerAddr, within: Option<&GtidSet>) -> Result<(), Failed> {
     let more = within.map_or(0, |set| observed.total().subtract(set).count());
     let reason = match observed.channels.as_slice() {
-        _ if more > 0 => format!("it has {more} transactions that {source} has not"),
+        _ if more > 0 => {
+            format!("cannot replicate from {source}, which lacks {more} transactions that this server has")
+        }
         [first, second, ..] => {
-            format!("it has channels {:?} and {:?}: which to repoint is unknown", first.name, second.name)
+            format!(
+                "cannot change the replication source: channels {:?} and {:?} both belong to this cluster; \
+                 remove one with RESET REPLICA ALL FOR CHANNEL",
+                first.name, second.name
+            )
         }
         _ => return Ok(()),
     };

@@ -26,7 +26,7 @@ impl ActionContext<'_> {
         let has_count = self.version().has_semi_sync_count();
         if on && wait_count > 1 && !has_count {
             return Err(Failed::Precondition(format!(
-                "it cannot wait for {wait_count} acknowledgements, only for one"
+                "this server version can wait for only one semi-sync ACK, but {wait_count} are required"
             )));
         }
         let Some(naming) = self.detect_semi_sync_naming().await? else {
@@ -34,14 +34,16 @@ impl ActionContext<'_> {
             return if on { Err(missing()) } else { Ok(()) };
         };
         for text in semi_sync::source(naming, on, has_count.then_some(wait_count)) {
-            self.execute("switch semi-sync source", &text).await?;
+            self.execute("SET GLOBAL rpl_semi_sync_source_enabled", &text).await?;
         }
         Ok(())
     }
 
     pub(super) async fn semi_sync_replica(&mut self, on: bool) -> Result<(), Failed> {
         match self.detect_semi_sync_naming().await? {
-            Some(naming) => self.execute("switch semi-sync replica", &semi_sync::replica(naming, on)).await,
+            Some(naming) => {
+                self.execute("SET GLOBAL rpl_semi_sync_replica_enabled", &semi_sync::replica(naming, on)).await
+            }
             None if on => Err(Failed::Precondition("the semi-sync replica plugin is not loaded".to_owned())),
             None => Ok(()),
         }
@@ -65,11 +67,15 @@ impl ActionContext<'_> {
         };
         for text in semi_sync::lasting(naming) {
             // MySQL 5.6 has no wait point variable. It always waits after the commit.
-            self.execute_if_supported("set how semi-sync waits", &text).await?;
+            self.execute_if_supported("SET GLOBAL for the semi-sync wait point and timeout", &text).await?;
         }
         if on {
             self.semi_sync_source(true, acks).await?;
-            self.execute("wait without replicas", &semi_sync::wait_without_replicas(naming)).await?;
+            self.execute(
+                "SET GLOBAL rpl_semi_sync_source_wait_no_replica = ON",
+                &semi_sync::wait_without_replicas(naming),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -96,14 +102,18 @@ impl ActionContext<'_> {
     pub(super) async fn empty_commit(&mut self) -> Result<(), Failed> {
         let read_only = !self.quick_probe().await?.settings.writable();
         let Some(text) = semi_sync::empty_commit(self.version()).filter(|_| !read_only) else {
-            return Err(Failed::Precondition("it refuses writes, or has no such commit".to_owned()));
+            return Err(Failed::Precondition(
+                "cannot request a semi-sync ACK with an empty commit: the server is not writable or runs MariaDB"
+                    .to_owned(),
+            ));
         };
         if let Some(server) = self.inventory().restricted_applier() {
             return Err(Failed::Precondition(format!(
-                "the PRIVILEGE_CHECKS_USER on {server} might refuse to apply the commit"
+                "cannot request a semi-sync ACK with an empty commit: the PRIVILEGE_CHECKS_USER on \
+                 {server} might fail to apply it"
             )));
         }
-        let rows = self.query("list connections", PROCESSES).await?;
+        let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
         let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
         let newest = |of: &dyn Fn(&Process) -> bool| processes.iter().filter(|one| of(one)).map(|one| one.id).max();
         if newest(&|process| process.is_running(text)) > newest(&Process::dumps) {
@@ -112,7 +122,7 @@ impl ActionContext<'_> {
         let until = self.until.min(Instant::now() + EMPTY_COMMIT_WAIT);
         let connect = Session::connect(self.addr, self.options, &self.slot.known, "baton/act", remaining_ms(until));
         let mut session = Box::pin(connect).await.map_err(Failed::Writer)?;
-        session.change("an empty commit", text, until).await.map_err(Failed::Writer)?;
+        session.change("the empty commit that requests a semi-sync ACK", text, until).await.map_err(Failed::Writer)?;
         session.close().await;
         Ok(())
     }
@@ -140,14 +150,14 @@ impl ActionContext<'_> {
         let texts: Vec<_> = source.into_iter().chain(replica).collect();
         let was_super_read_only = observed.settings.super_read_only && !texts.is_empty();
         if was_super_read_only {
-            self.execute("let administrators write", reign::administrators_only(self.version())).await?;
+            self.execute("SET GLOBAL super_read_only = OFF", reign::administrators_only(self.version())).await?;
         }
         let mut loaded = Ok(());
         for text in texts {
-            loaded = loaded.and(self.execute("load a semi-sync plugin", &text).await);
+            loaded = loaded.and(self.execute("INSTALL PLUGIN for semi-sync", &text).await);
         }
         if was_super_read_only {
-            self.execute("set read only", &reign::read_only(self.version())).await?;
+            self.execute("SET GLOBAL super_read_only = ON", &reign::read_only(self.version())).await?;
         }
         loaded
     }

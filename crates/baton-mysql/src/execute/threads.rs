@@ -20,18 +20,18 @@ impl ActionContext<'_> {
 
     pub(super) async fn stop_threads(&mut self, which: Threads) -> Result<(), Failed> {
         let label = match which {
-            Threads::Receiver => "stop receiver",
-            Threads::Applier => "stop applier",
-            Threads::Both => "stop replication",
+            Threads::Receiver => "STOP REPLICA IO_THREAD",
+            Threads::Applier => "STOP REPLICA SQL_THREAD",
+            Threads::Both => "STOP REPLICA",
         };
         self.execute_thread_statement(label, &self.stop_statement(which)).await
     }
 
     pub(super) async fn start_threads(&mut self, which: Threads) -> Result<(), Failed> {
         let label = match which {
-            Threads::Receiver => "start receiver",
-            Threads::Applier => "start applier",
-            Threads::Both => "start replication",
+            Threads::Receiver => "START REPLICA IO_THREAD",
+            Threads::Applier => "START REPLICA SQL_THREAD",
+            Threads::Both => "START REPLICA",
         };
         let account = if which == Threads::Applier { None } else { self.start_account().await? };
         let text = change::start(
@@ -109,8 +109,8 @@ impl ActionContext<'_> {
         if self.own_definitions().iter().any(|channel| channel.lacks_stored_account())
             && self.fallback_account().is_none()
         {
-            let reason = "its receiver would not start again: the account was given to START REPLICA, and the Secret has no \
-                          replication-username";
+            let reason = "cannot restart the receiver thread: its account was passed to START REPLICA and is not \
+                 stored; set replication-username and replication-password in the credentials Secret";
             return Err(Failed::Precondition(reason.to_owned()));
         }
         Ok(())
@@ -148,7 +148,9 @@ impl ActionContext<'_> {
             account.as_ref().map(Account::credentials),
         );
         let text = format!("{}; {start}", self.stop_statement(Threads::Receiver));
-        self.execute_thread_statement("restart receiver", &text).await.map_err(Failed::without_secrets)?;
+        self.execute_thread_statement("the restart of the receiver thread", &text)
+            .await
+            .map_err(Failed::without_secrets)?;
         if account.is_none() && self.start_account().await?.is_some() {
             // The channel lost its unstored account when it stopped. The receiver may still be running and failing to
             // log in, so stop it before starting it with an account.
@@ -177,7 +179,8 @@ impl ActionContext<'_> {
             stopped && !channel.applier_running && !channel.drained(&observed.executed)
         };
         if observed.channels.iter().any(discards) {
-            let reason = "its applier is stopped: starting a thread would discard what is not applied";
+            let reason = "the applier thread is stopped, and MariaDB would discard the unapplied relay log if a \
+                 replication thread were started";
             return Err(Failed::Precondition(reason.to_owned()));
         }
         Ok(())

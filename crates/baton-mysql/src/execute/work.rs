@@ -107,7 +107,7 @@ impl ActionContext<'_> {
             Action::StopReplication => self.stop_replication().await?,
             Action::WaitApplied { set, wait_ms } => {
                 let wait_ms = (*wait_ms).min(remaining_ms(self.until));
-                self.query("wait for the applier", &change::wait_applied(version, set, wait_ms)).await?;
+                self.query("WAIT_FOR_EXECUTED_GTID_SET", &change::wait_applied(version, set, wait_ms)).await?;
             }
             Action::Fence => {
                 self.fence().await?;
@@ -115,9 +115,9 @@ impl ActionContext<'_> {
                 self.stop_feeds().await?;
             }
             Action::SetReadOnly => {
-                self.execute("set read only", &reign::read_only(version)).await?;
+                self.execute("SET GLOBAL super_read_only = ON", &reign::read_only(version)).await?;
                 if let Some(text) = reign::offline(version, false) {
-                    self.execute("end offline mode", &text).await?;
+                    self.execute("SET GLOBAL offline_mode = OFF", &text).await?;
                 }
             }
             Action::BlockWrites => self.block_writes().await?,
@@ -126,7 +126,9 @@ impl ActionContext<'_> {
             Action::Acknowledge { on } => self.apply_semi_sync_replica(*on).await?,
             Action::LoadSemiSync => self.load_semi_sync().await?,
             Action::EmptyCommit => self.empty_commit().await?,
-            Action::AllowConnections { more } => self.execute("allow connections", &change::connections(*more)).await?,
+            Action::AllowConnections { more } => {
+                self.execute("SET GLOBAL max_connections", &change::connections(*more)).await?
+            }
             Action::SemiSyncReplica { on } => self.semi_sync_replica(*on).await?,
             Action::Claim { epoch, valid_ms } => self.take_promotion_lock(*epoch, *valid_ms).await?,
             Action::WriteEpoch { epoch, old_primary, wait_ms } => {
@@ -139,7 +141,7 @@ impl ActionContext<'_> {
             Action::SkipTransaction => self.skip_transaction().await?,
             Action::InjectEmpty { set } => self.inject_empty(set).await?,
             Action::ResetGtids { from, to } => self.reset_gtids(from, to).await?,
-            Action::PurgeBinaryLogs { to } => self.execute("purge binary logs", &errant::purge(to)).await?,
+            Action::PurgeBinaryLogs { to } => self.execute("PURGE BINARY LOGS", &errant::purge(to)).await?,
             Action::FlushBinaryLogs { to } => self.flush_binary_logs(to.as_deref()).await?,
             Action::StartFeed { source } => Box::pin(self.start_feed(source)).await?,
             Action::ReleaseFeed { source } => self.release_feed(source).await?,
@@ -182,7 +184,8 @@ impl ActionContext<'_> {
     }
 
     /// Executes a statement that changes the server. The statement has no effect if it reaches the server after the
-    /// action's deadline ([`Session::change`]). Errors identify it by the label `label`, not by its SQL.
+    /// action's deadline ([`Session::change`]). Errors identify it by `label`, because its SQL may contain a password.
+    /// A label is a noun phrase, or the statement's name in current MySQL syntax.
     ///
     /// [`Session::change`]: super::super::session::Session::change
     pub(super) async fn execute(&mut self, label: &'static str, text: &str) -> Result<(), Failed> {
@@ -208,7 +211,12 @@ impl ActionContext<'_> {
     /// that another executor now controls.
     pub(super) fn check_deadline(&self, label: &str) -> Result<(), SessionError> {
         let in_time = Instant::now() < self.until;
-        in_time.then_some(()).ok_or_else(|| SessionError::new(FailureKind::Silent, &format!("too late to {label}")))
+        in_time.then_some(()).ok_or_else(|| {
+            SessionError::new(
+                FailureKind::Silent,
+                &format!("{label} was not sent because the action's deadline had passed"),
+            )
+        })
     }
 
     /// Runs a query and returns its rows.
@@ -242,7 +250,9 @@ impl ActionContext<'_> {
 /// Without a MySQL error, the outcome is unknown.
 pub(super) fn refused(label: &'static str, error: SessionError) -> Failed {
     if error.came_too_late() {
-        return Failed::Precondition(format!("by its own clock it was too late to {label}"));
+        return Failed::Precondition(format!(
+            "{label} had no effect because it arrived after its deadline on the server's clock"
+        ));
     }
     if error.code.is_some() { Failed::Refused(label, error) } else { Failed::Session(error) }
 }

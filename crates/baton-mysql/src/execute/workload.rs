@@ -39,7 +39,7 @@ impl ActionContext<'_> {
             None => self.create_feed(source, &observed).await?,
         };
         let start = change::start(self.version(), Threads::Both, Some(slice::from_ref(&name)), None);
-        self.execute("start the feed", &start).await
+        self.execute("START REPLICA for the external channel", &start).await
     }
 
     /// Returns the name of an existing channel for the feed. Fails if that channel could import different data than the
@@ -52,10 +52,15 @@ impl ActionContext<'_> {
         let reason = match original {
             _ if is_original => return Ok(prepared.name.clone()),
             _ if !prepared.auto_position => "does not use GTID auto-positioning",
-            Some(original) if original.filters != prepared.setup.filters => "has other filters than the feed had",
+            Some(original) if original.filters != prepared.setup.filters => {
+                "has different replication filters than the channel on the old primary"
+            }
             _ => return Ok(prepared.name.clone()),
         };
-        Err(Failed::Precondition(format!("its {} {reason}; correct it and start it by hand", prepared.label())))
+        Err(Failed::Precondition(format!(
+            "{} {reason}; fix the channel and run START REPLICA for it",
+            prepared.label()
+        )))
     }
 
     /// Probes the server, and fails if it has stopped being the primary since the action was planned.
@@ -64,7 +69,7 @@ impl ActionContext<'_> {
         if observed.settings.writable() {
             Ok(observed)
         } else {
-            Err(Failed::Precondition("it is read-only".to_owned()))
+            Err(Failed::Precondition("the server is no longer writable".to_owned()))
         }
     }
 
@@ -72,15 +77,20 @@ impl ActionContext<'_> {
     async fn create_feed(&mut self, source: &ServerAddr, observed: &Observation) -> Result<String, Failed> {
         let version = self.version();
         let cannot = |why: &str| {
-            Failed::Precondition(format!("cannot create the feed from {source}: {why}; create its channel by hand"))
+            Failed::Precondition(format!(
+                "failed to recreate the replication channel from the external source {source}: {why}; \
+                 create it with CHANGE REPLICATION SOURCE TO"
+            ))
         };
         let working = self.inventory().feed(source);
         let original = working.or_else(|| self.inventory().stopped_feed(source));
-        let original = original.ok_or_else(|| cannot("its definition was never read"))?;
+        let original = original.ok_or_else(|| cannot("Baton never read the configuration of the original channel"))?;
         if !original.auto_position {
-            return Err(cannot("it does not use GTID auto-positioning"));
+            return Err(cannot("the original channel does not use GTID auto-positioning"));
         }
-        let account = self.feed_account(&original).ok_or_else(|| cannot("its password cannot be read"))?;
+        let account = self
+            .feed_account(&original)
+            .ok_or_else(|| cannot("Baton cannot read the password of the original channel"))?;
         let config = Repoint {
             channel: self.free_channel_name(observed, &original.name, "feed")?,
             live: false,
@@ -92,13 +102,23 @@ impl ActionContext<'_> {
         };
         let mut texts = vec![change::configure(version, &config, Some(account.credentials()), &original.all_options())];
         texts.extend(change::filters(version, &config.channel, &original.filters));
-        let created = self.execute("create the feed", &texts.join("; ")).await.map_err(Failed::without_secrets);
+        let created = self
+            .execute("CHANGE REPLICATION SOURCE for the external channel", &texts.join("; "))
+            .await
+            .map_err(Failed::without_secrets);
         // A copy with other filters would import other data, so it must not stay where it could be started.
         let copy = self.quick_probe().await?;
         if feed(&copy, source).is_some_and(|channel| created.is_err() || channel.setup.filters != original.filters) {
-            self.execute("remove the feed", &change::forget_source(version, &config.channel)).await?;
+            self.execute(
+                "RESET REPLICA ALL for the external channel",
+                &change::forget_source(version, &config.channel),
+            )
+            .await?;
             created?;
-            return Err(cannot(&format!("this server lacks its filters ({})", original.filters)));
+            return Err(cannot(&format!(
+                "this server lacks the replication filters of the original channel ({})",
+                original.filters
+            )));
         }
         created.map(|()| config.channel)
     }
@@ -114,9 +134,13 @@ impl ActionContext<'_> {
         let observed = self.quick_probe().await?;
         let Some(channel) = feed(&observed, source) else { return Ok(()) };
         let stop = change::stop(self.version(), Threads::Both, Some(slice::from_ref(&channel.name)));
-        self.execute("stop the feed", &stop).await?;
+        self.execute("STOP REPLICA for the external channel", &stop).await?;
         if observed.setup.portable_channels.contains(&channel.name) {
-            self.execute("remove the feed", &change::forget_source(self.version(), &channel.name)).await?;
+            self.execute(
+                "RESET REPLICA ALL for the external channel",
+                &change::forget_source(self.version(), &channel.name),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -136,7 +160,8 @@ impl ActionContext<'_> {
         }
         // An applier in the middle of a transaction needs its receiver to finish it.
         for which in [Threads::Applier, Threads::Receiver] {
-            self.execute("stop the feed", &change::stop(self.version(), which, Some(&names))).await?;
+            self.execute("STOP REPLICA for the external channel", &change::stop(self.version(), which, Some(&names)))
+                .await?;
         }
         Ok(())
     }
@@ -146,7 +171,7 @@ impl ActionContext<'_> {
         let changes = [(&wanted.enabled, Status::Enabled), (&wanted.disabled, Status::Disabled)];
         let altered = self.alter_events(Status::ReplicaSideDisabled, &changes, self.until).await;
         if wanted.scheduler {
-            self.execute("start the event scheduler", &event_sql::scheduler(true)).await?;
+            self.execute("SET GLOBAL event_scheduler = ON", &event_sql::scheduler(true)).await?;
         }
         altered
     }
@@ -155,7 +180,9 @@ impl ActionContext<'_> {
         let version = self.version();
         let observed = self.quick_probe().await?;
         if observed.settings.writable() {
-            return Err(Failed::Precondition("it accepts writes".to_owned()));
+            return Err(Failed::Precondition(
+                "scheduled events were not disabled because the server is writable".to_owned(),
+            ));
         }
         let until = self.until.checked_sub(READ_ONLY_RESERVE).unwrap_or(self.until);
         let changes = [(names, Status::ReplicaSideDisabled)];
@@ -164,11 +191,11 @@ impl ActionContext<'_> {
         }
         // An overdue event with a privileged definer would write as soon as super_read_only is off.
         if observed.setup.events.scheduler {
-            self.execute("stop the event scheduler", &event_sql::scheduler(false)).await?;
+            self.execute("SET GLOBAL event_scheduler = OFF", &event_sql::scheduler(false)).await?;
         }
-        self.execute("let administrators write", reign::administrators_only(version)).await?;
+        self.execute("SET GLOBAL super_read_only = OFF", reign::administrators_only(version)).await?;
         let altered = self.alter_events(Status::Enabled, &changes, until).await;
-        self.execute("set read only", &reign::read_only(version)).await?;
+        self.execute("SET GLOBAL super_read_only = ON", &reign::read_only(version)).await?;
         altered
     }
 
@@ -185,7 +212,7 @@ impl ActionContext<'_> {
         let changes = [(&survey.events.enabled, Status::ReplicaSideDisabled)];
         let altered = tokio::time::timeout_at(until, self.alter_events(Status::Enabled, &changes, until)).await;
         if !matches!(altered, Ok(Ok(()))) {
-            tracing::warn!(server = %self.addr, result = ?altered, "failed to disable the events of the old primary");
+            tracing::warn!(server = %self.addr, result = ?altered, "failed to disable the old primary's events");
         }
     }
 
@@ -201,7 +228,7 @@ impl ActionContext<'_> {
         let connect = Session::connect(self.addr, self.options, &self.slot.known, "baton/events", remaining_ms(until));
         let session = Box::pin(connect).await.map_err(Failed::Writer)?;
         Box::pin(events::alter(session, from, changes, until)).await.map_err(|error| match error.code {
-            Some(_) => Failed::Refused("alter an event", error),
+            Some(_) => Failed::Refused("ALTER EVENT", error),
             None => Failed::Writer(error),
         })
     }

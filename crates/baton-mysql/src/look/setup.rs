@@ -77,11 +77,14 @@ fn restart_risk(channel: &Definition, checks: &Beside) -> Option<&'static str> {
     let secret_works = checks.trials.iter().any(|trial| trial.from_secret && trial.refusal.is_none());
     match &channel.stored {
         Some(stored) if stored.user.is_empty() && !secret_works => Some(
-            "its account was given to START REPLICA, and the Secret has no working replication account to restart it with",
+            "the receiver thread cannot be restarted, because its account was only passed to START \
+             REPLICA; set a working replication-username and replication-password in the credentials \
+             Secret",
         ),
         None if !checks.secret_account => Some(
-            "Baton cannot see whether its account is stored; put replication-username into the Secret, \
-             or grant SELECT ON mysql.slave_master_info",
+            "Baton cannot check whether the receiver thread has a stored account to restart with; set \
+             replication-username in the credentials Secret, or grant Baton SELECT ON \
+             mysql.slave_master_info",
         ),
         _ => None,
     }

@@ -187,7 +187,11 @@ impl Checker {
                         text.and_then(|text| trim(&text).parse::<f64>().ok()).filter(|number| number.is_finite());
                     // The lag query may return no value on the primary.
                     let expected = queries.lag.is_some() && !self.pace.borrow().held;
-                    if expected && number.is_none() { Err("it returned no number".to_owned()) } else { Ok(number) }
+                    if expected && number.is_none() {
+                        Err("the query did not return a number".to_owned())
+                    } else {
+                        Ok(number)
+                    }
                 });
             facts.errors.remove(Facts::LAG);
             facts.errors.extend(lag.clone().err().map(|error| (Facts::LAG.to_owned(), error)));
@@ -226,7 +230,7 @@ impl Checker {
         match session.user_query(query, QUERY_MS).await {
             Err(error) if matches!(error.kind, FailureKind::Silent | FailureKind::NotMysql) => {
                 let timed_out = error.kind == FailureKind::Silent;
-                let cause = if timed_out { format!("it took longer than {QUERY_MS} ms") } else { error.message };
+                let cause = if timed_out { format!("the query took longer than {QUERY_MS} ms") } else { error.message };
                 user_queries.backoffs.insert(name, (Instant::now() + QUERY_BACKOFF, cause.clone()));
                 self.kill_query(options, session.id()).await;
                 Err(cause)
@@ -244,13 +248,13 @@ impl Checker {
         let ended: Result<(), SessionError> = async {
             let mut session =
                 Session::connect(&self.addr, options, &self.known, "baton/queries", options.connect_ms).await?;
-            session.query("end a query", &reign::kill(id), 1, QUERY_MS).await?;
+            session.query("KILL", &reign::kill(id), 1, QUERY_MS).await?;
             session.close().await;
             Ok(())
         }
         .await;
         if let Err(error) = ended {
-            tracing::debug!(server = %self.addr, "{}: a slow query could not be ended: {error}", self.addr);
+            tracing::debug!(server = %self.addr, %error, "failed to kill an abandoned query from spec.queries");
         }
     }
 }
@@ -262,11 +266,11 @@ async fn warm_up(session: &mut Session) -> Result<(), SessionError> {
         return Ok(());
     }
     if query_number(session, reign::EPOCH_TABLE).await? == Some(1) {
-        session.query("rehearse a claim", reign::EPOCH_NEWEST, 1, QUERY_MS).await?;
+        session.query("a warm-up query", reign::EPOCH_NEWEST, 1, QUERY_MS).await?;
     }
-    session.query("rehearse a claim", reign::claimants(session.version), 1, QUERY_MS).await?;
+    session.query("a warm-up query", reign::claimants(session.version), 1, QUERY_MS).await?;
     if session.version.tells_what_is_applied() {
-        session.query("rehearse a claim", change::APPLIERS, 1, QUERY_MS).await?;
+        session.query("a warm-up query", change::APPLIERS, 1, QUERY_MS).await?;
     }
     Ok(())
 }

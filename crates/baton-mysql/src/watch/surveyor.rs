@@ -74,7 +74,7 @@ impl Surveyor {
             let pause = match Box::pin(self.round()).await {
                 Ok(()) => ROUND,
                 Err(error) => {
-                    tracing::debug!(server = %self.checker.addr, %error, "failed to survey the server");
+                    tracing::debug!(server = %self.checker.addr, %error, "failed to read the server's configuration");
                     if error.kind == FailureKind::Silent && self.rounds > 0 { TIMEOUT_PAUSE } else { ROUND }
                 }
             };
@@ -123,10 +123,10 @@ impl Surveyor {
             session.close().await;
             return Err(SessionError::new(
                 FailureKind::Saturated,
-                "only the connection reserved for administrators is free",
+                "max_connections is reached, and only the connection reserved for administrators is free",
             ));
         }
-        session.query("shorten the idle timeout", sql::SHORT_IDLE, 1, LOCK_MS).await?;
+        session.query("SET wait_timeout", sql::SHORT_IDLE, 1, LOCK_MS).await?;
         let binlog_filters = survey::binlog_filters(&mut session).await?;
         Ok(Connection { session, options: Arc::clone(options), binlog_filters, holds_lock: false })
     }
@@ -141,7 +141,7 @@ impl Surveyor {
         };
         let wanted = servers.wants_lock(&self.checker.addr);
         if *holds_lock && !wanted {
-            session.query("release the owner lock", &sql::release_owner_lock(owner), 1, LOCK_MS).await?;
+            session.query("RELEASE_LOCK('baton.owner')", &sql::release_owner_lock(owner), 1, LOCK_MS).await?;
             *holds_lock = false;
         }
         // This also keeps the session from reaching its idle timeout.
@@ -224,14 +224,14 @@ impl Surveyor {
 /// Returns whether the session took the one reserved connection beyond `max_connections`, which fencing or an
 /// administrator may need.
 async fn is_over_limit(session: &mut Session) -> Result<bool, SessionError> {
-    let rows = session.query("count the connections", sql::CONNECTIONS, 2, LOCK_MS).await?;
+    let rows = session.query("the connection count query", sql::CONNECTIONS, 2, LOCK_MS).await?;
     let numbers: Vec<u64> = rows.iter().flatten().filter_map(|row| Named(row).number(&["Value"])).collect();
     Ok(matches!(numbers[..], [connected, limit] if connected > limit))
 }
 
 /// The connections that hold the owner lock and the signature of `owner`.
 async fn holders(session: &mut Session, owner: &str) -> Result<(Option<u64>, Option<u64>), SessionError> {
-    let rows = session.query("check the owner lock", &sql::owner_lock(owner), 1, LOCK_MS).await?;
+    let rows = session.query("IS_USED_LOCK('baton.owner')", &sql::owner_lock(owner), 1, LOCK_MS).await?;
     let connection = |column| rows.iter().flatten().find_map(|row| Named(row).number(&[column]));
     Ok((connection("holder"), connection("ours")))
 }

@@ -41,7 +41,7 @@ impl ActionContext<'_> {
         match reign::offline(self.version(), true) {
             // A hung server executes this statement when it resumes, before it serves clients.
             Some(text) => {
-                self.execute_with_grace("offline mode", &text, LATE_FENCE).await?;
+                self.execute_with_grace("SET GLOBAL offline_mode = ON", &text, LATE_FENCE).await?;
                 match self.kill_clients().await {
                     // The server must become read-only even if Baton may not kill one of the clients.
                     Ok(_) | Err(Failed::Refused(..)) => {}
@@ -58,7 +58,7 @@ impl ActionContext<'_> {
     async fn set_semi_sync_source(&mut self, on: bool) -> Result<(), Failed> {
         let texts = self.semi_sync_naming().map(|naming| semi_sync::source(naming, on, None));
         for text in texts.unwrap_or_default() {
-            self.execute_if_supported("switch semi-sync source", &text).await?;
+            self.execute_if_supported("SET GLOBAL rpl_semi_sync_source_enabled", &text).await?;
         }
         Ok(())
     }
@@ -80,7 +80,7 @@ impl ActionContext<'_> {
         let Ok(mut second) = Box::pin(second).await else { return Ok(()) };
         let (id, text) = (second.id(), reign::read_only(self.version()));
         let until = self.until.checked_sub(UNDO_RESERVE).unwrap_or(self.until);
-        let mut set_read_only = Box::pin(second.change("set read only", &text, until));
+        let mut set_read_only = Box::pin(second.change("SET GLOBAL super_read_only = ON", &text, until));
         loop {
             let done = timeout(LOCK_CHECK, &mut set_read_only).await;
             let listed = self.kill_clients().await?;
@@ -112,8 +112,8 @@ impl ActionContext<'_> {
         let max_wait = if version.has_offline_mode() { READ_ONLY_WAIT } else { Duration::MAX };
         let bound = Instant::now().checked_add(max_wait).map_or(self.until, |bound| bound.min(self.until));
         let text = reign::read_only(version);
-        self.check_deadline("set read only")?;
-        match self.main.session.change("set read only", &text, bound).await {
+        self.check_deadline("SET GLOBAL super_read_only = ON")?;
+        match self.main.session.change("SET GLOBAL super_read_only = ON", &text, bound).await {
             Ok(()) => Ok(()),
             Err(error) if error.kind == FailureKind::Silent && bound < self.until => {
                 let budget_ms = remaining_ms(self.until).min(self.options.connect_ms);
@@ -121,7 +121,7 @@ impl ActionContext<'_> {
                 self.main.session = Box::pin(session).await?;
                 Ok(())
             }
-            Err(error) => Err(refused("set read only", error)),
+            Err(error) => Err(refused("SET GLOBAL super_read_only = ON", error)),
         }
     }
 
@@ -135,15 +135,15 @@ impl ActionContext<'_> {
         // probes.
         self.probe().await?;
         let holders = reign::holders(self.version(), self.main.session.performance_schema);
-        let rows = self.query("look for long statements", holders).await?;
+        let rows = self.query("the query for long-running writes", holders).await?;
         if let Some(holder) = rows.iter().find_map(holder) {
             return Err(Failed::Precondition(holder.to_string()));
         }
         self.demote_events().await;
-        self.execute("limit the wait", reign::LOCK_WAIT_SHORT).await?;
-        let set_read_only = self.execute("refuse writes", &reign::read_only(self.version())).await;
+        self.execute("SET lock_wait_timeout = 1", reign::LOCK_WAIT_SHORT).await?;
+        let set_read_only = self.execute("SET GLOBAL super_read_only = ON", &reign::read_only(self.version())).await;
         // Ignore errors: a closed session does not need its timeout restored.
-        drop(self.execute("lift the limit", reign::LOCK_WAIT_USUAL).await);
+        drop(self.execute("SET lock_wait_timeout = 3", reign::LOCK_WAIT_USUAL).await);
         if let Err(Failed::Refused(_, error)) = &set_read_only
             && self.quick_probe().await?.settings.closed()
         {
@@ -163,7 +163,7 @@ impl ActionContext<'_> {
 
 /// Classifies an error of the second session, which set `read_only`. Losing that session does not affect the main one.
 fn classify_read_only_error(error: SessionError) -> Failed {
-    if error.code.is_some() { refused("set read only", error) } else { Failed::Writer(error) }
+    if error.code.is_some() { refused("SET GLOBAL super_read_only = ON", error) } else { Failed::Writer(error) }
 }
 
 /// Returns whether a process list row shows connection `id` waiting for a lock.
