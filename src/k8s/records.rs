@@ -37,6 +37,7 @@ use crate::{
         recovery::{Part, Phase, Recovery},
     },
     engine::{ports::JournalError, turns::Turns},
+    telemetry::metrics::phase_name,
 };
 use stored::StoredCluster;
 use translate::{read_phase, status_of};
@@ -349,7 +350,7 @@ fn epoch_swap(
             status.last_failover = Some(FailoverSummary {
                 record: name.to_owned(),
                 time: Time(Timestamp::now()),
-                phase: "Pending".to_owned(),
+                phase: phase_name(Phase::Pending).to_owned(),
                 from: Some(recovery.old_primary.to_string()),
                 to: None,
             });

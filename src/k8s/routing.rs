@@ -24,7 +24,10 @@ use super::{
     apply::apply,
     deadline::{CallError, within},
 };
-use crate::core::id::{ClusterKey, ServerAddr};
+use crate::core::{
+    id::{ClusterKey, ServerAddr},
+    reason::Reason,
+};
 use objects::{Family, claim, endpoint_of, owned_by_uid, service, slice, slice_name};
 
 /// Deadline for each API call. It is short, because routing is on the failover path.
@@ -54,7 +57,7 @@ impl RoutingError {
     #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
-            Self::Call(_) => "ApiUnavailable",
+            Self::Call(_) => Reason::ApiUnavailable.name(),
             Self::Foreign { .. } => "ServiceNotOurs",
             Self::NotAnAddress(_) => "RoutingUnavailable",
         }

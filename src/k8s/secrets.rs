@@ -13,7 +13,7 @@ use super::{
     deadline::{CallError, call},
     names,
 };
-use crate::core::redact::redact;
+use crate::core::{reason::Reason, redact::redact};
 
 /// The keys of a route's Secret that hold a password, a token or a TSIG key.
 const SECRET_KEYS: [&str; 3] = ["password", "token", "secret"];
@@ -91,7 +91,7 @@ impl SecretError {
             Self::Missing(_) => "SecretMissing",
             Self::Forbidden(_) => "SecretForbidden",
             Self::NoKey { .. } | Self::NotText { .. } | Self::TooLarge { .. } => "SecretIncomplete",
-            Self::Call(_) => "ApiUnavailable",
+            Self::Call(_) => Reason::ApiUnavailable.name(),
         }
     }
 }

@@ -15,7 +15,13 @@ use std::{
 use jiff::Timestamp;
 use tokio::sync::watch;
 
-use crate::core::id::{ClusterKey, ServerAddr};
+use crate::core::{
+    id::{ClusterKey, ServerAddr},
+    reason::Reason,
+};
+
+/// The condition reason of an object whose server or topology belongs to another object.
+pub(super) const DUPLICATE_SERVER: &str = "DuplicateServer";
 
 /// The cluster name, servers and routes that one `MysqlCluster` asks to own.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,8 +72,8 @@ impl Duplicate {
     #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
-            Self::Name { .. } => "DuplicateClusterName",
-            Self::Server { .. } => "DuplicateServer",
+            Self::Name { .. } => Reason::DuplicateClusterName.name(),
+            Self::Server { .. } => DUPLICATE_SERVER,
             Self::Route { .. } => "DuplicateRoute",
         }
     }

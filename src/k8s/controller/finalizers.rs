@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     api::{MysqlCluster, MysqlFailover},
-    core::id::ClusterKey,
+    core::{id::ClusterKey, recovery::blocked_reason},
     k8s::{
         deadline::CALL,
         records::{finalizer, translate::read_phase},
@@ -91,7 +91,7 @@ fn trimmed(meta: &ObjectMeta) -> ObjectMeta {
 
 fn running(record: &MysqlFailover) -> Option<(ClusterKey, SignedDuration)> {
     let status = record.status.as_ref().filter(|it| it.phase.is_some_and(|phase| !read_phase(phase).finished()))?;
-    let blocked = status.message.as_deref().is_some_and(|message| message.starts_with("blocked"));
+    let blocked = status.message.as_deref().and_then(blocked_reason).is_some();
     let cluster = ClusterKey { name: record.spec.cluster_name.clone(), ..key(record.meta()) };
     Some((cluster, if blocked { BLOCKED_LIMIT } else { LIMIT }))
 }

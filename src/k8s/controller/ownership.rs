@@ -22,14 +22,15 @@ use tokio::{sync::watch, time::Instant};
 
 pub use self::footprint::Footprint;
 use self::footprint::{Evidence, Identity};
-use super::status::{Problem, probed_servers};
+use super::{
+    claims::DUPLICATE_SERVER,
+    status::{Problem, probed_servers},
+};
 use crate::{
     api::MysqlCluster,
     core::id::{ClusterKey, ServerAddr},
 };
 
-/// The condition reason of an object whose topology belongs to another object.
-const REASON: &str = "DuplicateServer";
 /// Longest wait of a new object for the first probes of an older object.
 const FIRST_PROBES: Duration = Duration::from_secs(3);
 /// Longest wait for those first probes if the object's status reported a conflict when this process started.
@@ -68,7 +69,7 @@ impl Conflict {
             "server {server} ({uuid}) is in the topology that MysqlCluster {owner} owns, so this object takes no \
              action: delete one of the two objects, or separate them with spec.servers and spec.discovery.ignore"
         );
-        Problem { category: REASON.to_owned(), message }
+        Problem { category: DUPLICATE_SERVER.to_owned(), message }
     }
 }
 
@@ -207,7 +208,8 @@ impl Owners {
             Some(object) if object.rank == rank => return,
             Some(object) => object.rank = rank,
             None => {
-                let had_conflict = status.is_some_and(|status| status.conditions.iter().any(|it| it.reason == REASON));
+                let had_conflict =
+                    status.is_some_and(|status| status.conditions.iter().any(|it| it.reason == DUPLICATE_SERVER));
                 let ownership = if rank.unserved || had_conflict { Ownership::Pending } else { Ownership::Owner };
                 let owned = status.filter(|_| ownership == Ownership::Owner);
                 let recorded = owned.map(probed_servers).unwrap_or_default();

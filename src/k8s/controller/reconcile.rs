@@ -43,6 +43,7 @@ use crate::{
         discovery::SERVERS_MAX,
         id::{ClusterKey, ServerAddr},
         membership::Membership,
+        reason::Reason,
         rebuild::Rebuild,
     },
     k8s::{
@@ -317,7 +318,10 @@ impl Reconciler {
                 Ok(desired)
             }
             Some(Err(error)) => Err(Invalid::Unusable { category: error.category(), message: error.to_string() }),
-            None => Err(Invalid::Unusable { category: "ApiUnavailable", message: "secrets not read yet".to_owned() }),
+            None => Err(Invalid::Unusable {
+                category: Reason::ApiUnavailable.name(),
+                message: "secrets not read yet".to_owned(),
+            }),
         }
     }
 

@@ -19,10 +19,12 @@ use crate::{
     },
     core::{
         id::{Epoch, ServerAddr},
-        recovery::Verdict,
+        reason::Reason,
+        recovery::{Phase, Verdict},
         status::{Answer, ClusterView, Reachability, ServerView},
     },
     k8s::conditions::{self, Wanted},
+    telemetry::metrics::phase_name,
 };
 
 /// Maximum number of entries in `status.analyses`. The most urgent ones come first.
@@ -117,7 +119,7 @@ impl Shown {
     /// Checks whether the primary is unreachable and no failover has started yet.
     #[must_use]
     pub fn silent(&self) -> bool {
-        self.view.as_ref().is_some_and(|view| view.writable.reason == "Unreachable")
+        self.view.as_ref().is_some_and(|view| Reason::Unreachable.is(view.writable.reason))
     }
 
     /// Returns the epoch in the engine's view.
@@ -128,7 +130,7 @@ impl Shown {
 }
 
 fn ended(last: &FailoverSummary) -> bool {
-    ["Succeeded", "Failed", "Refused"].contains(&last.phase.as_str())
+    [Phase::Succeeded, Phase::Failed, Phase::Refused].map(phase_name).contains(&last.phase.as_str())
 }
 
 /// Checks whether the status shows that the operator manages the object. Returns `None` if the status describes an

@@ -18,14 +18,14 @@ use crate::{
         mysql_failover::{FORCED, LostRole},
     },
     core::{
-        analysis::code::Code,
         id::{Epoch, ServerAddr},
-        recovery::{Hold, Phase, Recovery, SWITCHOVER},
+        recovery::{Hold, Phase, Recovery, RecoveryKind},
         relocation::hold::Earlier,
         request::Request,
         throttle::Past,
     },
     k8s::deadline::{CallError, call},
+    telemetry::metrics::phase_name,
 };
 
 /// Recovery history of one cluster, derived from its records.
@@ -61,6 +61,10 @@ fn phase(record: &MysqlFailover) -> Option<Phase> {
     record.status.as_ref()?.phase.map(read_phase)
 }
 
+fn kind(record: &MysqlFailover) -> RecoveryKind {
+    RecoveryKind::of(&record.spec.cause.analysis)
+}
+
 fn epoch(record: &MysqlFailover) -> Epoch {
     let epoch = record.status.as_ref().and_then(|status| status.epoch);
     Epoch(epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default())
@@ -87,7 +91,7 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
         history.past.push(past(record, phase, now));
         if !phase.finished() && history.unfinished.is_none() {
             history.unfinished = Some(record.name_any());
-            history.switching = record.spec.cause.analysis == SWITCHOVER;
+            history.switching = kind(record) == RecoveryKind::Switchover;
             history.hold = hold(record);
         }
         match recovery_of(record) {
@@ -109,7 +113,7 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
 pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Option<FailoverSummary> {
     let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary && phase(record).is_some();
     let own = records.iter().filter(|record| record.spec.cluster_name == cluster).filter(of_primary);
-    let own = own.filter(|record| !switched || record.spec.cause.analysis == SWITCHOVER);
+    let own = own.filter(|record| !switched || kind(record) == RecoveryKind::Switchover);
     let newest = own.max_by_key(|record| epoch(record))?;
     let status = newest.status.as_ref()?;
     Some(FailoverSummary {
@@ -117,7 +121,7 @@ pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Opti
         // Truncate to seconds, as the stored time is. Otherwise the summary would never equal the stored one, and the
         // status would be rewritten constantly.
         time: Time(Timestamp::from_second(newest.began()?.as_second()).ok()?),
-        phase: format!("{:?}", phase(newest)?),
+        phase: phase_name(phase(newest)?).to_owned(),
         from: status.old_primary.clone(),
         to: status.new_primary.clone(),
     })
@@ -158,12 +162,8 @@ fn past(record: &MysqlFailover, phase: Phase, now: Timestamp) -> Past {
         acknowledged: record.acknowledged(),
         made: record.status.as_ref().and_then(|status| status.new_primary.as_deref()?.parse().ok()),
         old: record.status.as_ref().and_then(|status| status.old_primary.as_deref()?.parse().ok()),
-        reopened: made_by_baton(record) && phase != Phase::Refused && reopens(record),
+        reopened: made_by_baton(record) && phase != Phase::Refused && kind(record) == RecoveryKind::Reopen,
     }
-}
-
-fn reopens(record: &MysqlFailover) -> bool {
-    record.spec.cause.analysis == Code::NoWritablePrimary.name()
 }
 
 /// Converts a record that has not started into a user's failover request. Returns `None` if Baton created the record
@@ -173,7 +173,7 @@ fn request(record: &MysqlFailover) -> Option<Request> {
         return None;
     }
     let cause = &record.spec.cause;
-    let forced = cause.analysis == FORCED && record.spec.role == LostRole::Primary;
+    let forced = kind(record) == RecoveryKind::Forced && record.spec.role == LostRole::Primary;
     let mut problem = (!forced).then(|| {
         format!("a failover for {} is made by Baton alone: set spec.cause.analysis to {FORCED}", cause.analysis)
     });
@@ -243,7 +243,8 @@ pub fn surplus<'a>(
         records.iter().filter(|record| record.spec.cluster_name == cluster).filter(finished).collect();
     own.sort_by_key(|record| std::cmp::Reverse((epoch(record), record.began())));
     // Always keep the newest record that replaced a primary, because it identifies the old primary.
-    let replaced = |record: &&MysqlFailover| phase(record).is_some_and(Phase::promoted) && !reopens(record);
+    let replaced =
+        |record: &&MysqlFailover| phase(record).is_some_and(Phase::promoted) && kind(record) != RecoveryKind::Reopen;
     let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary;
     let newest = own.iter().copied().filter(of_primary).find(replaced);
     own.retain(|record| newest.is_none_or(|newest| !std::ptr::eq(newest, *record)));

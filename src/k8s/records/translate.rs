@@ -11,7 +11,7 @@ use crate::{
     api::{
         MysqlFailover, MysqlFailoverStatus,
         mysql_failover::{
-            FORCED, FailoverCause, LostRole,
+            FailoverCause, LostRole,
             status::{
                 AcknowledgementStatus, CandidateStatus, CandidateVerdict, EvidenceStatus, FailoverPhase, HookOutcome,
                 HookStatus, IdentityStatus, JobStatus, LossKind, LostStatus, StepOutcome, StepStatus, SwitchoverStatus,
@@ -24,8 +24,8 @@ use crate::{
         hook::Run,
         id::{AddrError, Epoch, ServerAddr},
         recovery::{
-            CandidateRecord, Cause, Evidence, JobRecord, Loss, Outcome, Part, Phase, Recovery, StepRecord, Switchover,
-            Timings, Verdict,
+            CandidateRecord, Cause, Evidence, JobRecord, Loss, Outcome, Part, Phase, Recovery, RecoveryKind,
+            StepRecord, Switchover, Timings, Verdict,
         },
     },
     k8s::hooks::{event_of, read_event},
@@ -291,7 +291,7 @@ pub fn recovery_of(record: &MysqlFailover) -> Result<Recovery, RecordError> {
 fn read_cause(cause: &FailoverCause, old_primary: &ServerAddr) -> Result<Cause, RecordError> {
     let server = match &cause.server {
         Some(server) => server.parse()?,
-        None if cause.analysis == FORCED => old_primary.clone(),
+        None if RecoveryKind::of(&cause.analysis) == RecoveryKind::Forced => old_primary.clone(),
         None => return Err(RecordError::Missing("cause.server")),
     };
     Ok(Cause { analysis: cause.analysis.clone(), server, reason: cause.reason.clone().unwrap_or_default() })

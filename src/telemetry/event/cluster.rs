@@ -1,7 +1,7 @@
 //! Telemetry events for a cluster that is accepted, rejected, changed or removed.
 
 use crate::{
-    core::{id::ClusterKey, status::ClusterView},
+    core::{analysis::Code, id::ClusterKey, status::ClusterView},
     telemetry::{
         event::{Event, EventType, KubernetesEvent},
         metrics::Metrics,
@@ -78,9 +78,8 @@ impl Event for ClusterShown<'_> {
         let epoch = view.epoch.0;
         let primary = view.primary.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string);
         let readiness = &view.readiness;
-        let is_dead = |view: &ClusterView| view.analyses.iter().any(|it| it.code.starts_with("DeadPrimary"));
-        let logged = before.is_some_and(|old| is_dead(old) && old.readiness.reason == readiness.reason);
-        if is_dead(view) && view.recovering.is_none() && !readiness.begins() && !logged {
+        let logged = before.is_some_and(|old| has_dead_primary(old) && old.readiness.reason == readiness.reason);
+        if has_dead_primary(view) && view.recovering.is_none() && !readiness.begins() && !logged {
             let (reason, detail) = (readiness.reason, &readiness.message);
             tracing::warn!(%cluster, epoch, primary, reason, detail, "the primary is dead and cannot be failed over");
         }
@@ -90,6 +89,16 @@ impl Event for ClusterShown<'_> {
         }
         tracing::info!(%cluster, epoch, primary, reason, "{cluster}: primary {primary}: {message}");
     }
+}
+
+fn has_dead_primary(view: &ClusterView) -> bool {
+    let dead = [
+        Code::DeadPrimary,
+        Code::DeadPrimaryAndSomeReplicas,
+        Code::DeadPrimaryAndReplicas,
+        Code::DeadPrimaryWithoutReplicas,
+    ];
+    view.analyses.iter().any(|analysis| dead.iter().any(|code| code.name() == analysis.code))
 }
 
 /// A `MysqlCluster` was deleted. Emitting this event removes its metric series.

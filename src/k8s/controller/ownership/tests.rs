@@ -167,7 +167,7 @@ fn working_object_wins_a_tie_and_acts_at_once_after_a_restart() {
 
 #[test]
 fn former_owner_with_a_recorded_conflict_does_not_act_after_a_restart() {
-    let stalled = json!({ "type": "Stalled", "status": "True", "reason": REASON, "message": "",
+    let stalled = json!({ "type": "Stalled", "status": "True", "reason": DUPLICATE_SERVER, "message": "",
         "lastTransitionTime": "2026-01-01T00:00:00Z" });
     let owners = Owners::default();
     register(&owners, "young", 2, &json!({ "primary": "p:3306", "conditions": [stalled] }));
@@ -224,7 +224,7 @@ fn imitated_mariadb_identity_does_not_stop_an_owner_in_another_namespace() {
 
 #[test]
 fn older_object_with_a_recorded_conflict_waits_for_the_owner_after_a_restart() {
-    let stalled = json!({ "type": "Stalled", "status": "True", "reason": REASON, "message": "",
+    let stalled = json!({ "type": "Stalled", "status": "True", "reason": DUPLICATE_SERVER, "message": "",
         "lastTransitionTime": "2026-01-01T00:00:00Z" });
     let owners = Owners::default();
     register(&owners, "a/old", 1, &json!({ "conditions": [stalled] }));
