@@ -82,6 +82,11 @@ fn unwritten(name: &str, error: &CallError) -> JournalError {
     if error.is_not_found() { JournalError::Lost(format!("{name} is gone")) } else { unavailable(error) }
 }
 
+/// Returns the error for a compare-and-swap on `object` that has used up its attempts.
+fn contended(object: impl std::fmt::Display) -> JournalError {
+    JournalError::Unavailable(format!("{object} changes all the time"))
+}
+
 fn params() -> PostParams {
     PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() }
 }
@@ -138,12 +143,7 @@ impl Records {
     /// # Errors
     /// As [`Self::begin`].
     pub async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        let name = recovery.record.clone();
-        let newest = self.newest.lock().await.take().filter(|record| record.name_any() == name);
-        let record = match newest {
-            Some(record) => record,
-            None => self.record(&name).await?,
-        };
+        let record = self.cached_or_read(&recovery.record).await?;
         Box::pin(self.write(record, recovery, Claim::Own)).await?;
         if recovery.phase.finished() {
             Box::pin(self.release()).await;
@@ -176,6 +176,15 @@ impl Records {
     async fn record(&self, name: &str) -> Result<MysqlFailover, JournalError> {
         let get = self.records.get(name);
         within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unwritten(name, &error))
+    }
+
+    /// Takes the cached version of the record `name`, or reads the record if another one or none is cached.
+    async fn cached_or_read(&self, name: &str) -> Result<MysqlFailover, JournalError> {
+        let newest = self.newest.lock().await.take().filter(|record| record.name_any() == name);
+        match newest {
+            Some(record) => Ok(record),
+            None => self.record(name).await,
+        }
     }
 
     /// Writes the record's status by compare-and-swap, if `claim` entitles this process to do so.
@@ -215,7 +224,33 @@ impl Records {
         }
         let done = matches!(record_swap(&record, recovery, claim, self.claim_s)?, Swap::Done);
         *self.newest.lock().await = Some(record);
-        if done { Ok(()) } else { Err(JournalError::Unavailable(format!("{name} changes all the time"))) }
+        if done { Ok(()) } else { Err(contended(&name)) }
+    }
+
+    /// Applies `change` to the latest cluster status and writes it by compare-and-swap. `change` returns `false` if no
+    /// write is needed. `what` describes the write in error messages.
+    async fn update_status(
+        &self,
+        what: &'static str,
+        change: impl Fn(&StoredCluster, &mut MysqlClusterStatus) -> Result<bool, JournalError>,
+    ) -> Result<(), JournalError> {
+        let mut cluster = self.cluster().await?;
+        for _ in 0..SWAPS_MAX {
+            let mut status = cluster.status.clone().unwrap_or_default();
+            if !change(&cluster, &mut status)? {
+                return Ok(());
+            }
+            cluster.status = Some(status);
+            let params = params();
+            let put = self.clusters.replace_status(&self.key.name, &params, &cluster);
+            match within(self.budget, what, put).await {
+                Ok(_) => return Ok(()),
+                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
+                // The write may have taken effect despite the error, so read the status again.
+                Err(error) => cluster = self.cluster().await.map_err(|_| unavailable(&error))?,
+            }
+        }
+        Err(contended(format_args!("the status of {}", self.key)))
     }
 
     /// Raises the cluster's epoch by compare-and-swap. The recovery of an intermediate primary does not raise it, and
@@ -242,7 +277,7 @@ impl Records {
                 }
             }
         }
-        Err(JournalError::Unavailable(format!("the status of {} changes all the time", self.key)))
+        Err(contended(format_args!("the status of {}", self.key)))
     }
 }
 

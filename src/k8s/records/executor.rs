@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
 
 use super::{
-    Claim, Records, SWAPS_MAX, left, params,
+    Claim, Records, SWAPS_MAX, contended, left, params,
     translate::{read_phase, recovery_of},
     unavailable, unwritten,
 };
@@ -183,11 +183,7 @@ impl Records {
     /// # Errors
     /// As [`Self::begin`].
     pub async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        let newest = self.newest.lock().await.take().filter(|record| record.name_any() == recovery.record);
-        let record = match newest {
-            Some(record) => record,
-            None => self.record(&recovery.record).await?,
-        };
+        let record = self.cached_or_read(&recovery.record).await?;
         Box::pin(self.write(record, recovery, Claim::Leave)).await
     }
 
@@ -218,7 +214,7 @@ impl Records {
                 Err(error) => return Err(unwritten(name, &error)),
             }
         }
-        Err(JournalError::Unavailable(format!("{name} changes all the time")))
+        Err(contended(name))
     }
 
     /// Reads the record `name` and returns its state for the Job process with the identity `me`.

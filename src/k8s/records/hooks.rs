@@ -1,7 +1,7 @@
 //! Stores hook runs in `status.hooks` of a record. The planned runs are part of the record's first write. Their results
 //! are written only after the recovery has finished, so that they cannot cause conflicts for the recovery's own writes.
 
-use super::{Records, SWAPS_MAX, params, translate::recovery_of, unavailable, unwritten};
+use super::{Records, SWAPS_MAX, contended, params, translate::recovery_of, unavailable, unwritten};
 use crate::{
     api::{
         MysqlFailover,
@@ -108,6 +108,6 @@ impl Records {
                 Err(error) => return Err(unavailable(&error)),
             }
         }
-        Err(JournalError::Unavailable(format!("{name} changes all the time")))
+        Err(contended(name))
     }
 }

@@ -9,9 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
-    Records, SWAPS_MAX, params,
+    Records,
     stored::{StoredCluster, wishes},
-    unavailable,
 };
 use crate::{
     api::{
@@ -24,8 +23,10 @@ use crate::{
         rebuild::{Rebuild, State},
     },
     engine::ports::JournalError,
-    k8s::deadline::within,
 };
+
+/// Description of the status write, for error messages.
+const WRITE: &str = "write the rebuild";
 
 /// Preconditions that the stored `MysqlCluster` must still meet when a rebuild starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +61,7 @@ impl Records {
         to: Option<&Rebuild>,
         basis: Option<&Basis>,
     ) -> Result<(), JournalError> {
-        self.swap(|cluster, status| {
+        self.update_status(WRITE, |cluster, status| {
             if let Some(problem) = basis.and_then(|basis| against(cluster, status, addr, basis)) {
                 return Err(JournalError::Lost(problem));
             }
@@ -88,7 +89,7 @@ impl Records {
     /// [`JournalError::Lost`] if `status.rebuilt` already names the record, or if another rebuild state is stored.
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn rebuilt(&self, addr: &ServerAddr, record: &str, running: &Rebuild) -> Result<(), JournalError> {
-        self.swap(|_, status| {
+        self.update_status(WRITE, |_, status| {
             let mut entries = status.quarantined.iter();
             let entry = entries.find(|entry| entry.address == addr.to_string());
             let found = entry.and_then(|entry| entry.rebuild.as_ref()).map(rebuild);
@@ -113,7 +114,7 @@ impl Records {
     /// # Errors
     /// [`JournalError`].
     pub async fn doubt(&self, addr: &ServerAddr, record: &str, reason: &str) -> Result<(), JournalError> {
-        self.swap(|_, status| {
+        self.update_status(WRITE, |_, status| {
             let same = |entry: &&mut QuarantineStatus| {
                 entry.address == addr.to_string() && entry.record.as_deref() == Some(record)
             };
@@ -125,31 +126,6 @@ impl Records {
             Ok(true)
         })
         .await
-    }
-
-    /// Applies `change` to the latest cluster status and writes it by compare-and-swap. `change` returns `false` if no
-    /// write is needed.
-    async fn swap(
-        &self,
-        change: impl Fn(&StoredCluster, &mut MysqlClusterStatus) -> Result<bool, JournalError>,
-    ) -> Result<(), JournalError> {
-        let mut cluster = self.cluster().await?;
-        for _ in 0..SWAPS_MAX {
-            let mut status = cluster.status.clone().unwrap_or_default();
-            if !change(&cluster, &mut status)? {
-                return Ok(());
-            }
-            cluster.status = Some(status);
-            let params = params();
-            let put = self.clusters.replace_status(&self.key.name, &params, &cluster);
-            match within(self.budget, "write the rebuild", put).await {
-                Ok(_) => return Ok(()),
-                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
-                // The write may have taken effect despite the error, so read the status again.
-                Err(error) => cluster = self.cluster().await.map_err(|_| unavailable(&error))?,
-            }
-        }
-        Err(JournalError::Unavailable(format!("the status of {} changes all the time", self.key)))
     }
 }
 

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
-use super::{Claim, Records, SWAPS_MAX, epoch_swap, left, params, phase_conditions, unavailable};
+use super::{Claim, Records, SWAPS_MAX, contended, epoch_swap, left, params, phase_conditions, unavailable};
 use crate::{
     api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
     core::recovery::{Phase, Recovery},
@@ -56,7 +56,7 @@ impl Records {
                 Err(error) => return Err(unavailable(&error)),
             }
         }
-        Err(JournalError::Unavailable(format!("{name} changes all the time")))
+        Err(contended(name))
     }
 }
 
