@@ -19,9 +19,9 @@ use crate::api::{
 };
 
 /// Longest wait for a request to finish. The request continues after the caller has stopped waiting.
-const LIMIT: Duration = Duration::from_secs(600);
+const WAIT_LIMIT: Duration = Duration::from_secs(600);
 /// Delay before a failed watch is retried.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Creates a `MysqlOperation` and waits until it has finished.
 ///
@@ -39,11 +39,12 @@ pub(crate) async fn operation_steps(
 ) -> Result<usize, String> {
     let prefix = spec.cluster_name.clone();
     let phase = |object: &MysqlOperation| object.status.as_ref()?.phase;
-    let over = move |object: &MysqlOperation| phase(object).is_some_and(|phase| phase != OperationPhase::Running);
-    let ended = follow(client, namespace, &prefix, MysqlOperation::new("", spec), over).await?;
-    let done = phase(&ended) == Some(OperationPhase::Succeeded);
-    let status = ended.status.unwrap_or_default();
-    if done { Ok(status.steps.len()) } else { Err(why(status.message)) }
+    let is_finished =
+        move |object: &MysqlOperation| phase(object).is_some_and(|phase| phase != OperationPhase::Running);
+    let finished = create_and_wait(client, namespace, &prefix, MysqlOperation::new("", spec), is_finished).await?;
+    let succeeded = phase(&finished) == Some(OperationPhase::Succeeded);
+    let status = finished.status.unwrap_or_default();
+    if succeeded { Ok(status.steps.len()) } else { Err(failure_message(status.message)) }
 }
 
 /// Creates a `MysqlSwitchover`, waits until it has succeeded, and returns the `MysqlFailover` that records it.
@@ -53,11 +54,11 @@ pub(crate) async fn operation_steps(
 pub async fn switchover(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) -> Result<MysqlFailover, String> {
     let prefix = spec.cluster_name.clone();
     let phase = |object: &MysqlSwitchover| object.status.as_ref()?.phase;
-    let over = move |object: &MysqlSwitchover| phase(object).is_some_and(SwitchoverPhase::finished);
-    let ended = follow(client, namespace, &prefix, MysqlSwitchover::new("", spec), over).await?;
-    let done = phase(&ended) == Some(SwitchoverPhase::Succeeded);
-    let status = ended.status.unwrap_or_default();
-    let record = status.record.filter(|_| done).ok_or_else(|| why(status.message))?;
+    let is_finished = move |object: &MysqlSwitchover| phase(object).is_some_and(SwitchoverPhase::finished);
+    let finished = create_and_wait(client, namespace, &prefix, MysqlSwitchover::new("", spec), is_finished).await?;
+    let succeeded = phase(&finished) == Some(SwitchoverPhase::Succeeded);
+    let status = finished.status.unwrap_or_default();
+    let record = status.record.filter(|_| succeeded).ok_or_else(|| failure_message(status.message))?;
     let api: Api<MysqlFailover> = Api::namespaced(client.clone(), namespace);
     call("read the record", api.get(&record)).await.map_err(|error| error.to_string())
 }
@@ -69,15 +70,15 @@ pub async fn switchover(client: &Client, namespace: &str, spec: MysqlSwitchoverS
 /// A message for the user if the dry run produced no result.
 pub async fn check(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) -> Result<MysqlSwitchover, String> {
     let prefix = spec.cluster_name.clone();
-    let over = |object: &MysqlSwitchover| {
+    let is_finished = |object: &MysqlSwitchover| {
         object.status.as_ref().and_then(|status| status.phase).is_some_and(SwitchoverPhase::finished)
     };
-    let ended = follow(client, namespace, &prefix, MysqlSwitchover::new("", spec), over).await?;
+    let finished = create_and_wait(client, namespace, &prefix, MysqlSwitchover::new("", spec), is_finished).await?;
     let api: Api<MysqlSwitchover> = Api::namespaced(client.clone(), namespace);
-    if let Err(error) = call("remove the dry run", api.delete(&ended.name_any(), &DeleteParams::default())).await {
-        tracing::debug!("{} stays: {error}", ended.name_any());
+    if let Err(error) = call("remove the dry run", api.delete(&finished.name_any(), &DeleteParams::default())).await {
+        tracing::debug!("{} stays: {error}", finished.name_any());
     }
-    Ok(ended)
+    Ok(finished)
 }
 
 /// Creates a `MysqlFailover` to force a failover, and returns it as soon as the new primary is writable.
@@ -87,23 +88,24 @@ pub async fn check(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) 
 pub async fn failover(client: &Client, namespace: &str, spec: MysqlFailoverSpec) -> Result<MysqlFailover, String> {
     let prefix = spec.cluster_name.clone();
     let phase = |object: &MysqlFailover| object.status.as_ref()?.phase;
-    let over = move |object: &MysqlFailover| phase(object).is_some_and(|phase| phase.finished() || phase.promoted());
-    let ended = follow(client, namespace, &prefix, MysqlFailover::new("", spec), over).await?;
-    let done = phase(&ended).is_some_and(FailoverPhase::promoted);
-    if done { Ok(ended) } else { Err(why(ended.status.and_then(|status| status.message))) }
+    let is_finished =
+        move |object: &MysqlFailover| phase(object).is_some_and(|phase| phase.finished() || phase.promoted());
+    let finished = create_and_wait(client, namespace, &prefix, MysqlFailover::new("", spec), is_finished).await?;
+    let succeeded = phase(&finished).is_some_and(FailoverPhase::promoted);
+    if succeeded { Ok(finished) } else { Err(failure_message(finished.status.and_then(|status| status.message))) }
 }
 
-fn why(message: Option<String>) -> String {
+fn failure_message(message: Option<String>) -> String {
     message.unwrap_or_else(|| "no reason is written down".to_owned())
 }
 
-/// Creates `object` with a generated name and watches it until `over` returns true.
-async fn follow<K>(
+/// Creates `object` with a generated name and watches it until `is_finished` returns true.
+async fn create_and_wait<K>(
     client: &Client,
     namespace: &str,
     prefix: &str,
     mut object: K,
-    over: impl Fn(&K) -> bool,
+    is_finished: impl Fn(&K) -> bool,
 ) -> Result<K, String>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
@@ -116,16 +118,16 @@ where
 {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     (object.meta_mut().name, object.meta_mut().generate_name) = (None, Some(format!("{prefix}-api-")));
-    let made = call("make what was asked for", api.create(&PostParams::default(), &object)).await;
-    let name = made.map_err(|error| error.to_string())?.name_any();
-    let ended = async {
+    let created = call("make what was asked for", api.create(&PostParams::default(), &object)).await;
+    let name = created.map_err(|error| error.to_string())?.name_any();
+    let finished = async {
         loop {
-            match await_condition(api.clone(), &name, |object: Option<&K>| object.is_none_or(&over)).await {
+            match await_condition(api.clone(), &name, |object: Option<&K>| object.is_none_or(&is_finished)).await {
                 Ok(found) => return found.ok_or_else(|| format!("{name} was deleted")),
-                Err(_) => sleep(PAUSE).await,
+                Err(_) => sleep(RETRY_DELAY).await,
             }
         }
     };
-    let late = || Err(format!("{name} goes on; it has not ended within {} s", LIMIT.as_secs()));
-    timeout(LIMIT, ended).await.unwrap_or_else(|_| late())
+    let timed_out = || Err(format!("{name} goes on; it has not ended within {} s", WAIT_LIMIT.as_secs()));
+    timeout(WAIT_LIMIT, finished).await.unwrap_or_else(|_| timed_out())
 }

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const SWAPS_MAX: u32 = 5;
+const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Field manager for changes made on behalf of users of the web page.
 const MANAGER: &str = "baton-web-page";
 
@@ -38,16 +38,16 @@ pub fn spec(before: &MysqlCluster, field: &str, value: &Value, pause: Option<&st
 
 /// Formats the value of the pause annotation: the user who paused or resumed the cluster, the time and the reason.
 #[must_use]
-pub fn pause(paused: bool, who: &str, now: Timestamp, reason: Option<&str>) -> String {
+pub fn pause(paused: bool, user: &str, now: Timestamp, reason: Option<&str>) -> String {
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
-    let word = if paused { "paused" } else { "resumed" };
-    format!("{word} by {who} at {now:.0}{reason}")
+    let verb = if paused { "paused" } else { "resumed" };
+    format!("{verb} by {user} at {now:.0}{reason}")
 }
 
 /// Builds the merge patch that acknowledges a recovery by annotating its `MysqlFailover`.
 #[must_use]
-pub fn acknowledgement(who: &str, comment: Option<&str>) -> Value {
-    let annotations = json!({ ANNOTATION_ACKNOWLEDGED_BY: who, ANNOTATION_ACKNOWLEDGED_COMMENT: comment });
+pub fn acknowledgement(user: &str, comment: Option<&str>) -> Value {
+    let annotations = json!({ ANNOTATION_ACKNOWLEDGED_BY: user, ANNOTATION_ACKNOWLEDGED_COMMENT: comment });
     json!({ "metadata": { "annotations": annotations } })
 }
 
@@ -59,7 +59,7 @@ pub fn rest(server: &str, until: Timestamp, reason: String, owner: String) -> Ma
 
 /// Splits a server address entered by a user into host and port. An address without a port means all servers on that
 /// host.
-fn place(server: &str) -> (String, Option<u16>) {
+fn split_address(server: &str) -> (String, Option<u16>) {
     match server.parse::<ServerAddr>() {
         Ok(addr) if server.parse::<Ipv6Addr>().is_err() => (addr.host().to_owned(), Some(addr.port())),
         _ => (server.trim_matches(['[', ']']).to_ascii_lowercase(), None),
@@ -78,13 +78,13 @@ pub fn maintenance(
     entry: Option<Maintenance>,
     now: Timestamp,
 ) -> Vec<Maintenance> {
-    let (wanted, ends) = (place(server), entry.is_none());
-    let concerned = |one: &str| {
-        let one = place(one);
+    let (wanted, ends) = (split_address(server), entry.is_none());
+    let matches_server = |one: &str| {
+        let one = split_address(one);
         one.0 == wanted.0 && (one.1 == wanted.1 || wanted.1.is_none() || ends && one.1.is_none())
     };
     let kept = before.iter().filter(|old| old.until.0 > now).cloned().map(|mut old| {
-        old.servers.retain(|one| !concerned(one));
+        old.servers.retain(|one| !matches_server(one));
         old
     });
     kept.filter(|old| !old.servers.is_empty()).chain(entry).collect()
@@ -108,25 +108,25 @@ pub async fn change(
         let before = call("read the MysqlCluster", api.get(name)).await?;
         let patch = Patch::Merge(spec(&before, field, &value(&before), pause));
         match call("change the MysqlCluster", api.patch(name, &params, &patch)).await {
-            Err(error) if error.is_conflict() && attempt < SWAPS_MAX => attempt += 1,
+            Err(error) if error.is_conflict() && attempt < CAS_ATTEMPTS_MAX => attempt += 1,
             done => return done.map(drop),
         }
     }
 }
 
-/// Acknowledges a recovery on behalf of the user `who` by annotating its `MysqlFailover`.
+/// Acknowledges a recovery on behalf of the user `user` by annotating its `MysqlFailover`.
 ///
 /// # Errors
 /// [`CallError`].
 pub async fn acknowledge(
     client: &Client,
     (namespace, record): (&str, &str),
-    who: &str,
+    user: &str,
     comment: Option<&str>,
 ) -> Result<(), CallError> {
     let api: Api<MysqlFailover> = Api::namespaced(client.clone(), namespace);
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-    let patch = Patch::Merge(acknowledgement(who, comment));
+    let patch = Patch::Merge(acknowledgement(user, comment));
     call("annotate the MysqlFailover", api.patch(record, &params, &patch)).await.map(drop)
 }
 

@@ -80,10 +80,10 @@ mod tests {
     #[test]
     fn transition_time_changes_only_with_the_status() {
         let first = render(&[], &[Wanted::new("Ready", Truth::True, "Up", "all is well")], Some(1), at(1));
-        let other_words = render(&first, &[Wanted::new("Ready", Truth::True, "Fine", "still")], Some(2), at(2));
-        assert_eq!(other_words[0].last_transition_time.0, at(1));
-        assert_eq!(other_words[0].reason, "Fine");
-        let down = render(&other_words, &[Wanted::new("Ready", Truth::False, "Down", "")], Some(2), at(3));
+        let reworded = render(&first, &[Wanted::new("Ready", Truth::True, "Fine", "still")], Some(2), at(2));
+        assert_eq!(reworded[0].last_transition_time.0, at(1));
+        assert_eq!(reworded[0].reason, "Fine");
+        let down = render(&reworded, &[Wanted::new("Ready", Truth::False, "Down", "")], Some(2), at(3));
         assert_eq!(down[0].last_transition_time.0, at(3));
     }
 

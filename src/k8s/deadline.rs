@@ -15,7 +15,7 @@ pub(super) const LIST: Duration = Duration::from_secs(60);
 /// Duration of one watch request. The watch is restarted after that.
 pub const WATCH: Duration = Duration::from_secs(60);
 /// Read timeout of a connection. It is longer than a watch request, so that it closes only dead connections.
-const SILENCE: Duration = Duration::from_secs(75);
+const READ_TIMEOUT: Duration = Duration::from_secs(75);
 /// Timeout for establishing a connection.
 const CONNECT: Duration = Duration::from_secs(2);
 
@@ -31,7 +31,7 @@ pub enum CallError {
         ms: u128,
     },
     /// The API server returned an error, or the connection failed.
-    #[error("cannot {what}: {}", in_words(error))]
+    #[error("cannot {what}: {}", describe(error))]
     Api {
         /// The attempted action, for example "read the Lease".
         what: &'static str,
@@ -41,7 +41,7 @@ pub enum CallError {
 }
 
 /// Formats an error, using the API server's message and status code if it responded.
-fn in_words(error: &kube::Error) -> String {
+fn describe(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
         other => other.to_string(),
@@ -93,7 +93,7 @@ impl CallError {
 pub fn configure(config: &mut kube::Config) {
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT);
-    config.read_timeout = Some(SILENCE);
+    config.read_timeout = Some(READ_TIMEOUT);
 }
 
 /// Waits at most `budget` for `call`. `what` completes the error message "cannot ...".

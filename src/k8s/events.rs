@@ -19,15 +19,15 @@ use super::deadline::call;
 use crate::{
     api::{GROUP, VERSION},
     core::id::ClusterKey,
-    telemetry::event::{self as fact, KubernetesEvent},
+    telemetry::event::{self as telemetry_event, KubernetesEvent},
 };
 
 /// Capacity of the queue of unsent Events.
 const QUEUE: usize = 1024;
 /// Delay before a batch of Events is sent, so that Events do not compete with the API calls of a running failover.
-const REST: Duration = Duration::from_millis(500);
+const BATCH_DELAY: Duration = Duration::from_millis(500);
 /// Longest reason, action or reporting instance that the API server accepts, in bytes.
-const WORD_LEN_MAX: usize = 128;
+const FIELD_LEN_MAX: usize = 128;
 
 /// Publishes Events. Clones publish to the same queue.
 #[derive(Clone)]
@@ -59,15 +59,15 @@ impl Events {
     /// is dropped. `instance` identifies this process.
     pub fn new(client: &Client, instance: &str) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (queue, mut waiting) = mpsc::channel::<(Event, ObjectReference)>(QUEUE);
-        let instance = super::conditions::cut(instance, WORD_LEN_MAX).to_owned();
+        let instance = super::conditions::cut(instance, FIELD_LEN_MAX).to_owned();
         let reporter = Reporter { controller: GROUP.to_owned(), instance: Some(instance) };
         let recorder = Recorder::new(client.clone(), reporter);
         let work = async move {
             while let Some(first) = waiting.recv().await {
-                sleep(REST).await;
+                sleep(BATCH_DELAY).await;
                 let mut next = Some(first);
-                while let Some((event, about)) = next {
-                    if let Err(error) = call("publish an Event", recorder.publish(&event, &about)).await {
+                while let Some((event, regarding)) = next {
+                    if let Err(error) = call("publish an Event", recorder.publish(&event, &regarding)).await {
                         tracing::debug!("{error}");
                     }
                     next = waiting.try_recv().ok();
@@ -77,20 +77,20 @@ impl Events {
         (Self { queue }, work)
     }
 
-    /// Queues an Event on the object `about`, with an optional `related` object. Drops the Event if the queue is full.
-    pub fn publish(&self, about: ObjectReference, related: Option<ObjectReference>, event: &KubernetesEvent) {
-        let word = |text: &str| super::conditions::cut(text, WORD_LEN_MAX).to_owned();
+    /// Queues an Event on the object `regarding`, with an optional `related` object. Drops the Event if the queue is full.
+    pub fn publish(&self, regarding: ObjectReference, related: Option<ObjectReference>, event: &KubernetesEvent) {
+        let truncated = |text: &str| super::conditions::cut(text, FIELD_LEN_MAX).to_owned();
         let event = Event {
             type_: match event.type_ {
-                fact::EventType::Normal => EventType::Normal,
-                fact::EventType::Warning => EventType::Warning,
+                telemetry_event::EventType::Normal => EventType::Normal,
+                telemetry_event::EventType::Warning => EventType::Warning,
             },
-            reason: word(&event.reason),
+            reason: truncated(&event.reason),
             note: Some(event.note.clone()),
-            action: word(&event.action),
+            action: truncated(&event.action),
             secondary: related,
         };
-        if self.queue.try_send((event, about)).is_err() {
+        if self.queue.try_send((event, regarding)).is_err() {
             tracing::warn!("an Event is dropped: too many are waiting");
         }
     }
@@ -115,7 +115,7 @@ mod tests {
     use crate::testing::api_server::{ApiServer, Fault};
 
     fn event(reason: &str) -> KubernetesEvent {
-        KubernetesEvent::new(fact::EventType::Warning, reason, "Failover", "db-2:3306 is writable")
+        KubernetesEvent::new(telemetry_event::EventType::Warning, reason, "Failover", "db-2:3306 is writable")
     }
 
     fn key() -> ClusterKey {
@@ -144,12 +144,12 @@ mod tests {
         server.set_faults(|_| Some(Fault::Hang));
         let (events, work) = Events::new(&server.client(), "baton-0");
         let work = tokio::spawn(work);
-        let telling = async {
+        let publishing = async {
             for count in 0..10 * QUEUE {
                 events.recovery(&key(), "uid", &format!("shop-{count}"), &event("Writable"));
             }
         };
-        tokio::time::timeout(Duration::from_secs(1), telling).await.expect("telling does not wait");
+        tokio::time::timeout(Duration::from_secs(1), publishing).await.expect("telling does not wait");
         assert!(server.calls().len() <= 2);
         work.abort();
     }

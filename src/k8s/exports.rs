@@ -47,9 +47,9 @@ enum Target {
 }
 
 impl Target {
-    fn of(wish: &mysql_cluster::Export) -> Option<Self> {
-        let claim = wish.volume_claim_name.clone().map(Self::Claim);
-        claim.or_else(|| wish.s3.clone().map(Self::S3))
+    fn of(config: &mysql_cluster::Export) -> Option<Self> {
+        let claim = config.volume_claim_name.clone().map(Self::Claim);
+        claim.or_else(|| config.s3.clone().map(Self::S3))
     }
 
     /// Returns a string that identifies the destination. It must stay the same across versions of Baton, so that
@@ -126,9 +126,9 @@ pub fn wish(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> 
 /// Returns the servers whose export has succeeded according to the status, with the name of each export Job.
 #[must_use]
 pub fn saved(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, String> {
-    let saved = status.quarantined.iter().filter_map(|one| {
-        let export = one.export.as_ref().filter(|export| export.state == ExportState::Succeeded)?;
-        Some((one.address.parse().ok()?, export.job.clone()))
+    let saved = status.quarantined.iter().filter_map(|entry| {
+        let export = entry.export.as_ref().filter(|export| export.state == ExportState::Succeeded)?;
+        Some((entry.address.parse().ok()?, export.job.clone()))
     });
     saved.collect()
 }
@@ -146,20 +146,20 @@ pub struct Export {
 }
 
 impl Export {
-    /// Describes the export of the errant transactions of the server `one`. Returns `None` while their GTID set can
+    /// Describes the export of the errant transactions of the server `entry`. Returns `None` while their GTID set can
     /// still grow.
     #[must_use]
-    pub fn of(key: &ClusterKey, uid: &str, wish: &Wish, one: &Quarantined) -> Option<Self> {
-        let set = one.extra.as_ref()?.to_string();
-        let record = one.record.as_deref().unwrap_or_default();
-        let purpose = format!("{uid}|{record}|{}|{set}|{}", one.server, wish.target.identity());
+    pub fn of(key: &ClusterKey, uid: &str, config: &Wish, entry: &Quarantined) -> Option<Self> {
+        let set = entry.extra.as_ref()?.to_string();
+        let record = entry.record.as_deref().unwrap_or_default();
+        let purpose = format!("{uid}|{record}|{}|{set}|{}", entry.server, config.target.identity());
         let digest: String = Sha256::digest(purpose).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
         let plain = |text: &str| -> String {
             text.chars().map(|c| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' }).collect()
         };
-        let host: String = plain(one.server.host()).trim_start_matches(['-', '.']).chars().take(100).collect();
-        let file = format!("{}-{host}-{}-{digest}", key.name, one.server.port());
-        let place = format!("{}/{file}.binlog", wish.target.folder());
+        let host: String = plain(entry.server.host()).trim_start_matches(['-', '.']).chars().take(100).collect();
+        let file = format!("{}-{host}-{}-{digest}", key.name, entry.server.port());
+        let place = format!("{}/{file}.binlog", config.target.folder());
         Some(Self { job: format!("baton-export-{digest}"), place, file, set })
     }
 
@@ -171,36 +171,36 @@ impl Export {
 
     /// Builds the definition of the export Job.
     #[must_use]
-    pub fn task<'a>(&self, key: &'a ClusterKey, uid: &'a str, wish: &Wish, one: &'a Quarantined) -> Task<'a> {
+    pub fn task<'a>(&self, key: &'a ClusterKey, uid: &'a str, config: &Wish, entry: &'a Quarantined) -> Task<'a> {
         let mut env = vec![
-            text("BATON_SERVER", one.server.to_string()),
+            text("BATON_SERVER", entry.server.to_string()),
             text("BATON_EXTRA", &self.set),
             text("BATON_CLUSTER", key.to_string()),
-            text("BATON_RECORD", one.record.clone().unwrap_or_default()),
+            text("BATON_RECORD", entry.record.clone().unwrap_or_default()),
             text("BATON_FOLDER", FOLDER),
             text("BATON_FILE", &self.file),
             text("BATON_DEADLINE_SECONDS", PROGRAM_DEADLINE_S.to_string()),
-            text("BATON_TLS_MODE", format!("{:?}", wish.tls.mode)),
-            secret("BATON_USERNAME", &wish.credentials, "username"),
-            secret("BATON_PASSWORD", &wish.credentials, "password"),
+            text("BATON_TLS_MODE", format!("{:?}", config.tls.mode)),
+            secret("BATON_USERNAME", &config.credentials, "username"),
+            secret("BATON_PASSWORD", &config.credentials, "password"),
         ];
-        env.extend(wish.target.env());
-        let mut volumes = vec![(wish.target.volume(), FOLDER.to_owned(), true)];
-        if let Some(ca) = &wish.tls.ca_secret_name {
+        env.extend(config.target.env());
+        let mut volumes = vec![(config.target.volume(), FOLDER.to_owned(), true)];
+        if let Some(ca) = &config.tls.ca_secret_name {
             volumes.push((secret_volume("ca", ca), "/tls/ca".to_owned(), false));
             env.push(text("BATON_TLS_CA", "/tls/ca/ca.crt"));
         }
-        if let Some(client) = &wish.tls.client_secret_name {
+        if let Some(client) = &config.tls.client_secret_name {
             volumes.push((secret_volume("client", client), "/tls/client".to_owned(), false));
             env.push(text("BATON_TLS_CERTIFICATE", "/tls/client/tls.crt"));
             env.push(text("BATON_TLS_KEY", "/tls/client/tls.key"));
         }
-        env.extend(wish.names.get(&one.server).map(|name| text("BATON_TLS_NAME", name)));
+        env.extend(config.names.get(&entry.server).map(|name| text("BATON_TLS_NAME", name)));
         Task {
             key,
             uid,
             name: self.job.clone(),
-            record: one.record.as_deref().unwrap_or_default(),
+            record: entry.record.as_deref().unwrap_or_default(),
             work: Work::Program(Program {
                 args: vec!["job".to_owned(), "export".to_owned()],
                 env,
@@ -236,7 +236,7 @@ mod tests {
         ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() }
     }
 
-    fn wish(target: Target) -> Wish {
+    fn config(target: Target) -> Wish {
         Wish { target, credentials: "shop".to_owned(), tls: Tls::default(), names: BTreeMap::new() }
     }
 
@@ -253,8 +253,8 @@ mod tests {
     #[test]
     fn job_name_is_deterministic_and_unique_per_export() {
         let key = key();
-        let wish = wish(Target::Claim("saved".to_owned()));
-        let name = |uid, one: &Quarantined| Export::of(&key, uid, &wish, one).unwrap().job;
+        let config = config(Target::Claim("saved".to_owned()));
+        let name = |uid, one: &Quarantined| Export::of(&key, uid, &config, one).unwrap().job;
         let first = one("db-1:3306", Some("shop-7"), 103);
         assert_eq!(name("a", &first), name("a", &first.clone()));
         let others = [
@@ -266,16 +266,16 @@ mod tests {
         ];
         assert!(others.iter().all(|other| *other != name("a", &first)), "{others:?}");
         assert_eq!(name("a", &first), "baton-export-a29f8b23c9c39c02", "it must not change with the version");
-        let v6 = Export::of(&key, "a", &wish, &one("[2001:db8::1]:3306", None, 103)).unwrap();
+        let v6 = Export::of(&key, "a", &config, &one("[2001:db8::1]:3306", None, 103)).unwrap();
         assert!(v6.place.starts_with("saved/shop-2001-db8--1-3306-") && v6.place.ends_with(".binlog"), "{}", v6.place);
         let growing = Quarantined { extra: None, ..first };
-        assert_eq!(Export::of(&key, "a", &wish, &growing), None);
+        assert_eq!(Export::of(&key, "a", &config, &growing), None);
     }
 
     #[test]
     fn job_name_depends_on_the_destination_but_not_on_its_credentials() {
         let (key, one) = (key(), one("db-1:3306", Some("shop-7"), 103));
-        let name = |target| Export::of(&key, "a", &wish(target), &one).unwrap().job;
+        let name = |target| Export::of(&key, "a", &config(target), &one).unwrap().job;
         let changed = |change: fn(&mut S3Export)| {
             let mut bucket = bucket();
             change(&mut bucket);
@@ -296,10 +296,10 @@ mod tests {
 
     #[test]
     fn s3_export_job_reads_its_credentials_only_from_the_secret() {
-        let (key, one, wish) = (key(), one("db-1:3306", Some("shop-7"), 103), wish(Target::S3(bucket())));
-        let export = Export::of(&key, "a", &wish, &one).unwrap();
+        let (key, one, config) = (key(), one("db-1:3306", Some("shop-7"), 103), config(Target::S3(bucket())));
+        let export = Export::of(&key, "a", &config, &one).unwrap();
         assert_eq!(export.place, format!("s3://saved/mysql/shop/{}.binlog", export.file));
-        let Work::Program(task) = export.task(&key, "a", &wish, &one).work else { panic!("another image") };
+        let Work::Program(task) = export.task(&key, "a", &config, &one).work else { panic!("another image") };
         let env = task.env.iter().filter(|variable| variable.name.starts_with("BATON_S3_"));
         insta::assert_yaml_snapshot!(serde_json::to_value((&task.volumes, env.collect::<Vec<_>>())).unwrap());
         let plain = Target::S3(S3Export { prefix: None, ..bucket() });

@@ -29,7 +29,7 @@ use crate::{
 /// Time for which a finished hook Job is kept for inspection, in seconds.
 const KEEP_S: i32 = 86_400;
 /// Time allowed for Kubernetes' backoff before it replaces a failed pod, in seconds.
-const PAUSE_S: i64 = 60;
+const POD_BACKOFF_S: i64 = 60;
 /// Mount path of the Secret of an `http` hook.
 const SECRET: &str = "/secret";
 
@@ -82,7 +82,7 @@ pub fn problem(hook: &Hook) -> Option<String> {
     let unknown = |name: &&str| !variables::NAMES.contains(name);
     let sql = hook.sql.iter().flat_map(|sql| sql.params.iter().map(String::as_str));
     let http = hook.http.iter().flat_map(|http| http.headers.values().chain(&http.body).chain([&http.url]));
-    let unknown = sql.chain(http.flat_map(|text| named(text))).find(unknown)?;
+    let unknown = sql.chain(http.flat_map(|text| referenced_names(text))).find(unknown)?;
     Some(format!("hook {}: there is no variable {unknown}", hook.name))
 }
 
@@ -92,8 +92,8 @@ pub fn problem(hook: &Hook) -> Option<String> {
 /// expands to text without shell syntax.
 #[must_use]
 pub fn unsafe_line(hook: &Hook) -> Option<String> {
-    let name =
-        named(script(hook.job.as_ref()?)?).find(|name| name.starts_with("BATON_") || name.starts_with("ORC_"))?;
+    let name = referenced_names(script(hook.job.as_ref()?)?)
+        .find(|name| name.starts_with("BATON_") || name.starts_with("ORC_"))?;
     Some(format!("a shell would run what $({name}) says: write \"${name}\", in quotes"))
 }
 
@@ -104,17 +104,17 @@ fn script(job: &JobHook) -> Option<&str> {
     let is_shell = |word: &str| matches!(word.rsplit('/').next(), Some("sh" | "bash" | "dash" | "ash" | "zsh" | "ksh"));
     let shell = words().position(is_shell);
     let mut words = words().skip(shell.map_or(0, |at| at.saturating_add(1)));
-    let mut reads_line = false;
+    let mut has_script_flag = false;
     loop {
         let word = words.next()?;
-        let Some(flags) = word.strip_prefix('-') else { return reads_line.then_some(word) };
+        let Some(flags) = word.strip_prefix('-') else { return has_script_flag.then_some(word) };
         // No shell is named, so the program may be the image's entrypoint. Flags that a shell does not have, such as
         // `-cluster`, show that it is not a shell.
         if shell.is_none() && !flags.chars().all(|flag| "ceiloux".contains(flag)) {
             return None;
         }
         if !flags.starts_with('-') {
-            reads_line |= flags.contains('c');
+            has_script_flag |= flags.contains('c');
             if flags.contains('o') {
                 words.next();
             }
@@ -123,7 +123,7 @@ fn script(job: &JobHook) -> Option<&str> {
 }
 
 /// Returns the names of all `$(NAME)` references in `text`.
-fn named(text: &str) -> impl Iterator<Item = &str> {
+fn referenced_names(text: &str) -> impl Iterator<Item = &str> {
     text.split("$(").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0))
 }
 
@@ -175,14 +175,19 @@ impl Occasion<'_> {
         jobs::name(&format!("{uid}/{mark}/{}/{:?}", run.hook, run.on), self.record, "hook")
     }
 
-    /// Builds the Job that runs `hook`. `told` holds the event's variables. `template` is the pod that
+    /// Builds the Job that runs `hook`. `event_vars` holds the event's variables. `template` is the pod that
     /// `podTemplateName` names.
     #[must_use]
-    pub fn task(&self, hook: &Hook, told: &[(&'static str, String)], template: Option<PodTemplateSpec>) -> Task<'_> {
+    pub fn task(
+        &self,
+        hook: &Hook,
+        event_vars: &[(&'static str, String)],
+        template: Option<PodTemplateSpec>,
+    ) -> Task<'_> {
         let timeout_s = i64::try_from(hook.timeout.as_ms().div_ceil(1000)).unwrap_or(i64::MAX).max(1);
         let gates = wanted(std::slice::from_ref(hook)).iter().any(|hook| hook.gates(self.run.on));
         let runs = i64::from(hook.retries).saturating_add(1);
-        let env: Vec<_> = told.iter().map(|(name, value)| variable(name, literal(value))).collect();
+        let env: Vec<_> = event_vars.iter().map(|(name, value)| variable(name, literal(value))).collect();
         let mut work = work(hook, env, timeout_s, template);
         let pod = match &mut work {
             Work::HookContainer(pod) => Some(&mut **pod),
@@ -191,7 +196,7 @@ impl Occasion<'_> {
         };
         if let Some(pod) = pod {
             let containers = pod.containers.iter_mut().chain(pod.init_containers.iter_mut().flatten());
-            containers.for_each(|container| references::make_plain(container, told));
+            containers.for_each(|container| references::make_plain(container, event_vars));
         }
         Task {
             key: self.key,
@@ -203,7 +208,7 @@ impl Occasion<'_> {
             run_s: Some(timeout_s),
             // If the hook can abort a failover or switchover, that recovery waits for it. All attempts then share one
             // timeout.
-            deadline_s: if gates { timeout_s } else { timeout_s.saturating_add(PAUSE_S).saturating_mul(runs) },
+            deadline_s: if gates { timeout_s } else { timeout_s.saturating_add(POD_BACKOFF_S).saturating_mul(runs) },
             retries: i32::try_from(hook.retries).unwrap_or(i32::MAX),
             keep_s: KEEP_S,
         }
@@ -317,11 +322,11 @@ fn of_job(job: &JobHook, mut env: Vec<EnvVar>) -> PodSpec {
 
 /// Prepares a user's PodTemplate for a hook Job by adding the event's variables. The pod gets a ServiceAccount token
 /// only if the template names a ServiceAccount or asks for a token.
-fn of_template(mut template: PodTemplateSpec, told: &[EnvVar]) -> PodTemplateSpec {
+fn of_template(mut template: PodTemplateSpec, event_vars: &[EnvVar]) -> PodTemplateSpec {
     let pod = template.spec.get_or_insert_default();
     for container in pod.containers.iter_mut().chain(pod.init_containers.iter_mut().flatten()) {
         let own = container.env.take().unwrap_or_default();
-        container.env = Some(told.iter().cloned().chain(own).collect());
+        container.env = Some(event_vars.iter().cloned().chain(own).collect());
         // The API server defaults this field to `File`, so always override it. With `FallbackToLogsOnError`, the
         // termination message file still takes precedence.
         container.termination_message_policy = Some("FallbackToLogsOnError".to_owned());

@@ -180,12 +180,16 @@ impl<C: Clock> Elector<C> {
             leader_until: self.machine.leader_until(),
             holder: lease.and_then(|record| record.holder()).map(str::to_owned),
             transitions: lease.and_then(|record| record.transitions).unwrap_or(0),
-            unwanted: self.last.as_ref().and_then(wire::wish).is_some_and(|(from, _)| from == self.settings.identity),
+            unwanted: self
+                .last
+                .as_ref()
+                .and_then(wire::handover_request)
+                .is_some_and(|(from, _)| from == self.settings.identity),
         };
-        let leads = new.leader_until.is_some();
-        let led = self.standing.borrow().leader_until.is_some();
+        let is_leader = new.leader_until.is_some();
+        let was_leader = self.standing.borrow().leader_until.is_some();
         self.standing.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
-        if leads && !led {
+        if is_leader && !was_leader {
             // Only the leader releases the Lease, so the leader does not need the watch.
             self.releases = None;
         }
@@ -226,12 +230,12 @@ impl<C: Clock> Elector<C> {
         let limit_ms = self.settings.timing.retry_ms();
         let (reads, replaces) = (matches!(effect, Effect::Get), matches!(effect, Effect::Replace { .. }));
         let clock = Arc::clone(&self.clock);
-        let answer = select! {
+        let response = select! {
             biased;
-            answer = self.request(effect) => answer,
+            response = self.request(effect) => response,
             () = clock.sleep_ms(limit_ms) => Err(CallError::Timeout(limit_ms)),
         };
-        match answer {
+        match response {
             Ok(None) => Ok(Input::Observed(None)),
             Ok(Some(lease)) => {
                 let record = wire::record(&lease).ok_or(CallError::Malformed)?;

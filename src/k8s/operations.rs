@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Maximum number of compare-and-swap attempts.
-const SWAPS_MAX: u32 = 5;
+const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Longest message, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
@@ -30,34 +30,34 @@ const MESSAGE_LEN_MAX: usize = 1024;
 #[must_use]
 pub fn open(operations: &[MysqlOperation], cluster: &str) -> Vec<Operation> {
     let mut open: Vec<_> =
-        operations.iter().filter(|asked| asked.spec.cluster_name == cluster && !is_over(asked)).collect();
-    open.sort_by_key(|asked| (asked.creation_timestamp().map(|time| time.0), asked.name_any()));
+        operations.iter().filter(|object| object.spec.cluster_name == cluster && !is_finished(object)).collect();
+    open.sort_by_key(|object| (object.creation_timestamp().map(|time| time.0), object.name_any()));
     open.into_iter().map(operation).collect()
 }
 
-fn phase(asked: &MysqlOperation) -> Option<OperationPhase> {
-    asked.status.as_ref()?.phase
+fn phase(object: &MysqlOperation) -> Option<OperationPhase> {
+    object.status.as_ref()?.phase
 }
 
-fn is_over(asked: &MysqlOperation) -> bool {
-    phase(asked).is_some_and(|phase| phase != OperationPhase::Running)
+fn is_finished(object: &MysqlOperation) -> bool {
+    phase(object).is_some_and(|phase| phase != OperationPhase::Running)
 }
 
 /// Returns the finished operations of `cluster`, each with its conditions.
 #[must_use]
 pub fn over<'a>(operations: &'a [MysqlOperation], cluster: &str) -> Vec<(&'a MysqlOperation, &'a [Condition])> {
-    let own = operations.iter().filter(|asked| asked.spec.cluster_name == cluster && is_over(asked));
-    own.filter_map(|asked| Some((asked, asked.status.as_ref()?.conditions.as_slice()))).collect()
+    let own = operations.iter().filter(|object| object.spec.cluster_name == cluster && is_finished(object));
+    own.filter_map(|object| Some((object, object.status.as_ref()?.conditions.as_slice()))).collect()
 }
 
-fn operation(asked: &MysqlOperation) -> Operation {
-    let begun = phase(asked).is_some();
-    let kept = asked.status.as_ref().and_then(|status| status.kept.as_ref());
-    let asked_ms = asked.creation_timestamp().and_then(|time| u64::try_from(time.0.as_millisecond()).ok());
+fn operation(object: &MysqlOperation) -> Operation {
+    let begun = phase(object).is_some();
+    let kept = object.status.as_ref().and_then(|status| status.kept.as_ref());
+    let asked_ms = object.creation_timestamp().and_then(|time| u64::try_from(time.0.as_millisecond()).ok());
     Operation {
-        name: asked.name_any(),
-        uid: asked.uid().unwrap_or_default(),
-        wanted: wanted(&asked.spec),
+        name: object.name_any(),
+        uid: object.uid().unwrap_or_default(),
+        wanted: wanted(&object.spec),
         begun,
         asked_ms: asked_ms.unwrap_or_default(),
         kept: kept.and_then(|kept| Some(Kept { uuid: kept.server_uuid.clone(), gtids: kept.gtids.parse().ok()? })),
@@ -99,24 +99,24 @@ pub fn wanted(spec: &MysqlOperationSpec) -> Result<(ServerAddr, Task), String> {
     Ok((read("server", &spec.server)?, task))
 }
 
-fn told(asked: &MysqlOperation, report: &Report) -> MysqlOperationStatus {
+fn render_status(object: &MysqlOperation, report: &Report) -> MysqlOperationStatus {
     let (phase, succeeded) = match report.phase {
         Phase::Running => (OperationPhase::Running, None),
         Phase::Succeeded => (OperationPhase::Succeeded, Some(true)),
         Phase::Failed => (OperationPhase::Failed, Some(false)),
         Phase::Refused => (OperationPhase::Refused, Some(false)),
     };
-    let before = asked.status.clone().unwrap_or_default();
+    let before = object.status.clone().unwrap_or_default();
     let message = conditions::cut(&report.message, MESSAGE_LEN_MAX);
     let wanted = conditions::once(&phase, succeeded, message);
     let kept = |kept: &Kept| KeptStatus { server_uuid: kept.uuid.clone(), gtids: kept.gtids.to_string() };
     MysqlOperationStatus {
-        observed_generation: asked.metadata.generation,
+        observed_generation: object.metadata.generation,
         phase: Some(phase),
         message: Some(message.to_owned()).filter(|message| !message.is_empty()),
         kept: report.kept.as_ref().map(kept).or(before.kept),
         steps: before.steps.into_iter().chain(report.steps.iter().map(step_of)).collect(),
-        conditions: conditions::render(&before.conditions, &wanted, asked.metadata.generation, Timestamp::now()),
+        conditions: conditions::render(&before.conditions, &wanted, object.metadata.generation, Timestamp::now()),
     }
 }
 
@@ -141,14 +141,15 @@ impl Operations {
     pub async fn report(&self, report: &Report) -> Result<(), JournalError> {
         let unavailable = |error: &CallError| JournalError::Unavailable(error.to_string());
         let name = &report.name;
-        for _ in 0..SWAPS_MAX {
+        for _ in 0..CAS_ATTEMPTS_MAX {
             let read = call("read the MysqlOperation", self.api.get_opt(name)).await;
             let object = read.map_err(|error| unavailable(&error))?;
-            let Some(object) = object.filter(|object| !is_over(object) && object.uid().as_ref() == Some(&report.uid))
+            let Some(object) =
+                object.filter(|object| !is_finished(object) && object.uid().as_ref() == Some(&report.uid))
             else {
                 return Err(JournalError::Lost(format!("{name} is over or gone")));
             };
-            let object = MysqlOperation { status: Some(told(&object, report)), ..object };
+            let object = MysqlOperation { status: Some(render_status(&object, report)), ..object };
             let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
             let put = self.api.replace_status(name, &params, &object);
             match call("write the MysqlOperation", put).await {

@@ -15,22 +15,22 @@ use super::deadline::{CallError, call};
 /// Maximum number of deletions per call. Their watch events trigger the next call.
 const REMOVALS_MAX: usize = 20;
 /// Minimum time for which a finished object is kept, so that a client that waits for it can read the result.
-const READ: SignedDuration = SignedDuration::from_mins(15);
+const RETENTION_MIN: SignedDuration = SignedDuration::from_mins(15);
 
 /// Selects the finished objects to delete: those with a `generateName`, except the `keep` most recently finished ones
-/// and any that finished in the last 15 minutes. `over` pairs each object with its status conditions.
+/// and any that finished in the last 15 minutes. `finished` pairs each object with its status conditions.
 ///
 /// An object that a user named explicitly is never deleted. Applying its manifest again would recreate it and repeat
 /// the action.
 #[must_use]
-pub fn surplus<'a, K: ResourceExt>(over: &[(&'a K, &[Condition])], keep: u32, now: Timestamp) -> Vec<&'a K> {
-    let unnamed = |object: &K| object.meta().generate_name.as_ref().is_some_and(|begun| !begun.is_empty());
+pub fn surplus<'a, K: ResourceExt>(finished: &[(&'a K, &[Condition])], keep: u32, now: Timestamp) -> Vec<&'a K> {
+    let generated = |object: &K| object.meta().generate_name.as_ref().is_some_and(|prefix| !prefix.is_empty());
     let ended = |conditions: &[Condition]| conditions.iter().map(|condition| condition.last_transition_time.0).max();
-    let unnamed = over.iter().filter(|(object, _)| unnamed(object));
-    let mut found: Vec<_> = unnamed.filter_map(|(object, conditions)| Some((ended(conditions)?, *object))).collect();
+    let generated = finished.iter().filter(|(object, _)| generated(object));
+    let mut found: Vec<_> = generated.filter_map(|(object, conditions)| Some((ended(conditions)?, *object))).collect();
     found.sort_by_key(|(ended, object)| std::cmp::Reverse((*ended, object.name_any())));
     let beyond = found.into_iter().skip(usize::try_from(keep).unwrap_or(usize::MAX));
-    beyond.filter(|(ended, _)| now.duration_since(*ended) > READ).map(|(_, object)| object).collect()
+    beyond.filter(|(ended, _)| now.duration_since(*ended) > RETENTION_MIN).map(|(_, object)| object).collect()
 }
 
 /// Deletes a limited number of `objects`. A UID precondition protects an object that was recreated with the same name.
@@ -84,9 +84,9 @@ mod tests {
         let objects = [("a", Some("x-")), ("b", Some("x-")), ("c", Some("x-")), ("named", None)];
         let objects = objects.map(|(name, generate_name)| object(name, generate_name));
         let times = [1, 3, 2, 0].map(ended);
-        let over: Vec<_> = objects.iter().zip(times.iter().map(<[Condition; 1]>::as_slice)).collect();
+        let finished: Vec<_> = objects.iter().zip(times.iter().map(<[Condition; 1]>::as_slice)).collect();
         let names = |keep, second| {
-            let surplus = surplus(&over, keep, Timestamp::from_second(second).unwrap());
+            let surplus = surplus(&finished, keep, Timestamp::from_second(second).unwrap());
             surplus.into_iter().map(ResourceExt::name_any).collect::<Vec<_>>()
         };
         assert_eq!(names(1, 1000), ["c", "a"]);

@@ -43,7 +43,7 @@ use stored::StoredCluster;
 use translate::{read_phase, status_of};
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const SWAPS_MAX: u32 = 5;
+const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Deadline for each API call about a record. It is short, because these calls are on the failover path.
 pub(super) const BUDGET: Duration = Duration::from_secs(2);
 
@@ -56,12 +56,12 @@ pub struct Records {
     budget: Duration,
     /// Duration of this Job's executor lease, in seconds: how long the leader waits for a renewal. `None` in the
     /// operator, whose authority is the leader election Lease.
-    claim_s: Option<u32>,
+    lease_s: Option<u32>,
     /// The latest version of the running recovery's record that this process has written or read.
     newest: Mutex<Option<MysqlFailover>>,
     /// Limiter that counts this process's concurrent recoveries. Set only if this store patches finalizers, which a Job
     /// has no permission to do.
-    turns: Option<Turns>,
+    limiter: Option<Turns>,
 }
 
 /// Decision of one compare-and-swap attempt on an object's status.
@@ -78,7 +78,7 @@ fn unavailable(error: &CallError) -> JournalError {
 
 /// Converts an error from reading or writing the existing record `name`. If the record was deleted, its executor has
 /// lost it and must stop.
-fn unwritten(name: &str, error: &CallError) -> JournalError {
+fn record_error(name: &str, error: &CallError) -> JournalError {
     if error.is_not_found() { JournalError::Lost(format!("{name} is gone")) } else { unavailable(error) }
 }
 
@@ -97,7 +97,7 @@ impl Records {
     pub fn new(client: &Client, key: ClusterKey) -> Self {
         let clusters = stored::clusters(client, &key.namespace);
         let records = Api::namespaced(client.clone(), &key.namespace);
-        Self { clusters, records, key, budget: BUDGET, claim_s: None, newest: Mutex::new(None), turns: None }
+        Self { clusters, records, key, budget: BUDGET, lease_s: None, newest: Mutex::new(None), limiter: None }
     }
 
     /// Overrides the deadline for each API call.
@@ -125,15 +125,15 @@ impl Records {
         let name = recovery.record.clone();
         epoch_swap(&cluster, &name, recovery)?;
         // A Job works only on an existing record, and has no permission to create one.
-        let (protected, record) = match self.claim_s {
+        let (protected, record) = match self.lease_s {
             Some(_) => (None, self.record(&name).await),
             None => Box::pin(self.protect_during(&cluster, self.create(&cluster, &name, recovery))).await,
         };
         let (cluster, record) = (protected.unwrap_or(cluster), record?);
         // The record's unique name already admits only one recovery for this epoch, so the two writes can run
         // concurrently.
-        let written = Box::pin(self.write(record, recovery, Claim::Begin));
-        let epoch = Box::pin(self.win_epoch(cluster, &name, recovery));
+        let written = Box::pin(self.write(record, recovery, WriteAccess::Begin));
+        let epoch = Box::pin(self.raise_epoch(cluster, &name, recovery));
         let (written, epoch) = tokio::join!(written, epoch);
         written.and(epoch)
     }
@@ -144,7 +144,7 @@ impl Records {
     /// As [`Self::begin`].
     pub async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let record = self.cached_or_read(&recovery.record).await?;
-        Box::pin(self.write(record, recovery, Claim::Own)).await?;
+        Box::pin(self.write(record, recovery, WriteAccess::Own)).await?;
         if recovery.phase.finished() {
             Box::pin(self.release()).await;
         }
@@ -175,7 +175,7 @@ impl Records {
 
     async fn record(&self, name: &str) -> Result<MysqlFailover, JournalError> {
         let get = self.records.get(name);
-        within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unwritten(name, &error))
+        within(self.budget, "read the MysqlFailover", get).await.map_err(|error| record_error(name, &error))
     }
 
     /// Takes the cached version of the record `name`, or reads the record if another one or none is cached.
@@ -187,16 +187,16 @@ impl Records {
         }
     }
 
-    /// Writes the record's status by compare-and-swap, if `claim` entitles this process to do so.
+    /// Writes the record's status by compare-and-swap, if `access` entitles this process to do so.
     async fn write(
         &self,
         mut record: MysqlFailover,
         recovery: &Recovery,
-        claim: Claim<'_>,
+        access: WriteAccess<'_>,
     ) -> Result<(), JournalError> {
         let name = record.name_any();
-        for _ in 0..SWAPS_MAX {
-            match record_swap(&record, recovery, claim, self.claim_s)? {
+        for _ in 0..CAS_ATTEMPTS_MAX {
+            match record_swap(&record, recovery, access, self.lease_s)? {
                 Swap::Done => break,
                 Swap::Write(status) => record.status = Some(status),
             }
@@ -207,22 +207,22 @@ impl Records {
                     *self.newest.lock().await = Some(written);
                     return Ok(());
                 }
-                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unwritten(&name, &error)),
+                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(record_error(&name, &error)),
                 Err(error) => {
                     record = self.record(&name).await.map_err(|read| match read {
                         JournalError::Unavailable(_) => unavailable(&error),
                         read => read,
                     })?;
-                    if matches!(record_swap(&record, recovery, claim, self.claim_s)?, Swap::Done) {
+                    if matches!(record_swap(&record, recovery, access, self.lease_s)?, Swap::Done) {
                         break;
                     }
-                    if !error.is_conflict() || matches!(claim, Claim::Taken(_)) {
+                    if !error.is_conflict() || matches!(access, WriteAccess::TakeOverVersion(_)) {
                         return Err(unavailable(&error));
                     }
                 }
             }
         }
-        let done = matches!(record_swap(&record, recovery, claim, self.claim_s)?, Swap::Done);
+        let done = matches!(record_swap(&record, recovery, access, self.lease_s)?, Swap::Done);
         *self.newest.lock().await = Some(record);
         if done { Ok(()) } else { Err(contended(&name)) }
     }
@@ -235,7 +235,7 @@ impl Records {
         change: impl Fn(&StoredCluster, &mut MysqlClusterStatus) -> Result<bool, JournalError>,
     ) -> Result<(), JournalError> {
         let mut cluster = self.cluster().await?;
-        for _ in 0..SWAPS_MAX {
+        for _ in 0..CAS_ATTEMPTS_MAX {
             let mut status = cluster.status.clone().unwrap_or_default();
             if !change(&cluster, &mut status)? {
                 return Ok(());
@@ -255,8 +255,13 @@ impl Records {
 
     /// Raises the cluster's epoch by compare-and-swap. The recovery of an intermediate primary does not raise it, and
     /// only checks that it is unchanged.
-    async fn win_epoch(&self, mut cluster: StoredCluster, name: &str, recovery: &Recovery) -> Result<(), JournalError> {
-        for _ in 0..SWAPS_MAX {
+    async fn raise_epoch(
+        &self,
+        mut cluster: StoredCluster,
+        name: &str,
+        recovery: &Recovery,
+    ) -> Result<(), JournalError> {
+        for _ in 0..CAS_ATTEMPTS_MAX {
             match epoch_swap(&cluster, name, recovery)? {
                 Swap::Done => return Ok(()),
                 Swap::Write(status) => cluster.status = Some(status),
@@ -283,7 +288,7 @@ impl Records {
 
 /// Ends a recovery that has lost its epoch to another one. It becomes `Refused` if it was still pending, and `Failed`
 /// otherwise.
-fn left(mut recovery: Recovery, reason: &str) -> Recovery {
+fn superseded(mut recovery: Recovery, reason: &str) -> Recovery {
     recovery.phase = if recovery.phase == Phase::Pending { Phase::Refused } else { Phase::Failed };
     recovery.message = format!("another recovery went ahead: {reason}");
     recovery
@@ -291,42 +296,42 @@ fn left(mut recovery: Recovery, reason: &str) -> Recovery {
 
 /// The grounds on which this process may write a record.
 #[derive(Debug, Clone, Copy)]
-enum Claim<'a> {
+enum WriteAccess<'a> {
     /// Begin the recovery. The record must not be past `Pending`, and must have no other executor.
     Begin,
     /// This process is the record's executor.
     Own,
     /// Take over from the given executor, which is no longer the leader, or from no executor.
-    Over(Option<&'a str>),
-    /// Take over like `Over`, but only the exact version that was read. A Job that renews its executor lease in the
+    TakeOver(Option<&'a str>),
+    /// Take over like `TakeOver`, but only the exact version that was read. A Job that renews its executor lease in the
     /// meantime keeps the record.
-    Taken(Option<&'a str>),
+    TakeOverVersion(Option<&'a str>),
     /// This process is the executor, and hands the record to its Job.
-    Leave,
+    Delegate,
 }
 
-/// Computes the status to write to the record whose current version is `found`. Fails with `Lost` if `claim` does not
+/// Computes the status to write to the record whose current version is `found`. Fails with `Lost` if `access` does not
 /// entitle this process to write it.
 fn record_swap(
     found: &MysqlFailover,
     recovery: &Recovery,
-    claim: Claim<'_>,
-    claim_s: Option<u32>,
+    access: WriteAccess<'_>,
+    lease_s: Option<u32>,
 ) -> Result<Swap<MysqlFailoverStatus>, JournalError> {
     let name = found.name_any();
     let before = found.status.clone().unwrap_or_default();
     let executor = before.executor.as_deref();
     let begun = before.phase.is_some_and(|phase| read_phase(phase) != Phase::Pending);
-    if matches!(claim, Claim::Begin) && begun {
+    if matches!(access, WriteAccess::Begin) && begun {
         return Err(JournalError::Lost(format!("{name} was carried out before")));
     }
-    if matches!(claim, Claim::Leave) && executor::is_left(&before, recovery) {
+    if matches!(access, WriteAccess::Delegate) && executor::is_delegated(&before, recovery) {
         return Ok(Swap::Done);
     }
-    let ours = match (claim, executor) {
+    let ours = match (access, executor) {
         (_, Some(executor)) if executor == recovery.executor => true,
-        (Claim::Begin, None) => true,
-        (Claim::Over(from) | Claim::Taken(from), executor) => executor == from,
+        (WriteAccess::Begin, None) => true,
+        (WriteAccess::TakeOver(from) | WriteAccess::TakeOverVersion(from), executor) => executor == from,
         _ => false,
     };
     if !ours {
@@ -335,8 +340,8 @@ fn record_swap(
     }
     let now = Timestamp::now();
     let mut status = status_of(recovery);
-    status.claim = executor::claim(&before, claim_s, now);
-    status.executor = status.executor.filter(|_| !matches!(claim, Claim::Leave));
+    status.claim = executor::claim(&before, lease_s, now);
+    status.executor = status.executor.filter(|_| !matches!(access, WriteAccess::Delegate));
     status.acknowledged |= before.acknowledged;
     if !before.hooks.is_empty() {
         // Keep the stored hook results. They are written separately, and the executor's copy lacks them.

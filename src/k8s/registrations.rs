@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const SWAPS_MAX: u32 = 10;
+const CAS_ATTEMPTS_MAX: u32 = 10;
 
 /// Merges a cluster's registration and the global recovery switch into its desired state.
 ///
@@ -29,12 +29,12 @@ const SWAPS_MAX: u32 = 10;
 /// added. If recoveries are disabled globally, the cluster is paused.
 #[must_use]
 pub fn honouring(mut desired: Desired, registered: &MysqlRegistrationSpec, recoveries: &Recoveries) -> Desired {
-    if let Recoveries::Disabled(why) = recoveries {
-        (desired.policy.paused, desired.policy.all_paused) = (true, Some(why.clone()));
+    if let Recoveries::Disabled(reason) = recoveries {
+        (desired.policy.paused, desired.policy.all_paused) = (true, Some(reason.clone()));
     }
     let addr = |server: &str| server.parse::<ServerAddr>().ok();
-    let resting = registered.downtimes.iter().chain(&registered.maintenance);
-    desired.policy.maintenance.extend(resting.filter_map(|rest| addr(&rest.server)));
+    let downtimes = registered.downtimes.iter().chain(&registered.maintenance);
+    desired.policy.maintenance.extend(downtimes.filter_map(|entry| addr(&entry.server)));
     let rules = registered.candidates.iter().filter_map(|one| Some((addr(&one.server)?, promotion_rule(one.rule))));
     desired.policy.promotion.registered = rules.collect();
     desired.registered = Arc::new(registered.clone());
@@ -55,7 +55,7 @@ pub async fn registered(client: &Client, namespace: &str, name: &str) -> Result<
     }
 }
 
-/// Applies `change` to a cluster's registration, and adds an audit entry by the user `who` for each difference. Returns
+/// Applies `change` to a cluster's registration, and adds an audit entry by the user `user` for each difference. Returns
 /// the resulting spec. If the registration does not exist, it is created with the `MysqlCluster` `uid` as its owner.
 ///
 /// # Errors
@@ -64,16 +64,16 @@ pub async fn register(
     client: &Client,
     cluster: &ClusterKey,
     uid: &str,
-    who: &str,
+    user: &str,
     change: &(dyn Fn(&mut MysqlRegistrationSpec) -> Result<(), String> + Send + Sync),
 ) -> Result<MysqlRegistrationSpec, String> {
     let api: Api<MysqlRegistration> = Api::namespaced(client.clone(), &cluster.namespace);
     let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-    for _ in 0..SWAPS_MAX {
+    for _ in 0..CAS_ATTEMPTS_MAX {
         let read = call("read the MysqlRegistration", api.get_opt(&cluster.name)).await;
         let found = read.map_err(|error| error.to_string())?;
         let before = found.as_ref().map(|found| found.spec.clone()).unwrap_or_default();
-        let spec = before.changed(Timestamp::now(), who, change)?;
+        let spec = before.changed(Timestamp::now(), user, change)?;
         if spec == before {
             return Ok(spec);
         }
@@ -105,13 +105,13 @@ pub async fn register(
 ///
 /// # Errors
 /// A message for the user if the entry may not have been written.
-pub async fn note(client: &Client, cluster: &ClusterKey, uid: &str, deed: &Deed) -> Result<(), String> {
+pub async fn note(client: &Client, cluster: &ClusterKey, uid: &str, entry: &Deed) -> Result<(), String> {
     let add = |registered: &mut MysqlRegistrationSpec| {
-        registered.changes.push(deed.clone());
+        registered.changes.push(entry.clone());
         Ok(())
     };
-    let written = register(client, cluster, uid, &deed.by, &add).await;
-    written.map(drop).map_err(|why| format!("it is done, but the audit does not tell it: {why}"))
+    let written = register(client, cluster, uid, &entry.by, &add).await;
+    written.map(drop).map_err(|reason| format!("it is done, but the audit does not tell it: {reason}"))
 }
 
 #[cfg(test)]
@@ -157,9 +157,9 @@ mod tests {
     #[tokio::test]
     async fn change_to_another_object_gets_an_audit_entry_in_the_registration() {
         let server = ApiServer::new();
-        let deed = Deed::new(Timestamp::now(), "pause", None, "ann at 10.0.0.1", "new disk");
+        let entry = Deed::new(Timestamp::now(), "pause", None, "ann at 10.0.0.1", "new disk");
         for _ in 0..2 {
-            note(&server.client(), &key(), "u", &deed).await.unwrap();
+            note(&server.client(), &key(), "u", &entry).await.unwrap();
         }
         let stored = server.object("mysqlregistrations", "default", "shop").unwrap()["spec"].clone();
         assert_eq!(stored["changes"].as_array().unwrap().len(), 2, "{stored}");
@@ -168,8 +168,8 @@ mod tests {
             (&json!("pause"), &json!("new disk"))
         );
         server.set_faults(|_| Some(Fault::Refuse(503)));
-        let told = note(&server.client(), &key(), "u", &deed).await.unwrap_err();
-        assert!(told.starts_with("it is done, but"), "{told}");
+        let error = note(&server.client(), &key(), "u", &entry).await.unwrap_err();
+        assert!(error.starts_with("it is done, but"), "{error}");
     }
 
     #[tokio::test]

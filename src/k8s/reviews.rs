@@ -24,7 +24,7 @@ pub const CHANGING: &[(&str, &str)] = &[
     ("create", "mysqloperations"),
 ];
 /// Maximum number of concurrent SubjectAccessReviews for one check.
-const QUESTIONS: usize = 8;
+const CONCURRENT_REVIEWS: usize = 8;
 
 /// Returns the user to whom `token` belongs, or `None` if the API server does not accept the token.
 ///
@@ -51,16 +51,17 @@ pub async fn may(
 ) -> Result<bool, CallError> {
     let everywhere = [String::new()];
     let namespaces = if namespaces.is_empty() { &everywhere } else { namespaces };
-    let asked = namespaces.iter().flat_map(|namespace| rights.iter().map(move |right| review(user, namespace, *right)));
+    let requests =
+        namespaces.iter().flat_map(|namespace| rights.iter().map(move |right| review(user, namespace, *right)));
     let api: Api<SubjectAccessReview> = Api::all(client.clone());
-    let answers = stream::iter(asked.collect::<Vec<_>>()).map(|review| {
+    let results = stream::iter(requests.collect::<Vec<_>>()).map(|review| {
         let api = api.clone();
         async move {
-            let answer = call("review somebody's rights", api.create(&PostParams::default(), &review)).await?;
-            Ok(answer.status.is_some_and(|status| status.allowed))
+            let response = call("review somebody's rights", api.create(&PostParams::default(), &review)).await?;
+            Ok(response.status.is_some_and(|status| status.allowed))
         }
     });
-    answers.buffer_unordered(QUESTIONS).try_all(ready).await
+    results.buffer_unordered(CONCURRENT_REVIEWS).try_all(ready).await
 }
 
 fn review(user: &UserInfo, namespace: &str, (verb, resource): (&str, &str)) -> SubjectAccessReview {
@@ -98,9 +99,9 @@ mod tests {
                 let user = json!({ "username": "ann", "groups": ["dba"] });
                 return if token == "hers" { json!({ "authenticated": true, "user": user }) } else { json!({}) };
             }
-            let asked = &spec["resourceAttributes"];
-            let hers = spec["user"] == "ann" && spec["groups"] == json!(["dba"]) && asked["group"] == GROUP;
-            json!({ "allowed": hers && (asked["verb"] == "get" || asked["namespace"] == "prod") })
+            let attributes = &spec["resourceAttributes"];
+            let hers = spec["user"] == "ann" && spec["groups"] == json!(["dba"]) && attributes["group"] == GROUP;
+            json!({ "allowed": hers && (attributes["verb"] == "get" || attributes["namespace"] == "prod") })
         });
         server
     }

@@ -91,7 +91,7 @@ pub struct Routing {
     slices: Api<EndpointSlice>,
     key: ClusterKey,
     uid: String,
-    wish: Wish,
+    config: Wish,
     /// Servers whose pods are being deleted.
     leaving: std::sync::Mutex<BTreeSet<ServerAddr>>,
     /// Cached state of the Service and its EndpointSlices, as last read or written.
@@ -103,24 +103,24 @@ pub struct Routing {
 struct Published {
     /// The Service has been read, and is either missing or owned by this cluster.
     service_checked: bool,
-    ipv4: Known,
-    ipv6: Known,
+    ipv4: SliceState,
+    ipv6: SliceState,
 }
 
 /// Cached state of one EndpointSlice.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-enum Known {
+enum SliceState {
     /// The slice has not been read, has unexpected content, or the result of the last write is unknown.
     #[default]
-    Unclear,
+    Unknown,
     /// The slice does not exist.
     Absent,
     /// The slice points to this server, or to none. The flag says whether the endpoint is marked as terminating.
-    Leads(Option<ServerAddr>, bool),
+    PointsTo(Option<ServerAddr>, bool),
 }
 
 impl Published {
-    fn of(&mut self, family: Family) -> &mut Known {
+    fn of(&mut self, family: Family) -> &mut SliceState {
         match family {
             Family::Ipv4 => &mut self.ipv4,
             Family::Ipv6 => &mut self.ipv6,
@@ -131,7 +131,7 @@ impl Published {
 impl Routing {
     /// Creates the router for the `MysqlCluster` with this `key` and `uid`.
     #[must_use]
-    pub fn new(client: &Client, key: ClusterKey, uid: &str, wish: Wish) -> Self {
+    pub fn new(client: &Client, key: ClusterKey, uid: &str, config: Wish) -> Self {
         let services = Api::namespaced(client.clone(), &key.namespace);
         let slices = Api::namespaced(client.clone(), &key.namespace);
         Self {
@@ -139,7 +139,7 @@ impl Routing {
             slices,
             key,
             uid: uid.to_owned(),
-            wish,
+            config,
             leaving: std::sync::Mutex::default(),
             published: Mutex::default(),
         }
@@ -156,17 +156,17 @@ impl Routing {
     }
 
     fn slice(&self, family: Family, primary: Option<&ServerAddr>, leaving: bool) -> EndpointSlice {
-        slice(&self.key, &self.uid, &self.wish, family, primary, leaving)
+        slice(&self.key, &self.uid, &self.config, family, primary, leaving)
     }
 
-    fn leaves(&self, primary: Option<&ServerAddr>) -> bool {
+    fn is_terminating(&self, primary: Option<&ServerAddr>) -> bool {
         primary.is_some_and(|primary| self.leaving().contains(primary))
     }
 
     /// Returns the Service settings with which this router was created.
     #[must_use]
     pub fn wish(&self) -> &Wish {
-        &self.wish
+        &self.config
     }
 
     /// Creates or updates the Service if needed, and refreshes the cached state of its EndpointSlices.
@@ -176,7 +176,7 @@ impl Routing {
     pub async fn ensure(&self) -> Result<(), RoutingError> {
         let mut published = self.published.lock().await;
         published.service_checked = false;
-        ensure(&self.services, &self.key, &self.uid, &self.wish).await?;
+        ensure(&self.services, &self.key, &self.uid, &self.config).await?;
         published.service_checked = true;
         for family in [Family::Ipv4, Family::Ipv6] {
             *published.of(family) = self.read(family).await?;
@@ -189,18 +189,18 @@ impl Routing {
         *self.published.lock().await = Published::default();
     }
 
-    async fn read(&self, family: Family) -> Result<Known, RoutingError> {
-        let name = slice_name(&self.wish.service, family);
+    async fn read(&self, family: Family) -> Result<SliceState, RoutingError> {
+        let name = slice_name(&self.config.service, family);
         let found = within(BUDGET, "read the EndpointSlice", self.slices.get_opt(&name)).await?;
         Ok(match found {
-            None => Known::Absent,
+            None => SliceState::Absent,
             // A slice left by a deleted cluster of the same name is about to be garbage-collected, so it must be
             // rewritten.
-            Some(found) if !owned_by_uid(&found, &self.uid) => Known::Unclear,
+            Some(found) if !owned_by_uid(&found, &self.uid) => SliceState::Unknown,
             Some(found) => {
-                let led = endpoint_of(&found).map(|to| (self.leaves(to.as_ref()), to));
-                let led = led.filter(|(leaving, to)| same(&found, &self.slice(family, to.as_ref(), *leaving)));
-                led.map_or(Known::Unclear, |(leaving, to)| Known::Leads(to, leaving))
+                let target = endpoint_of(&found).map(|to| (self.is_terminating(to.as_ref()), to));
+                let target = target.filter(|(leaving, to)| same(&found, &self.slice(family, to.as_ref(), *leaving)));
+                target.map_or(SliceState::Unknown, |(leaving, to)| SliceState::PointsTo(to, leaving))
             }
         })
     }
@@ -214,7 +214,7 @@ impl Routing {
         self.publish_if(primary, || true).await.map(|_| ())
     }
 
-    /// Publishes `primary` only if `holds` returns true after this call has acquired the lock. A failover may have made
+    /// Publishes `primary` only if `is_current` returns true after this call has acquired the lock. A failover may have made
     /// the request obsolete while it waited. Returns whether it published.
     ///
     /// # Errors
@@ -222,27 +222,28 @@ impl Routing {
     pub async fn publish_if(
         &self,
         primary: Option<&ServerAddr>,
-        holds: impl Fn() -> bool + Send,
+        is_current: impl Fn() -> bool + Send,
     ) -> Result<bool, RoutingError> {
-        let home = primary.map(|addr| Family::of(addr).ok_or_else(|| RoutingError::NotAnAddress(addr.clone())));
-        let (home, refused) = match home.transpose() {
-            Ok(home) => (home, None),
+        let target_family =
+            primary.map(|addr| Family::of(addr).ok_or_else(|| RoutingError::NotAnAddress(addr.clone())));
+        let (target_family, refused) = match target_family.transpose() {
+            Ok(target_family) => (target_family, None),
             Err(error) => (None, Some(error)),
         };
         let mut published = self.published.lock().await;
-        if !holds() {
+        if !is_current() {
             return Ok(false);
         }
         if !published.service_checked {
             // Check ownership first: the slice would otherwise add the primary as an endpoint of an unrelated Service.
-            differs(&self.services, &self.key, &self.uid, &self.wish).await?;
+            differs(&self.services, &self.key, &self.uid, &self.config).await?;
             published.service_checked = true;
         }
         // Clear the other address family first, so that the two slices never point to two different servers.
-        for family in [Family::Ipv4, Family::Ipv6].into_iter().filter(|family| home != Some(*family)) {
+        for family in [Family::Ipv4, Family::Ipv6].into_iter().filter(|family| target_family != Some(*family)) {
             self.write(&mut published, family, None).await?;
         }
-        if let Some(family) = home {
+        if let Some(family) = target_family {
             self.write(&mut published, family, primary).await?;
         }
         refused.map_or(Ok(true), Err)
@@ -254,25 +255,25 @@ impl Routing {
         family: Family,
         primary: Option<&ServerAddr>,
     ) -> Result<(), RoutingError> {
-        let (known, leaving) = (published.of(family), self.leaves(primary));
-        if *known == Known::Unclear && primary.is_none() {
-            *known = self.read(family).await?;
+        let (state, leaving) = (published.of(family), self.is_terminating(primary));
+        if *state == SliceState::Unknown && primary.is_none() {
+            *state = self.read(family).await?;
         }
-        let settled = match known {
-            Known::Unclear => false,
-            Known::Absent => primary.is_none(),
-            Known::Leads(to, left) => to.as_ref() == primary && *left == leaving,
+        let settled = match state {
+            SliceState::Unknown => false,
+            SliceState::Absent => primary.is_none(),
+            SliceState::PointsTo(to, terminating) => to.as_ref() == primary && *terminating == leaving,
         };
         if settled {
             return Ok(());
         }
-        *known = Known::Unclear;
+        *state = SliceState::Unknown;
         let wanted = self.slice(family, primary, leaving);
         let params = kube::api::PatchParams::apply(crate::api::FIELD_MANAGER).force();
         let name = wanted.name_any();
         let patch = kube::api::Patch::Apply(&wanted);
         within(BUDGET, "apply the EndpointSlice", self.slices.patch(&name, &params, &patch)).await?;
-        *published.of(family) = Known::Leads(primary.cloned(), leaving);
+        *published.of(family) = SliceState::PointsTo(primary.cloned(), leaving);
         Ok(())
     }
 
@@ -294,18 +295,18 @@ fn same(found: &EndpointSlice, wanted: &EndpointSlice) -> bool {
 }
 
 /// Creates the Service if it is missing, and updates it if it differs.
-async fn ensure(services: &Api<Service>, key: &ClusterKey, uid: &str, wish: &Wish) -> Result<(), RoutingError> {
-    if differs(services, key, uid, wish).await? {
-        apply(services, &wish.service, "apply the Service", &service(key, uid, wish)).await?;
+async fn ensure(services: &Api<Service>, key: &ClusterKey, uid: &str, config: &Wish) -> Result<(), RoutingError> {
+    if differs(services, key, uid, config).await? {
+        apply(services, &config.service, "apply the Service", &service(key, uid, config)).await?;
     }
     Ok(())
 }
 
 /// Checks whether the Service is missing or differs from the desired one. Fails if Baton does not own it.
-async fn differs(services: &Api<Service>, key: &ClusterKey, uid: &str, wish: &Wish) -> Result<bool, RoutingError> {
-    let name = &wish.service;
+async fn differs(services: &Api<Service>, key: &ClusterKey, uid: &str, config: &Wish) -> Result<bool, RoutingError> {
+    let name = &config.service;
     let found = within(BUDGET, "read the Service", services.get_opt(name)).await?;
-    match claim(found.as_ref(), uid, &service(key, uid, wish)) {
+    match claim(found.as_ref(), uid, &service(key, uid, config)) {
         objects::Claim::Foreign(reason) => Err(RoutingError::Foreign { service: name.clone(), reason }),
         objects::Claim::Missing | objects::Claim::Differs => Ok(true),
         objects::Claim::AsWanted => Ok(false),

@@ -19,7 +19,7 @@ use crate::{
 const MANAGER: &str = "baton-orchestrator-settings";
 
 /// Applies the partial `spec` to a cluster, taking over fields from other managers. Then adds an audit entry with the
-/// `file` name and the user `who`.
+/// `file` name and the user `user`.
 ///
 /// # Errors
 /// A message for the user if the change or its audit entry may not have been written.
@@ -27,7 +27,7 @@ pub async fn apply(
     client: &Client,
     (cluster, uid): (&ClusterKey, &str),
     spec: &Value,
-    (file, who): (&str, &str),
+    (file, user): (&str, &str),
 ) -> Result<(), String> {
     let api: Api<MysqlCluster> = Api::namespaced(client.clone(), &cluster.namespace);
     // Include the UID, so that the apply fails instead of recreating a cluster that has been deleted.
@@ -40,6 +40,6 @@ pub async fn apply(
     let params = PatchParams::apply(MANAGER).force();
     let written = call("change the MysqlCluster", api.patch(&cluster.name, &params, &Patch::Apply(&wanted))).await;
     written.map_err(|error| error.to_string())?;
-    let deed = Deed::new(Timestamp::now(), "reload-configuration", None, who, file);
-    registrations::note(client, cluster, uid, &deed).await
+    let entry = Deed::new(Timestamp::now(), "reload-configuration", None, user, file);
+    registrations::note(client, cluster, uid, &entry).await
 }

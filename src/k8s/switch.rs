@@ -24,7 +24,7 @@ use super::{
 use crate::api::{FIELD_MANAGER, mysql_registration::Deed};
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const SWAPS_MAX: u32 = 5;
+const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Description of a write to the ConfigMap, for error messages.
 const WRITE: &str = "write the ConfigMap of the switch";
 /// ConfigMap key that holds the state of the switch.
@@ -32,7 +32,7 @@ const KEY: &str = "recoveries";
 /// Value that disables recoveries. Any other value enables them.
 const OFF: &str = "disabled";
 /// ConfigMap key that holds the audit entries, as JSON.
-const DEEDS: &str = "changes";
+const AUDIT_KEY: &str = "changes";
 /// Action name of the audit entry for disabling recoveries.
 const DISABLE: &str = "disable-global-recoveries";
 
@@ -65,7 +65,7 @@ pub struct Switch {
     namespace: String,
     name: String,
     /// Audit entries of the switch, as last read.
-    deeds: watch::Sender<Vec<Deed>>,
+    audit_entries: watch::Sender<Vec<Deed>>,
 }
 
 impl std::fmt::Debug for Switch {
@@ -79,15 +79,15 @@ impl Switch {
     #[must_use]
     pub fn new(client: &Client, namespace: &str, lease: &str) -> Self {
         let (api, name) = (Api::namespaced(client.clone(), namespace), format!("{lease}-recoveries"));
-        Self { api, namespace: namespace.to_owned(), name, deeds: watch::Sender::new(Vec::new()) }
+        Self { api, namespace: namespace.to_owned(), name, audit_entries: watch::Sender::new(Vec::new()) }
     }
 
-    /// Enables or disables automatic recoveries, and adds an audit entry for the user `who`. Does nothing if the switch
+    /// Enables or disables automatic recoveries, and adds an audit entry for the user `user`. Does nothing if the switch
     /// is already in that state.
     ///
     /// # Errors
     /// [`CallError`]. The change may still have taken effect.
-    pub async fn put(&self, on: bool, who: &str) -> Result<(), CallError> {
+    pub async fn put(&self, on: bool, user: &str) -> Result<(), CallError> {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         let mut attempt = 1;
         loop {
@@ -95,14 +95,16 @@ impl Switch {
             if is_on(before.as_ref()) == on {
                 return Ok(());
             }
-            let object = self.object(before.as_ref(), on, who);
+            let object = self.object(before.as_ref(), on, user);
             let written = match before {
                 Some(_) => apply(&self.api, &self.name, WRITE, &object).await,
                 // Use create, because an apply would overwrite a ConfigMap that another writer has just created.
                 None => call(WRITE, self.api.create(&params, &object)).await,
             };
             match written {
-                Err(error) if (error.is_conflict() || error.is_already_exists()) && attempt < SWAPS_MAX => attempt += 1,
+                Err(error) if (error.is_conflict() || error.is_already_exists()) && attempt < CAS_ATTEMPTS_MAX => {
+                    attempt += 1
+                }
                 done => return done.map(drop),
             }
         }
@@ -110,19 +112,19 @@ impl Switch {
 
     /// Builds the next version of the ConfigMap, with a new audit entry appended. It carries the `resourceVersion` of
     /// `before`, so a concurrent change causes a conflict and no entry is lost.
-    fn object(&self, before: Option<&ConfigMap>, on: bool, who: &str) -> ConfigMap {
+    fn object(&self, before: Option<&ConfigMap>, on: bool, user: &str) -> ConfigMap {
         let (value, what) = if on { ("enabled", "enable-global-recoveries") } else { (OFF, DISABLE) };
-        let mut deeds = before.map(deeds).unwrap_or_default();
-        Deed::add(&mut deeds, [Deed::new(Timestamp::now(), what, None, who, "")]);
+        let mut audit_entries = before.map(audit_entries).unwrap_or_default();
+        Deed::add(&mut audit_entries, [Deed::new(Timestamp::now(), what, None, user, "")]);
         // Serializing timestamps and strings cannot fail.
-        let deeds = serde_json::to_string(&deeds).unwrap_or_default();
+        let audit_entries = serde_json::to_string(&audit_entries).unwrap_or_default();
         ConfigMap {
             metadata: ObjectMeta {
                 name: Some(self.name.clone()),
                 resource_version: before.and_then(ResourceExt::resource_version),
                 ..ObjectMeta::default()
             },
-            data: Some([(KEY.to_owned(), value.to_owned()), (DEEDS.to_owned(), deeds)].into()),
+            data: Some([(KEY.to_owned(), value.to_owned()), (AUDIT_KEY.to_owned(), audit_entries)].into()),
             ..ConfigMap::default()
         }
     }
@@ -130,42 +132,47 @@ impl Switch {
     /// Returns the audit entries of the switch, oldest first. They are up to date only while `follow` is running.
     #[must_use]
     pub fn deeds(&self) -> Vec<Deed> {
-        self.deeds.borrow().clone()
+        self.audit_entries.borrow().clone()
     }
 
-    /// Watches the ConfigMap and publishes the state of the switch to `told`, until that channel has no receivers.
-    pub async fn follow(self, told: watch::Sender<Option<Recoveries>>) {
+    /// Watches the ConfigMap and publishes the state of the switch to `sender`, until that channel has no receivers.
+    pub async fn follow(self, sender: watch::Sender<Option<Recoveries>>) {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", self.name));
         let mut stream = mirror::watch(self.api.clone(), config);
         let mut mirror = Mirror::default();
         while let Some(event) = stream.next().await {
             match event {
-                Ok(event) => self.tell(&mut mirror, event, &told),
+                Ok(event) => self.publish(&mut mirror, event, &sender),
                 // If the operator has never been allowed to read the ConfigMap, treat it as missing.
                 Err(watcher::Error::InitialListFailed(kube::Error::Api(status))) if status.code == 403 => {
-                    if told.send_if_modified(|on| on.is_none() && on.replace(Recoveries::Enabled).is_none()) {
+                    if sender.send_if_modified(|on| on.is_none() && on.replace(Recoveries::Enabled).is_none()) {
                         tracing::warn!("the ConfigMap {} may not be read: recoveries are enabled", self.name);
                     }
                 }
                 Err(error) => tracing::debug!("the ConfigMap {} cannot be watched now: {error}", self.name),
             }
-            if told.is_closed() {
+            if sender.is_closed() {
                 return;
             }
         }
     }
 
-    fn tell(&self, mirror: &mut Mirror<ConfigMap>, event: Event<ConfigMap>, told: &watch::Sender<Option<Recoveries>>) {
+    fn publish(
+        &self,
+        mirror: &mut Mirror<ConfigMap>,
+        event: Event<ConfigMap>,
+        sender: &watch::Sender<Option<Recoveries>>,
+    ) {
         if !mirror.apply(event) {
             return;
         }
         let own = mirror.objects().find(|object| object.name_any() == self.name);
-        let deeds = own.map(deeds).unwrap_or_default();
-        let (on, last) = (is_on(own), deeds.last().filter(|deed| deed.what == DISABLE));
-        let now = if on { Recoveries::Enabled } else { Recoveries::Disabled(self.off(last)) };
-        self.deeds.send_replace(deeds);
-        let before = told.borrow().as_ref().is_none_or(Recoveries::enabled);
-        told.send_if_modified(|old| old.replace(now.clone()) != Some(now));
+        let audit_entries = own.map(audit_entries).unwrap_or_default();
+        let (on, last) = (is_on(own), audit_entries.last().filter(|entry| entry.what == DISABLE));
+        let now = if on { Recoveries::Enabled } else { Recoveries::Disabled(self.disabled_message(last)) };
+        self.audit_entries.send_replace(audit_entries);
+        let before = sender.borrow().as_ref().is_none_or(Recoveries::enabled);
+        sender.send_if_modified(|old| old.replace(now.clone()) != Some(now));
         if before != on {
             tracing::info!("recoveries are {} for all clusters", if on { "enabled" } else { "disabled" });
         }
@@ -173,11 +180,13 @@ impl Switch {
 
     /// Builds the message that users see while recoveries are disabled. `last` is `None` after a manual edit of the
     /// ConfigMap, which leaves no audit entry.
-    fn off(&self, last: Option<&Deed>) -> String {
+    fn disabled_message(&self, last: Option<&Deed>) -> String {
         let Self { namespace, name, .. } = self;
-        let who = last.map(|deed| format!(" since {:.0} by {}", deed.at.0, asker(&deed.by))).unwrap_or_default();
+        let user = last
+            .map(|entry| format!(" since {:.0} by {}", entry.at.0, without_client_ip(&entry.by)))
+            .unwrap_or_default();
         format!(
-            "all clusters are paused{who}: recoveries are disabled in the ConfigMap {namespace}/{name}; \
+            "all clusters are paused{user}: recoveries are disabled in the ConfigMap {namespace}/{name}; \
              `orchestrator-client -c enable-global-recoveries` enables them"
         )
     }
@@ -190,14 +199,14 @@ fn is_on(object: Option<&ConfigMap>) -> bool {
 
 /// Strips the client IP address from an audit author such as `ann at 192.0.2.1`. The owners of all clusters see the
 /// result, and the audit keeps the address.
-fn asker(by: &str) -> &str {
+fn without_client_ip(by: &str) -> &str {
     let place = by.rsplit_once(" at ").filter(|(_, from)| from.parse::<IpAddr>().is_ok());
     place.map_or(by, |(name, _)| name)
 }
 
 /// Parses the audit entries in the ConfigMap. Users can edit it, so invalid JSON counts as no entries.
-fn deeds(object: &ConfigMap) -> Vec<Deed> {
-    let text = object.data.as_ref().and_then(|data| data.get(DEEDS));
+fn audit_entries(object: &ConfigMap) -> Vec<Deed> {
+    let text = object.data.as_ref().and_then(|data| data.get(AUDIT_KEY));
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
@@ -219,40 +228,41 @@ mod tests {
         assert!(both.0.is_ok() && both.1.is_ok(), "{both:?}");
         assert_eq!(server.writes().len(), 2, "both found none");
         let stored = server.object("configmaps", "default", "baton-recoveries").unwrap();
-        let told: Vec<_> = deeds(&serde_json::from_value(stored).unwrap()).into_iter().map(|deed| deed.by).collect();
-        assert_eq!(told, ["ann"], "bob changed nothing any more");
+        let recorded: Vec<_> =
+            audit_entries(&serde_json::from_value(stored).unwrap()).into_iter().map(|entry| entry.by).collect();
+        assert_eq!(recorded, ["ann"], "bob changed nothing any more");
     }
 
     #[tokio::test]
     async fn watch_reports_the_switch_state_and_the_user_who_changed_it() {
         let server = ApiServer::new();
         let switch = Switch::new(&server.client(), "default", "baton");
-        let (told, mut acts) = watch::channel(None);
-        tokio::spawn(switch.clone().follow(told));
-        let mut learnt = async |on: bool| {
-            let known = acts.wait_for(|acts| acts.as_ref().map(Recoveries::enabled) == Some(on));
+        let (sender, mut receiver) = watch::channel(None);
+        tokio::spawn(switch.clone().follow(sender));
+        let mut wait_until = async |on: bool| {
+            let known = receiver.wait_for(|receiver| receiver.as_ref().map(Recoveries::enabled) == Some(on));
             timeout(Duration::from_secs(5), known).await.unwrap().unwrap().clone()
         };
         let mut off = None;
         for on in [true, false, true] {
             switch.put(on, "ann at 10.0.0.1").await.unwrap();
-            let known = learnt(on).await;
+            let known = wait_until(on).await;
             off = if on { off } else { known };
         }
         let mut stored = server.object("configmaps", "default", "baton-recoveries").unwrap();
         assert_eq!(stored["data"]["recoveries"], "enabled");
         assert_eq!(server.writes().len(), 2, "that there is none means on");
-        let deeds = switch.deeds();
-        let told: Vec<_> = deeds.iter().map(|deed| format!("{} {}", deed.by, deed.what)).collect();
-        assert_eq!(told, ["disable", "enable"].map(|what| format!("ann at 10.0.0.1 {what}-global-recoveries")));
-        let paused = |who: &str| {
+        let audit_entries = switch.deeds();
+        let recorded: Vec<_> = audit_entries.iter().map(|entry| format!("{} {}", entry.by, entry.what)).collect();
+        assert_eq!(recorded, ["disable", "enable"].map(|what| format!("ann at 10.0.0.1 {what}-global-recoveries")));
+        let paused = |user: &str| {
             let why = "recoveries are disabled in the ConfigMap default/baton-recoveries; \
                        `orchestrator-client -c enable-global-recoveries` enables them";
-            Some(Recoveries::Disabled(format!("all clusters are paused{who}: {why}")))
+            Some(Recoveries::Disabled(format!("all clusters are paused{user}: {why}")))
         };
-        assert_eq!(off, paused(&format!(" since {:.0} by ann", deeds[0].at.0)));
+        assert_eq!(off, paused(&format!(" since {:.0} by ann", audit_entries[0].at.0)));
         stored["data"]["recoveries"] = json!("disabled");
         server.put("configmaps", &stored);
-        assert_eq!(learnt(false).await, paused(""), "nobody knows who did it by hand");
+        assert_eq!(wait_until(false).await, paused(""), "nobody knows who did it by hand");
     }
 }

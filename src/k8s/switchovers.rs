@@ -39,17 +39,17 @@ use crate::{
 };
 
 /// Time for which failing checks are retried if `spec.deadline` is not set, in milliseconds.
-const PATIENCE_MS: u64 = 3000;
+const CHECK_RETRY_MS: u64 = 3000;
 /// Deadline of a switchover that is triggered by the deletion of the primary's pod. Few pods wait longer before they
 /// terminate.
-const DELETION_PATIENCE: Duration = Duration::from_secs(30);
+const DELETION_DEADLINE: Duration = Duration::from_secs(30);
 /// Time after a refusal during which its hooks are still run. The limit keeps a hook that is added later from running
 /// for old refusals.
-const UNTOLD: Duration = Duration::from_secs(600);
+const REFUSAL_HOOK_WINDOW: Duration = Duration::from_secs(600);
 /// Number of recent switchovers from which a dry run estimates how long writes will be blocked.
-const USUAL: usize = 5;
+const RECENT_COUNT: usize = 5;
 /// Maximum number of compare-and-swap attempts.
-const SWAPS_MAX: u32 = 5;
+const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Longest message, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
@@ -67,25 +67,25 @@ pub fn requests(
     cluster: &str,
     now: Timestamp,
 ) -> Vec<Request> {
-    let open = |asked: &&MysqlSwitchover| {
-        let phase = asked.status.as_ref().and_then(|status| status.phase);
-        let early = asked.spec.not_before.as_ref().is_some_and(|time| time.0 > now);
-        let begun = asked.uid().is_some_and(|uid| record_of(&uid, records).is_some());
+    let open = |object: &&MysqlSwitchover| {
+        let phase = object.status.as_ref().and_then(|status| status.phase);
+        let early = object.spec.not_before.as_ref().is_some_and(|time| time.0 > now);
+        let begun = object.uid().is_some_and(|uid| record_of(&uid, records).is_some());
         phase.is_none_or(|phase| !phase.finished()) && !early && !begun
     };
-    let own = switchovers.iter().filter(|asked| asked.spec.cluster_name == cluster);
+    let own = switchovers.iter().filter(|object| object.spec.cluster_name == cluster);
     let mut open: Vec<_> = own.filter(open).collect();
-    open.sort_by_key(|asked| (asked.creation_timestamp().map(|time| time.0), asked.name_any()));
-    open.into_iter().map(|asked| request(asked, now)).collect()
+    open.sort_by_key(|object| (object.creation_timestamp().map(|time| time.0), object.name_any()));
+    open.into_iter().map(|object| request(object, now)).collect()
 }
 
 /// Returns the finished switchovers of `cluster`, each with its conditions.
 #[must_use]
 pub fn over<'a>(switchovers: &'a [MysqlSwitchover], cluster: &str) -> Vec<(&'a MysqlSwitchover, &'a [Condition])> {
-    let own = switchovers.iter().filter(|asked| asked.spec.cluster_name == cluster);
-    let told = own.filter_map(|asked| Some((asked, asked.status.as_ref()?)));
-    let over = told.filter(|(_, status)| status.phase.is_some_and(SwitchoverPhase::finished));
-    over.map(|(asked, status)| (asked, status.conditions.as_slice())).collect()
+    let own = switchovers.iter().filter(|object| object.spec.cluster_name == cluster);
+    let statuses = own.filter_map(|object| Some((object, object.status.as_ref()?)));
+    let finished = statuses.filter(|(_, status)| status.phase.is_some_and(SwitchoverPhase::finished));
+    finished.map(|(object, status)| (object, status.conditions.as_slice())).collect()
 }
 
 /// A switchover that was refused.
@@ -105,33 +105,36 @@ pub struct Refused {
 /// are excluded.
 #[must_use]
 pub fn untold(switchovers: &[MysqlSwitchover], cluster: &str, now: Timestamp) -> Vec<Refused> {
-    let refused = |asked: &MysqlSwitchover| {
-        let status = asked.status.as_ref().filter(|status| status.phase == Some(SwitchoverPhase::Refused))?;
+    let refused = |object: &MysqlSwitchover| {
+        let status = object.status.as_ref().filter(|status| status.phase == Some(SwitchoverPhase::Refused))?;
         let ended = status.conditions.iter().find(|condition| condition.type_ == "Stalled")?.last_transition_time.0;
-        let told = status.hooks.iter().any(|hook| hook.on == HookEvent::PostUnsuccessfulFailover);
-        let due = !told && !asked.spec.dry_run && asked.spec.cluster_name == cluster && ended + UNTOLD >= now;
+        let hooks_ran = status.hooks.iter().any(|hook| hook.on == HookEvent::PostUnsuccessfulFailover);
+        let due = !hooks_ran
+            && !object.spec.dry_run
+            && object.spec.cluster_name == cluster
+            && ended + REFUSAL_HOOK_WINDOW >= now;
         let read = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
         due.then(|| Refused {
-            request: request(asked, now),
+            request: request(object, now),
             from: read(&status.from),
-            to: read(&status.to).or_else(|| read(&asked.spec.to)),
+            to: read(&status.to).or_else(|| read(&object.spec.to)),
             message: status.message.clone().unwrap_or_default(),
         })
     };
     switchovers.iter().filter_map(refused).collect()
 }
 
-fn request(asked: &MysqlSwitchover, now: Timestamp) -> Request {
-    let spec = &asked.spec;
+fn request(object: &MysqlSwitchover, now: Timestamp) -> Request {
+    let spec = &object.spec;
     let to = spec.to.as_deref().map(str::parse).transpose();
     let left_ms = |until: Timestamp| u64::try_from(until.as_millisecond().saturating_sub(now.as_millisecond())).ok();
     let left_ms = spec.deadline.as_ref().map(|deadline| left_ms(deadline.0));
     let late = matches!(left_ms, Some(None)).then(|| ("InTime", "spec.deadline has passed".to_owned()));
     Request {
-        record: asked.name_any(),
-        uid: asked.uid().unwrap_or_default(),
+        record: object.name_any(),
+        uid: object.uid().unwrap_or_default(),
         // An earlier leader may already have recorded which primary this switchover is to replace.
-        server: asked.status.as_ref().and_then(|status| status.from.as_ref()?.parse().ok()),
+        server: object.status.as_ref().and_then(|status| status.from.as_ref()?.parse().ok()),
         skip_hooks: false,
         gone: Vec::new(),
         problem: to.as_ref().err().map(|error| ("TargetValid", format!("spec.to: {error}"))).or(late),
@@ -141,7 +144,7 @@ fn request(asked: &MysqlSwitchover, now: Timestamp) -> Request {
         switchover: Some(Wish {
             dry_run: spec.dry_run,
             max_block_ms: spec.max_write_block.as_ms(),
-            patience_ms: left_ms.flatten().unwrap_or(PATIENCE_MS),
+            patience_ms: left_ms.flatten().unwrap_or(CHECK_RETRY_MS),
         }),
     }
 }
@@ -157,38 +160,43 @@ fn record_of<'a>(uid: &str, records: &'a [MysqlFailover]) -> Option<&'a MysqlFai
 
 /// Derives the phase of a switchover from its record.
 fn phase_of(recovery: &Recovery) -> SwitchoverPhase {
-    let of_old = |step: &&StepRecord| step.server == recovery.old_primary && (closes(step) || opens(step));
+    let of_old =
+        |step: &&StepRecord| step.server == recovery.old_primary && (blocks_writes(step) || shows_writable(step));
     let last = recovery.steps.iter().rfind(of_old);
     match recovery.phase {
         phase if phase.promoted() => SwitchoverPhase::Succeeded,
         phase if !phase.finished() => SwitchoverPhase::Running,
         // No other server was promoted, and the old primary was either never made read-only or was made writable again.
-        _ if last.is_none_or(opens) => SwitchoverPhase::RolledBack,
+        _ if last.is_none_or(shows_writable) => SwitchoverPhase::RolledBack,
         _ => SwitchoverPhase::Failed,
     }
 }
 
 /// Checks whether a step may have stopped the server from accepting writes. A failed `BlockWrites` does not count,
 /// because a server that declines it stays writable.
-fn closes(step: &StepRecord) -> bool {
-    let asked = step.step == Action::BlockWrites.name() && step.outcome == Outcome::Done;
-    asked || step.step == Action::Fence.name() || step.step == Action::SetReadOnly.name()
+fn blocks_writes(step: &StepRecord) -> bool {
+    let blocked = step.step == Action::BlockWrites.name() && step.outcome == Outcome::Done;
+    blocked || step.step == Action::Fence.name() || step.step == Action::SetReadOnly.name()
 }
 
 /// Checks whether a step shows that the server accepts writes. A successful probe counts: an executor that takes over
 /// probes the old primary, and abandons the switchover immediately only if it is writable.
-fn opens(step: &StepRecord) -> bool {
+fn shows_writable(step: &StepRecord) -> bool {
     let open = [Action::Unfence.name(), Action::Look.name()];
     open.contains(&step.step.as_str()) && step.outcome == Outcome::Done
 }
 
 /// Returns the new status of a switchover, derived from its record, or `Pending` while `spec.notBefore` is in the
 /// future. Returns `None` if there is nothing to update.
-fn followed(asked: &MysqlSwitchover, records: &[MysqlFailover], now: Timestamp) -> Option<MysqlSwitchoverStatus> {
-    let before = asked.status.clone().unwrap_or_default();
-    let Some(record) = record_of(&asked.uid()?, records) else {
-        let early = asked.spec.not_before.as_ref().filter(|time| time.0 > now && before.phase.is_none())?;
-        return Some(told(asked, SwitchoverPhase::Pending, &format!("it begins at {}", early.0)));
+fn status_from_record(
+    object: &MysqlSwitchover,
+    records: &[MysqlFailover],
+    now: Timestamp,
+) -> Option<MysqlSwitchoverStatus> {
+    let before = object.status.clone().unwrap_or_default();
+    let Some(record) = record_of(&object.uid()?, records) else {
+        let early = object.spec.not_before.as_ref().filter(|time| time.0 > now && before.phase.is_none())?;
+        return Some(with_phase(object, SwitchoverPhase::Pending, &format!("it begins at {}", early.0)));
     };
     let recovery = recovery_of(record).ok()?;
     let phase = phase_of(&recovery);
@@ -197,17 +205,17 @@ fn followed(asked: &MysqlSwitchover, records: &[MysqlFailover], now: Timestamp) 
         to: recovery.new_primary.as_ref().or(recovery.candidate.as_ref()).map(ToString::to_string),
         record: Some(recovery.record.clone()),
         write_block_ms: write_block_ms(&recovery).and_then(|ms| i64::try_from(ms).ok()),
-        ..told(asked, phase, &recovery.message)
+        ..with_phase(object, phase, &recovery.message)
     };
-    let over = before.phase.is_some_and(SwitchoverPhase::finished);
+    let finished = before.phase.is_some_and(SwitchoverPhase::finished);
     // A stale version of the record must not turn a finished switchover back into a running one.
-    (before != status && (!over || phase.finished())).then_some(status)
+    (before != status && (!finished || phase.finished())).then_some(status)
 }
 
 /// Returns the current status with a new phase and message, and the matching conditions.
-fn told(asked: &MysqlSwitchover, phase: SwitchoverPhase, message: &str) -> MysqlSwitchoverStatus {
-    let before = asked.status.clone().unwrap_or_default();
-    let generation = asked.metadata.generation;
+fn with_phase(object: &MysqlSwitchover, phase: SwitchoverPhase, message: &str) -> MysqlSwitchoverStatus {
+    let before = object.status.clone().unwrap_or_default();
+    let generation = object.metadata.generation;
     let ended = phase.finished().then_some(phase == SwitchoverPhase::Succeeded);
     let wanted = conditions::once(&phase, ended, message);
     MysqlSwitchoverStatus {
@@ -220,18 +228,18 @@ fn told(asked: &MysqlSwitchover, phase: SwitchoverPhase, message: &str) -> Mysql
 }
 
 /// Returns the longest time for which writes were blocked in the recent switchovers of a cluster, in milliseconds.
-/// `asked` is the name of any switchover of that cluster.
-fn usual_block_ms(mut all: Vec<MysqlSwitchover>, asked: &str) -> Option<i64> {
-    let cluster = all.iter().find(|known| known.name_any() == asked)?.spec.cluster_name.clone();
-    all.retain(|asked| asked.spec.cluster_name == cluster);
-    all.sort_by_key(|asked| std::cmp::Reverse(asked.creation_timestamp().map(|time| time.0)));
-    all.into_iter().filter_map(|asked| asked.status?.write_block_ms).take(USUAL).max()
+/// `name` is the name of any switchover of that cluster.
+fn usual_block_ms(mut all: Vec<MysqlSwitchover>, name: &str) -> Option<i64> {
+    let cluster = all.iter().find(|known| known.name_any() == name)?.spec.cluster_name.clone();
+    all.retain(|object| object.spec.cluster_name == cluster);
+    all.sort_by_key(|object| std::cmp::Reverse(object.creation_timestamp().map(|time| time.0)));
+    all.into_iter().filter_map(|object| object.status?.write_block_ms).take(RECENT_COUNT).max()
 }
 
 /// Builds the status from the results of the checks. For a dry run, `usual_ms` is the expected time for which writes
 /// will be blocked.
-fn checked(asked: &MysqlSwitchover, found: &Checked, usual_ms: Option<i64>) -> MysqlSwitchoverStatus {
-    let phase = match (found.servers(), asked.spec.dry_run) {
+fn checked(object: &MysqlSwitchover, found: &Checked, usual_ms: Option<i64>) -> MysqlSwitchoverStatus {
+    let phase = match (found.servers(), object.spec.dry_run) {
         (None, _) if found.waits => SwitchoverPhase::Pending,
         (None, _) => SwitchoverPhase::Refused,
         (Some(_), true) => SwitchoverPhase::Succeeded,
@@ -247,7 +255,7 @@ fn checked(asked: &MysqlSwitchover, found: &Checked, usual_ms: Option<i64>) -> M
         to: found.to.as_ref().map(ToString::to_string),
         checks: found.checks.iter().map(check).collect(),
         expected_write_block_ms: usual_ms,
-        ..told(asked, phase, &found.objections())
+        ..with_phase(object, phase, &found.objections())
     }
 }
 
@@ -296,7 +304,7 @@ impl Switchovers {
             dry_run: false,
             max_write_block: MAX_WRITE_BLOCK,
             not_before: None,
-            deadline: Some(Time(Timestamp::now() + DELETION_PATIENCE)),
+            deadline: Some(Time(Timestamp::now() + DELETION_DEADLINE)),
             reason: Some(format!("the pod of {primary} is being deleted")),
             requested_by: Some(FIELD_MANAGER.to_owned()),
         };
@@ -317,14 +325,14 @@ impl Switchovers {
     /// # Errors
     /// [`JournalError::Lost`] if the switchover has finished or was deleted. [`JournalError::Unavailable`] if it is
     /// unknown whether the write took effect.
-    pub async fn checked(&self, asked: &Request, found: &Checked) -> Result<(), JournalError> {
-        let dry_run = asked.switchover.is_some_and(|wish| wish.dry_run);
-        let usual_ms = if dry_run { usual_block_ms(self.all().await?, &asked.record) } else { None };
-        let over = |object: &MysqlSwitchover| {
+    pub async fn checked(&self, request: &Request, found: &Checked) -> Result<(), JournalError> {
+        let dry_run = request.switchover.is_some_and(|options| options.dry_run);
+        let usual_ms = if dry_run { usual_block_ms(self.all().await?, &request.record) } else { None };
+        let finished = |object: &MysqlSwitchover| {
             object.status.as_ref().and_then(|status| status.phase).is_some_and(SwitchoverPhase::finished)
         };
-        let status = |object: &MysqlSwitchover| (!over(object)).then(|| checked(object, found, usual_ms));
-        self.change(&asked.record, &asked.uid, status).await
+        let status = |object: &MysqlSwitchover| (!finished(object)).then(|| checked(object, found, usual_ms));
+        self.change(&request.record, &request.uid, status).await
     }
 
     /// Adds hook results to the status of a switchover that has no `MysqlFailover` record.
@@ -332,8 +340,8 @@ impl Switchovers {
     /// # Errors
     /// [`JournalError::Lost`] if the switchover was deleted. [`JournalError::Unavailable`] if it is unknown whether the
     /// write took effect.
-    pub async fn ran(&self, asked: &Switchover, runs: &[Ran]) -> Result<(), JournalError> {
-        self.change(&asked.name, &asked.uid, |object| {
+    pub async fn ran(&self, switchover: &Switchover, runs: &[Ran]) -> Result<(), JournalError> {
+        self.change(&switchover.name, &switchover.uid, |object| {
             let mut status = object.status.clone().unwrap_or_default();
             for run in runs.iter().map(status_of) {
                 match status.hooks.iter_mut().find(|known| (&known.name, known.on) == (&run.name, run.on)) {
@@ -355,7 +363,7 @@ impl Switchovers {
         status: impl Fn(&MysqlSwitchover) -> Option<MysqlSwitchoverStatus>,
     ) -> Result<(), JournalError> {
         let unavailable = |error: &CallError| JournalError::Unavailable(error.to_string());
-        for _ in 0..SWAPS_MAX {
+        for _ in 0..CAS_ATTEMPTS_MAX {
             let read = call("read the MysqlSwitchover", self.api.get_opt(name)).await;
             let object = read.map_err(|error| unavailable(&error))?;
             let object = object.filter(|object| object.uid().as_deref() == Some(uid));
@@ -376,9 +384,9 @@ impl Switchovers {
     /// # Errors
     /// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version.
     pub async fn follow(&self, all: &[MysqlSwitchover], records: &[MysqlFailover]) -> Result<(), CallError> {
-        for asked in all {
-            let Some(status) = followed(asked, records, Timestamp::now()) else { continue };
-            match self.write(asked, status).await {
+        for object in all {
+            let Some(status) = status_from_record(object, records, Timestamp::now()) else { continue };
+            match self.write(object, status).await {
                 Err(error) if !error.is_conflict() && !error.is_not_found() => return Err(error),
                 _ => {}
             }
@@ -386,13 +394,13 @@ impl Switchovers {
         Ok(())
     }
 
-    async fn write(&self, asked: &MysqlSwitchover, status: MysqlSwitchoverStatus) -> Result<(), CallError> {
-        if asked.status.as_ref() == Some(&status) {
+    async fn write(&self, object: &MysqlSwitchover, status: MysqlSwitchoverStatus) -> Result<(), CallError> {
+        if object.status.as_ref() == Some(&status) {
             return Ok(());
         }
-        let object = MysqlSwitchover { status: Some(status), ..asked.clone() };
+        let object = MysqlSwitchover { status: Some(status), ..object.clone() };
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        let name = asked.name_any();
+        let name = object.name_any();
         let put = self.api.replace_status(&name, &params, &object);
         call("write the MysqlSwitchover", put).await.map(drop)
     }

@@ -51,7 +51,7 @@ impl Ended {
     #[must_use]
     pub fn request(&self, resource: &Value) -> Value {
         let spans = self.spans();
-        let spans: Vec<_> = spans.iter().enumerate().map(|(place, span)| self.written(place, span)).collect();
+        let spans: Vec<_> = spans.iter().enumerate().map(|(index, span)| self.encode(index, span)).collect();
         let scope = json!({ "name": "baton", "version": env!("CARGO_PKG_VERSION") });
         let scopes = json!([{ "scope": scope, "spans": spans }]);
         json!({ "resourceSpans": [{ "resource": { "attributes": attributes(resource) }, "scopeSpans": scopes }] })
@@ -60,11 +60,12 @@ impl Ended {
     /// Builds the root span, one child span per phase, and below those one span per step on a server.
     fn spans(&self) -> Vec<Span> {
         let Recovery { steps, timings, phase, message, .. } = &self.recovery;
-        let acted_ms = steps.iter().map(|step| step.started_ms.saturating_add(step.took_ms)).max().unwrap_or_default();
+        let last_step_ms =
+            steps.iter().map(|step| step.started_ms.saturating_add(step.took_ms)).max().unwrap_or_default();
         let error = (*phase != Phase::Succeeded).then(|| message.clone());
-        let phases = phases(timings, acted_ms, error.as_ref());
+        let phases = phases(timings, last_step_ms, error.as_ref());
         let reached_ms = phases.iter().map(|phase| phase.to_ms).max().unwrap_or_default();
-        let mut spans = vec![self.whole(reached_ms.max(acted_ms), error)];
+        let mut spans = vec![self.root_span(reached_ms.max(last_step_ms), error)];
         spans.extend(phases);
         let phases = spans.len();
         for step in steps {
@@ -85,7 +86,7 @@ impl Ended {
         spans
     }
 
-    fn whole(&self, to_ms: u64, error: Option<String>) -> Span {
+    fn root_span(&self, to_ms: u64, error: Option<String>) -> Span {
         let Self { cluster, recovery, .. } = self;
         let what = match recovery.part {
             Part::IntermediatePrimary => "Relocation",
@@ -112,7 +113,7 @@ impl Ended {
         Span { name: format!("{what} {cluster}"), from_ms: 0, to_ms, attributes, error, parent: None }
     }
 
-    fn written(&self, place: usize, span: &Span) -> Value {
+    fn encode(&self, index: usize, span: &Span) -> Value {
         // Span times count from the first sign of the failure, but `began` is the time at which the failure was
         // confirmed. Subtract the detection time.
         let detected_ms = self.recovery.timings.detected.unwrap_or_default();
@@ -121,7 +122,7 @@ impl Ended {
         json!({
             // A trace ID is 16 bytes in hexadecimal, which is the record's UID without its hyphens.
             "traceId": self.uid.replace('-', ""),
-            "spanId": self.span_id(place),
+            "spanId": self.span_id(index),
             "parentSpanId": span.parent.map(|parent| self.span_id(parent)).unwrap_or_default(),
             "name": span.name,
             "kind": INTERNAL,
@@ -132,8 +133,8 @@ impl Ended {
         })
     }
 
-    fn span_id(&self, place: usize) -> String {
-        let digest = Sha256::digest(format!("{} {place}", self.uid));
+    fn span_id(&self, index: usize) -> String {
+        let digest = Sha256::digest(format!("{} {index}", self.uid));
         digest.iter().take(8).fold(String::new(), |mut id, byte| {
             let _infallible = write!(id, "{byte:02x}");
             id
@@ -143,9 +144,9 @@ impl Ended {
 
 /// Builds one span for the time leading up to each milestone that was reached. For a failed recovery, adds an error
 /// span for the unfinished phase, which ends with the last step.
-fn phases(timings: &Timings, acted_ms: u64, error: Option<&String>) -> Vec<Span> {
+fn phases(timings: &Timings, last_step_ms: u64, error: Option<&String>) -> Vec<Span> {
     let Timings { detected, recorded, fenced, chosen, writable, routed, completed } = *timings;
-    let ways = [
+    let milestones = [
         ("detect", detected),
         ("record", recorded),
         ("fence", fenced),
@@ -154,15 +155,15 @@ fn phases(timings: &Timings, acted_ms: u64, error: Option<&String>) -> Vec<Span>
         ("route", routed),
         ("complete", completed),
     ];
-    let last = ways.iter().rposition(|(_, reached)| reached.is_some());
+    let last = milestones.iter().rposition(|(_, reached)| reached.is_some());
     let open = last.map_or(0, |last| last + 1);
     let mut from_ms = 0;
     let mut phases = Vec::new();
-    for (place, (name, reached)) in ways.into_iter().enumerate() {
-        let given_up = place == open && error.is_some() && acted_ms > from_ms;
-        let Some(to_ms) = reached.or(given_up.then_some(acted_ms)) else { continue };
+    for (index, (name, reached)) in milestones.into_iter().enumerate() {
+        let aborted = index == open && error.is_some() && last_step_ms > from_ms;
+        let Some(to_ms) = reached.or(aborted.then_some(last_step_ms)) else { continue };
         let to_ms = to_ms.max(from_ms);
-        let error = error.filter(|_| given_up).cloned();
+        let error = error.filter(|_| aborted).cloned();
         phases.push(Span { name: name.to_owned(), from_ms, to_ms, attributes: json!({}), error, parent: Some(0) });
         from_ms = to_ms;
     }
@@ -225,7 +226,7 @@ mod tests {
         StepRecord { step: step.to_owned(), server: server.parse().unwrap(), started_ms, took_ms, outcome }
     }
 
-    fn told(attributes: &[KeyValue]) -> String {
+    fn format_attributes(attributes: &[KeyValue]) -> String {
         let value = |one: &KeyValue| match one.value.clone().unwrap().value.unwrap() {
             Typed::StringValue(text) => text,
             Typed::IntValue(number) => format!("{number}_i64"),
@@ -242,7 +243,7 @@ mod tests {
         let (from, to) = (ms(span.start_time_unix_nano), ms(span.end_time_unix_nano));
         let status = span.status.clone().filter(|status| status.code != 0);
         let status = status.map(|status| format!(" {}: {}", status.code().as_str_name(), status.message));
-        let (name, about, status) = (&span.name, told(&span.attributes), status.unwrap_or_default());
+        let (name, about, status) = (&span.name, format_attributes(&span.attributes), status.unwrap_or_default());
         let below = all.iter().filter(|one| one.parent_span_id == span.span_id);
         let below: String = below.map(|one| draw(all, one, depth + 1)).collect();
         format!("{}{name} {from}..{to}{about}{status}\n{below}", "  ".repeat(depth))
@@ -252,7 +253,7 @@ mod tests {
         let sent = ended.request(&json!({ "service.name": "baton" }));
         let read: ExportTraceServiceRequest = serde_json::from_value(sent).unwrap();
         let of = &read.resource_spans[0];
-        (told(&of.resource.as_ref().unwrap().attributes), of.scope_spans[0].spans.clone())
+        (format_attributes(&of.resource.as_ref().unwrap().attributes), of.scope_spans[0].spans.clone())
     }
 
     #[test]

@@ -69,7 +69,7 @@ mod tests {
     async fn list(sizes: Vec<usize>) -> (Vec<String>, Vec<usize>) {
         let limits = Arc::new(Mutex::new(Vec::new()));
         let requested = Arc::clone(&limits);
-        let answer = async move |Query(query): Query<BTreeMap<String, usize>>| {
+        let respond = async move |Query(query): Query<BTreeMap<String, usize>>| {
             requested.lock().unwrap().push(query["limit"]);
             let first = query.get("continue").copied().unwrap_or(0);
             let end = sizes.len().min(first + query["limit"]);
@@ -78,7 +78,7 @@ mod tests {
             let next = if end < sizes.len() { end.to_string() } else { String::new() };
             Json(json!({ "metadata": { "continue": next }, "items": (first..end).map(object).collect::<Vec<_>>() }))
         };
-        let api = Api::<ConfigMap>::default_namespaced(Client::new(Router::new().fallback(answer), "default"));
+        let api = Api::<ConfigMap>::default_namespaced(Client::new(Router::new().fallback(respond), "default"));
         let names = list_as(&api, |object| object.name_any()).await.unwrap();
         (names, limits.lock().unwrap().clone())
     }

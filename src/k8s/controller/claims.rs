@@ -93,7 +93,7 @@ fn grant_in_order(claimants: &[(&ClusterKey, &Claimant)]) -> BTreeMap<ClusterKey
     let mut names: BTreeMap<&String, &ClusterKey> = BTreeMap::new();
     let mut servers: BTreeMap<&ServerAddr, &ClusterKey> = BTreeMap::new();
     let mut routes: BTreeMap<&String, &ClusterKey> = BTreeMap::new();
-    let mut refused = BTreeMap::new();
+    let mut rejected = BTreeMap::new();
     for &(key, claimant) in claimants {
         let name = names.get(&claimant.cluster_name);
         let name = name.map(|owner| Duplicate::Name { name: claimant.cluster_name.clone(), owner: (*owner).clone() });
@@ -106,14 +106,14 @@ fn grant_in_order(claimants: &[(&ClusterKey, &Claimant)]) -> BTreeMap<ClusterKey
             Some(Duplicate::Route { route: (*route).clone(), owner: (*owner).clone() })
         };
         if let Some(duplicate) = name.or_else(server).or_else(route) {
-            refused.insert(key.clone(), duplicate);
+            rejected.insert(key.clone(), duplicate);
             continue;
         }
         names.insert(&claimant.cluster_name, key);
         servers.extend(claimant.servers.iter().map(|server| (server, key)));
         routes.extend(claimant.routes.iter().map(|route| (route, key)));
     }
-    refused
+    rejected
 }
 
 /// Ownership of cluster names, servers and routes, for every `MysqlCluster`. Clones share their state.
@@ -129,9 +129,9 @@ struct Namespace {
     claimants: BTreeMap<ClusterKey, Claimant>,
     /// The objects that the operator manages according to their status. The status preserves ownership across an
     /// operator restart, and makes all operator replicas agree.
-    served: BTreeSet<ClusterKey>,
+    managed: BTreeSet<ClusterKey>,
     /// The rejected objects. Cached, because every object repeats its ownership claim every few seconds.
-    refused: BTreeMap<ClusterKey, Duplicate>,
+    rejected: BTreeMap<ClusterKey, Duplicate>,
 }
 
 /// Order in which objects are granted their names, servers and routes.
@@ -152,8 +152,8 @@ impl Namespace {
     /// `changed`, if it is managed.
     fn grant(&self, changed: &ClusterKey, precedence: Precedence) -> BTreeMap<ClusterKey, Duplicate> {
         let precedence_of = |key: &ClusterKey| match () {
-            () if !self.served.contains(key) => Precedence::Applicant,
-            () if self.refused.contains_key(key) => Precedence::Recorded,
+            () if !self.managed.contains(key) => Precedence::Applicant,
+            () if self.rejected.contains_key(key) => Precedence::Recorded,
             () if key == changed => precedence,
             () => Precedence::Holder,
         };
@@ -184,23 +184,23 @@ impl Claims {
             let before = namespace.claimants.insert(key.clone(), wanted);
             self.grant(namespace, key, if before.is_some() { Precedence::ChangedHolder } else { Precedence::Recorded });
         }
-        namespace.refused.get(key).cloned()
+        namespace.rejected.get(key).cloned()
     }
 
     /// Records whether the status of an object shows that the operator manages it.
-    pub(super) fn set_served(&self, key: &ClusterKey, served: bool) {
+    pub(super) fn set_managed(&self, key: &ClusterKey, managed: bool) {
         let mut namespaces = self.lock();
         let namespace = namespaces.entry(key.namespace.clone()).or_default();
-        let changed = if served { namespace.served.insert(key.clone()) } else { namespace.served.remove(key) };
+        let changed = if managed { namespace.managed.insert(key.clone()) } else { namespace.managed.remove(key) };
         if changed {
             self.grant(namespace, key, Precedence::Holder);
         }
     }
 
     fn grant(&self, namespace: &mut Namespace, changed: &ClusterKey, precedence: Precedence) {
-        let refused = namespace.grant(changed, precedence);
-        if refused != namespace.refused {
-            namespace.refused = refused;
+        let rejected = namespace.grant(changed, precedence);
+        if rejected != namespace.rejected {
+            namespace.rejected = rejected;
             self.version.send_modify(|version| *version += 1);
         }
     }
@@ -209,11 +209,11 @@ impl Claims {
     pub fn release(&self, key: &ClusterKey) {
         let mut namespaces = self.lock();
         let Some(namespace) = namespaces.get_mut(&key.namespace) else { return };
-        namespace.served.remove(key);
+        namespace.managed.remove(key);
         if namespace.claimants.remove(key).is_some() {
             self.grant(namespace, key, Precedence::Holder);
         }
-        if namespace.claimants.is_empty() && namespace.served.is_empty() {
+        if namespace.claimants.is_empty() && namespace.managed.is_empty() {
             namespaces.remove(&key.namespace);
         }
     }
@@ -243,21 +243,21 @@ mod tests {
         }
     }
 
-    fn refused(claimants: &[(&str, Claimant)]) -> Vec<(String, &'static str)> {
+    fn rejected(claimants: &[(&str, Claimant)]) -> Vec<(String, &'static str)> {
         let claimants = claimants.iter().map(|(name, claimant)| (key(name), claimant.clone())).collect();
-        verdicts(&claimants).iter().map(|(key, why)| (key.name.clone(), why.category())).collect()
+        verdicts(&claimants).iter().map(|(key, duplicate)| (key.name.clone(), duplicate.category())).collect()
     }
 
     #[test]
     fn older_object_owns_a_duplicate_name_server_or_route() {
         let old = claimant(1, "shop", &["db-1:3306"], Some("shop"));
-        for (young, why) in [
+        for (young, duplicate) in [
             (claimant(2, "shop", &["db-2:3306"], None), "DuplicateClusterName"),
             (claimant(2, "other", &["db-2:3306", "db-1:3306"], None), "DuplicateServer"),
             (claimant(2, "other", &["db-2:3306"], Some("shop")), "DuplicateRoute"),
         ] {
-            assert_eq!(refused(&[("a", old.clone()), ("b", young.clone())]), [("b".to_owned(), why)]);
-            assert_eq!(refused(&[("a", young), ("b", old.clone())]), [("a".to_owned(), why)]);
+            assert_eq!(rejected(&[("a", old.clone()), ("b", young.clone())]), [("b".to_owned(), duplicate)]);
+            assert_eq!(rejected(&[("a", young), ("b", old.clone())]), [("a".to_owned(), duplicate)]);
         }
     }
 
@@ -265,7 +265,7 @@ mod tests {
     fn smaller_uid_wins_if_creation_times_are_equal() {
         let a = Claimant { uid: "1".to_owned(), ..claimant(1, "shop", &[], None) };
         let b = Claimant { uid: "2".to_owned(), ..claimant(1, "shop", &[], None) };
-        assert_eq!(refused(&[("z", a), ("y", b)]), [("y".to_owned(), "DuplicateClusterName")]);
+        assert_eq!(rejected(&[("z", a), ("y", b)]), [("y".to_owned(), "DuplicateClusterName")]);
     }
 
     #[test]
@@ -273,7 +273,7 @@ mod tests {
         let first = claimant(1, "a", &["db-1:3306"], None);
         let refused_one = claimant(2, "b", &["db-1:3306", "db-2:3306"], None);
         let third = claimant(3, "c", &["db-2:3306"], None);
-        assert_eq!(refused(&[("a", first), ("b", refused_one), ("c", third)]), [("b".to_owned(), "DuplicateServer")]);
+        assert_eq!(rejected(&[("a", first), ("b", refused_one), ("c", third)]), [("b".to_owned(), "DuplicateServer")]);
     }
 
     #[test]
@@ -297,7 +297,7 @@ mod tests {
     fn holder_keeps_its_claims_when_an_older_object_asks_for_them() {
         let (claims, held) = (Claims::default(), claimant(2, "shop", &["db-2:3306"], None));
         for (name, wanted) in [("old", claimant(1, "crm", &[], None)), ("young", held.clone())] {
-            claims.set_served(&key(name), true);
+            claims.set_managed(&key(name), true);
             assert_eq!(claims.claim(&key(name), wanted), None);
         }
         assert!(claims.claim(&key("old"), claimant(1, "shop", &[], None)).is_some());
@@ -309,7 +309,7 @@ mod tests {
     fn holder_is_known_from_its_status_after_a_restart() {
         let (claims, older) = (Claims::default(), claimant(1, "shop", &[], None));
         assert_eq!(claims.claim(&key("old"), older.clone()), None);
-        claims.set_served(&key("young"), true);
+        claims.set_managed(&key("young"), true);
         assert_eq!(claims.claim(&key("young"), claimant(2, "shop", &[], None)), None);
         assert!(claims.claim(&key("old"), older).is_some());
     }

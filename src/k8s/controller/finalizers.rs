@@ -114,12 +114,12 @@ impl Finalizers {
         self.lock().records = tracked.collect();
     }
 
-    /// Corrects finalizers while `leads` returns true. Runs until it is dropped.
-    pub async fn run(self, client: Client, leads: impl Fn() -> bool + Send + Sync) {
+    /// Corrects finalizers while `is_leader` returns true. Runs until it is dropped.
+    pub async fn run(self, client: Client, is_leader: impl Fn() -> bool + Send + Sync) {
         let mut since: BTreeMap<Correction, Instant> = BTreeMap::new();
         loop {
             sleep(INTERVAL).await;
-            let mut due = if leads() { self.lock().corrections(Timestamp::now()) } else { BTreeMap::new() };
+            let mut due = if is_leader() { self.lock().corrections(Timestamp::now()) } else { BTreeMap::new() };
             since.retain(|correction, _| due.contains_key(correction));
             due.retain(|correction, _| {
                 since.entry(correction.clone()).or_insert_with(Instant::now).elapsed() >= SETTLE

@@ -53,10 +53,10 @@ pub enum Scope {
 /// The `MysqlCluster` controller. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Controller {
-    client: Handle,
+    client: DebugClient,
     scope: Scope,
     nodes: bool,
-    acts: Acts,
+    switch: Acts,
     changes: mpsc::Sender<ClusterChange>,
     claims: Claims,
     owners: Owners,
@@ -72,9 +72,9 @@ pub type Known = BTreeMap<ClusterKey, Arc<MysqlCluster>>;
 
 /// Wrapper that implements `Debug` for the Kubernetes client.
 #[derive(Clone)]
-struct Handle(Client);
+struct DebugClient(Client);
 
-impl Debug for Handle {
+impl Debug for DebugClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Client")
     }
@@ -88,7 +88,7 @@ struct Task {
 }
 
 /// State of the controller's main loop.
-struct Running {
+struct LoopState {
     controller: Controller,
     places: watch::Sender<Places>,
     tasks: BTreeMap<ClusterKey, Task>,
@@ -107,9 +107,9 @@ impl Controller {
     pub fn new(client: &Client, scope: Scope, changes: mpsc::Sender<ClusterChange>) -> Self {
         let reread = broadcast::Sender::new(REREADS_MAX);
         let (synced, known) = (watch::Sender::new(false), watch::Sender::new(Known::new()));
-        let (client, acts) = (Handle(client.clone()), watch::Sender::new(Some(Recoveries::Enabled)).subscribe());
+        let (client, switch) = (DebugClient(client.clone()), watch::Sender::new(Some(Recoveries::Enabled)).subscribe());
         let (claims, owners, routes, finalizers) = Default::default();
-        Self { client, scope, nodes: true, acts, changes, claims, owners, routes, finalizers, reread, synced, known }
+        Self { client, scope, nodes: true, switch, changes, claims, owners, routes, finalizers, reread, synced, known }
     }
 
     /// Sets whether the controller watches nodes. Without nodes, pods have no zone and no region.
@@ -120,8 +120,8 @@ impl Controller {
 
     /// Sets the channel that carries the global switch for automatic recoveries. Without it, recoveries are enabled.
     #[must_use]
-    pub fn with_switch(self, acts: Acts) -> Self {
-        Self { acts, ..self }
+    pub fn with_switch(self, switch: Acts) -> Self {
+        Self { switch, ..self }
     }
 
     /// Returns a receiver that becomes true after the first list of clusters and of `MysqlFailover` records.
@@ -179,7 +179,7 @@ impl Controller {
         let mut registrations = Watches::<DeserializeGuard<MysqlRegistration>>::new(self.apis()).observed(log_change);
         let nodes = self.nodes.then(|| Api::all(self.client.0.clone()));
         let mut nodes = Watches::<PartialObjectMeta<Node>>::new(nodes.into_iter().collect());
-        let mut running = Running {
+        let mut state = LoopState {
             controller: self,
             places: watch::Sender::new(Places::new()),
             tasks: BTreeMap::new(),
@@ -193,45 +193,45 @@ impl Controller {
         };
         // Load the registrations and the global recovery switch before any cluster starts, so that maintenance and a
         // global pause apply from the first probe.
-        let mut acts = running.controller.acts.clone();
+        let mut switch = state.controller.switch.clone();
         tokio::select! {
             () = stop.cancelled() => return,
-            () = registrations.listed("registrations") => running.take_registrations(registrations.objects()),
+            () = registrations.listed("registrations") => state.update_registrations(registrations.objects()),
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            _known = acts.wait_for(Option::is_some) => {}
+            _known = switch.wait_for(Option::is_some) => {}
         }
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
-                () = clusters.changed("clusters") => running.take_clusters(clusters.objects()).await,
-                () = records.changed("records") => running.take_records(records.objects()).await,
-                () = switchovers.changed("switchovers") => running.take_switchovers(switchovers.objects()).await,
-                () = operations.changed("operations") => running.take_operations(operations.objects()).await,
-                () = registrations.changed("registrations") => running.take_registrations(registrations.objects()),
-                () = running.records.due() => running.take_records(records.objects()).await,
-                () = running.switchovers.due() => running.take_switchovers(switchovers.objects()).await,
-                () = running.operations.due() => running.take_operations(operations.objects()).await,
-                () = nodes.changed("nodes") => running.take_nodes(nodes.objects()),
+                () = clusters.changed("clusters") => state.update_clusters(clusters.objects()).await,
+                () = records.changed("records") => state.update_records(records.objects()).await,
+                () = switchovers.changed("switchovers") => state.update_switchovers(switchovers.objects()).await,
+                () = operations.changed("operations") => state.update_operations(operations.objects()).await,
+                () = registrations.changed("registrations") => state.update_registrations(registrations.objects()),
+                () = state.records.due() => state.update_records(records.objects()).await,
+                () = state.switchovers.due() => state.update_switchovers(switchovers.objects()).await,
+                () = state.operations.due() => state.update_operations(operations.objects()).await,
+                () = nodes.changed("nodes") => state.update_nodes(nodes.objects()),
             }
             let synced = clusters.complete_with(&records);
-            running.controller.synced.send_if_modified(|old| !std::mem::replace(old, *old || synced) && synced);
+            state.controller.synced.send_if_modified(|old| !std::mem::replace(old, *old || synced) && synced);
         }
-        for task in running.tasks.into_values() {
+        for task in state.tasks.into_values() {
             task.handle.abort();
         }
     }
 }
 
-impl Running {
-    async fn tell(&self, key: ClusterKey, what: Change) {
+impl LoopState {
+    async fn send(&self, key: ClusterKey, what: Change) {
         if self.controller.changes.send(ClusterChange { key, what }).await.is_err() {
             tracing::debug!("nobody listens to the controller any more");
         }
     }
 
-    async fn take_clusters(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlCluster>>) {
+    async fn update_clusters(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlCluster>>) {
         let found: Vec<_> = found.collect();
         self.controller.finalizers.track_clusters(found.iter().map(|guard| guard.meta()));
         let (mut present, mut unreadable) = (BTreeMap::new(), BTreeMap::new());
@@ -245,7 +245,7 @@ impl Running {
             }
         }
         for (key, cluster) in &present {
-            self.take_cluster(key, cluster);
+            self.update_cluster(key, cluster);
         }
         let gone: Vec<_> = self
             .tasks
@@ -269,7 +269,7 @@ impl Running {
                 let changes = self.registered.get(key).map(|registered| registered.changes.clone()).unwrap_or_default();
                 let (generation, cluster_name) = (*generation, key.name.clone());
                 let refusal = Refusal { generation, cluster_name, problem, stop: false, changes };
-                self.tell(key.clone(), Change::Invalid(refusal)).await;
+                self.send(key.clone(), Change::Invalid(refusal)).await;
             }
         }
         // An object that could never be parsed has no reconciler to report its deletion, so report it here.
@@ -277,31 +277,31 @@ impl Running {
             !present.contains_key(*key) && !unreadable.contains_key(*key) && !self.ending.contains_key(*key)
         };
         for key in self.unreadable.keys().filter(removed).cloned().collect::<Vec<_>>() {
-            self.tell(key, Change::Gone).await;
+            self.send(key, Change::Gone).await;
         }
         self.unreadable = unreadable.into_iter().map(|(key, (error, _))| (key, error)).collect();
     }
 
-    fn take_cluster(&mut self, key: &ClusterKey, cluster: &MysqlCluster) {
+    fn update_cluster(&mut self, key: &ClusterKey, cluster: &MysqlCluster) {
         if let Some(task) = self.tasks.get(key) {
             task.object.send_if_modified(|old| {
                 let new = **old != *cluster;
                 if new {
                     *old = Arc::new(cluster.clone());
-                    self.know(key, old);
+                    self.publish(key, old);
                 }
                 new
             });
             return;
         }
         let object = Arc::new(cluster.clone());
-        self.know(key, &object);
+        self.publish(key, &object);
         let object = watch::Sender::new(object);
         let registered = watch::Sender::new(self.registered.get(key).cloned().unwrap_or_default());
         let inputs = Inputs {
             object: object.subscribe(),
             places: self.places.subscribe(),
-            acts: self.controller.acts.clone(),
+            acts: self.controller.switch.clone(),
             registered: registered.subscribe(),
             reread: self.controller.reread.subscribe(),
             claims: self.controller.claims.clone(),
@@ -319,33 +319,33 @@ impl Running {
         self.tasks.insert(key.clone(), Task { object, registered, handle });
     }
 
-    fn know(&self, key: &ClusterKey, object: &Arc<MysqlCluster>) {
+    fn publish(&self, key: &ClusterKey, object: &Arc<MysqlCluster>) {
         self.controller.owners.register(key, object);
         self.controller.routes.register(key, object);
         self.controller.known.send_modify(|known| drop(known.insert(key.clone(), Arc::clone(object))));
     }
 
-    async fn take_records(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlFailover>>) {
+    async fn update_records(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlFailover>>) {
         let found: Vec<_> = found.collect();
         self.controller.finalizers.track_records(&found);
         for (key, now) in self.records.changes(found.into_iter(), |record| &record.spec.cluster_name) {
-            self.tell(key, Change::Records(now)).await;
+            self.send(key, Change::Records(now)).await;
         }
     }
 
-    async fn take_switchovers(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlSwitchover>>) {
-        for (key, now) in self.switchovers.changes(found, |asked| &asked.spec.cluster_name) {
-            self.tell(key, Change::Switchovers(now)).await;
+    async fn update_switchovers(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlSwitchover>>) {
+        for (key, now) in self.switchovers.changes(found, |request| &request.spec.cluster_name) {
+            self.send(key, Change::Switchovers(now)).await;
         }
     }
 
-    async fn take_operations(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlOperation>>) {
-        for (key, now) in self.operations.changes(found, |asked| &asked.spec.cluster_name) {
-            self.tell(key, Change::Operations(now)).await;
+    async fn update_operations(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlOperation>>) {
+        for (key, now) in self.operations.changes(found, |request| &request.spec.cluster_name) {
+            self.send(key, Change::Operations(now)).await;
         }
     }
 
-    fn take_registrations<'a>(&mut self, found: impl Iterator<Item = &'a DeserializeGuard<MysqlRegistration>>) {
+    fn update_registrations<'a>(&mut self, found: impl Iterator<Item = &'a DeserializeGuard<MysqlRegistration>>) {
         // A `MysqlRegistration` has the same name as its `MysqlCluster`.
         for (key, group) in self.registrations.changes(found, |one| one.metadata.name.as_deref().unwrap_or_default()) {
             match group.into_iter().next() {
@@ -358,7 +358,7 @@ impl Running {
         }
     }
 
-    fn take_nodes<'a>(&mut self, found: impl Iterator<Item = &'a PartialObjectMeta<Node>>) {
+    fn update_nodes<'a>(&mut self, found: impl Iterator<Item = &'a PartialObjectMeta<Node>>) {
         let places: Places = found.map(|node| (node.name_any(), Place::of(node.labels()))).collect();
         self.places.send_if_modified(|old| {
             let new = *old != places;

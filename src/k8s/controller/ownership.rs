@@ -127,7 +127,7 @@ struct Rank {
     created: Timestamp,
     /// The status has no primary. Creation times have a resolution of one second, and this breaks a tie in favor of the
     /// object that already works.
-    unserved: bool,
+    no_primary: bool,
     uid: String,
 }
 
@@ -156,7 +156,7 @@ impl Entry {
         let protected = |one: &Self, from: &Self| {
             one.is_owner() && !from.is_owner() && one.observed.as_ref().is_some_and(|it| it.recovering)
         };
-        let older = self.object.as_ref().zip(other.object.as_ref()).is_some_and(|(own, its)| own.rank < its.rank);
+        let older = self.object.as_ref().zip(other.object.as_ref()).is_some_and(|(own, theirs)| own.rank < theirs.rank);
         protected(self, other) || older && !protected(other, self)
     }
 
@@ -199,7 +199,7 @@ impl Owners {
         let status = cluster.status.as_ref();
         let rank = Rank {
             created: cluster.creation_timestamp().map_or(Timestamp::MAX, |time| time.0),
-            unserved: status.is_none_or(|status| status.primary.is_none()),
+            no_primary: status.is_none_or(|status| status.primary.is_none()),
             uid: cluster.uid().unwrap_or_default(),
         };
         let mut registry = self.lock();
@@ -210,7 +210,7 @@ impl Owners {
             None => {
                 let had_conflict =
                     status.is_some_and(|status| status.conditions.iter().any(|it| it.reason == DUPLICATE_SERVER));
-                let ownership = if rank.unserved || had_conflict { Ownership::Pending } else { Ownership::Owner };
+                let ownership = if rank.no_primary || had_conflict { Ownership::Pending } else { Ownership::Owner };
                 let owned = status.filter(|_| ownership == Ownership::Owner);
                 let recorded = owned.map(probed_servers).unwrap_or_default();
                 entry.object = Some(Object { rank, registered: Instant::now(), had_conflict, recorded });

@@ -34,7 +34,7 @@ use super::{
     claims::{Claimant, Claims, Duplicate},
     dereference::{Places, PodServer, Secrets, servers_of},
     previous_account::PreviousAccount,
-    status::{Problem, is_served},
+    status::{Problem, is_managed},
     validate::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
 };
 use crate::{
@@ -94,12 +94,12 @@ struct Pods {
 
 /// All inputs of a reconcile result. If they are unchanged, the result is not sent to the engine again.
 #[derive(Debug, Clone, PartialEq)]
-struct Basis {
+struct Fingerprint {
     uid: Option<String>,
     generation: Option<i64>,
     primary: Option<String>,
     epoch: Option<i64>,
-    saved: BTreeMap<ServerAddr, String>,
+    exported: BTreeMap<ServerAddr, String>,
     rebuilds: BTreeMap<ServerAddr, Rebuild>,
     rebuilt: Option<String>,
     semi_sync: Option<Membership>,
@@ -121,7 +121,7 @@ pub struct Reconciler {
     secrets_due: Instant,
     previous_account: PreviousAccount,
     pods: Option<Result<Pods, String>>,
-    told: Option<Basis>,
+    last_sent: Option<Fingerprint>,
     /// The last validation succeeded. Only a valid object claims a name, servers and routes.
     valid: bool,
     /// The engine is running with this or an earlier version of the object.
@@ -132,7 +132,7 @@ pub struct Reconciler {
 
 impl std::fmt::Debug for Reconciler {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reconciler").field("key", &self.key).field("told", &self.told).finish_non_exhaustive()
+        f.debug_struct("Reconciler").field("key", &self.key).field("last_sent", &self.last_sent).finish_non_exhaustive()
     }
 }
 
@@ -149,7 +149,7 @@ impl Reconciler {
             secrets_due: Instant::now(),
             previous_account: PreviousAccount::default(),
             pods: None,
-            told: None,
+            last_sent: None,
             valid: false,
             in_force: false,
             duplicate: None,
@@ -161,12 +161,12 @@ impl Reconciler {
         let mut claims = self.inputs.claims.changes();
         loop {
             let cluster = Arc::clone(&self.inputs.object.borrow_and_update());
-            self.follow_pods(&cluster.spec);
+            self.watch_pods(&cluster.spec);
             let known = self.secrets.as_ref().and_then(|read| read.as_ref().ok());
             if Instant::now() >= self.secrets_due || known.is_some_and(|known| !known.are_of(&cluster.spec)) {
                 Box::pin(self.read_secrets(&cluster.spec)).await;
             }
-            if self.tell(&cluster).await.is_err() {
+            if self.send_if_changed(&cluster).await.is_err() {
                 return;
             }
             let (due, key) = (self.secrets_due, self.key.clone());
@@ -187,7 +187,7 @@ impl Reconciler {
     }
 
     /// Starts, replaces or stops the pod watch when `spec.podSelector` changes.
-    fn follow_pods(&mut self, spec: &MysqlClusterSpec) {
+    fn watch_pods(&mut self, spec: &MysqlClusterSpec) {
         let Some(selector) = &spec.pod_selector else {
             self.pods = None;
             return;
@@ -247,7 +247,7 @@ impl Reconciler {
 
     /// Sends the desired state or the rejection to the engine, unless nothing has changed. Returns `Err` if the channel
     /// is closed.
-    async fn tell(&mut self, cluster: &MysqlCluster) -> Result<(), ()> {
+    async fn send_if_changed(&mut self, cluster: &MysqlCluster) -> Result<(), ()> {
         let Some(pods) = self.pods(cluster.spec.port) else { return Ok(()) };
         let now = Timestamp::now();
         let (spec, selected) = (&cluster.spec, pods.as_ref().ok().cloned().unwrap_or_default());
@@ -259,8 +259,8 @@ impl Reconciler {
             Err(error) => (BTreeSet::new(), Err(error)),
         };
         let registered = MysqlRegistrationSpec::clone(&self.inputs.registered.borrow()).at(now);
-        let basis = self.basis(cluster, &selected, &maintenance, registered);
-        if self.told.as_ref() == Some(&basis) && self.claim(cluster, &listed) == self.duplicate {
+        let fingerprint = self.fingerprint(cluster, &selected, &maintenance, registered);
+        if self.last_sent.as_ref() == Some(&fingerprint) && self.claim(cluster, &listed) == self.duplicate {
             return Ok(());
         }
         let validated = maintenance.and_then(|_| self.desired(cluster, &selected, now));
@@ -268,16 +268,18 @@ impl Reconciler {
         self.duplicate = self.claim(cluster, &listed);
         self.in_force = self.duplicate.is_none() && (self.valid || self.in_force);
         let what = match self.duplicate.clone().map_or(validated, |duplicate| Err(duplicate.into())) {
-            Ok(desired) => Change::Desired(Box::new(honouring(desired, &basis.registered, &basis.recoveries))),
+            Ok(desired) => {
+                Change::Desired(Box::new(honouring(desired, &fingerprint.registered, &fingerprint.recoveries)))
+            }
             Err(error) => Change::Invalid(Refusal {
                 generation: cluster.metadata.generation,
                 cluster_name: cluster_name(cluster),
                 problem: Problem { category: error.category().to_owned(), message: error.to_string() },
                 stop: matches!(error, Invalid::Duplicate(_)),
-                changes: basis.registered.changes.clone(),
+                changes: fingerprint.registered.changes.clone(),
             }),
         };
-        self.told = Some(basis);
+        self.last_sent = Some(fingerprint);
         self.inputs.changes.send(ClusterChange { key: self.key.clone(), what }).await.map_err(drop)
     }
 
@@ -292,8 +294,8 @@ impl Reconciler {
             }
             return None;
         }
-        if let Some(served) = is_served(cluster) {
-            claims.set_served(&self.key, served);
+        if let Some(managed) = is_managed(cluster) {
+            claims.set_managed(&self.key, managed);
         }
         let wanted = Claimant {
             created: cluster.creation_timestamp().map_or(Timestamp::MAX, |time| time.0),
@@ -325,25 +327,25 @@ impl Reconciler {
         }
     }
 
-    fn basis(
+    fn fingerprint(
         &self,
         cluster: &MysqlCluster,
         pods: &BTreeMap<ServerAddr, PodServer>,
         outcome: &Result<BTreeSet<ServerAddr>, Invalid>,
         registered: MysqlRegistrationSpec,
-    ) -> Basis {
+    ) -> Fingerprint {
         let status = cluster.status.as_ref();
         let secrets = match &self.secrets {
             Some(Ok(secrets)) => Ok(secrets.clone()),
             Some(Err(error)) => Err(error.to_string()),
             None => Err(String::new()),
         };
-        Basis {
+        Fingerprint {
             uid: cluster.uid(),
             generation: cluster.metadata.generation,
             primary: status.and_then(|status| status.primary.clone()),
             epoch: status.and_then(|status| status.epoch),
-            saved: status.map(saved).unwrap_or_default(),
+            exported: status.map(saved).unwrap_or_default(),
             rebuilds: status.map(rebuilds).unwrap_or_default(),
             rebuilt: status.and_then(|status| status.rebuilt.clone()),
             semi_sync: status.and_then(|status| status.semi_sync.as_ref()).and_then(membership),

@@ -16,7 +16,7 @@ use std::{
 use hickory_net::proto::rr::Name as DnsName;
 use tokio::time::Instant;
 
-use super::{status::probed_servers, validate::wishes};
+use super::{status::probed_servers, validate::external_routes};
 use crate::{
     api::MysqlCluster,
     core::{
@@ -57,36 +57,36 @@ pub(crate) type Destination = (String, Option<u16>);
 type Name = (Kind, String);
 
 impl Slot {
-    pub(crate) fn dns(wish: &DnsWish) -> Self {
+    pub(crate) fn dns(route: &DnsWish) -> Self {
         // The library that sends the update decodes escapes such as `\s`.
-        let name = DnsName::from_ascii(&wish.name).map_or_else(|_| wish.name.clone(), |name| name.to_ascii());
+        let name = DnsName::from_ascii(&route.name).map_or_else(|_| route.name.clone(), |name| name.to_ascii());
         let target = name.trim_end_matches('.').to_ascii_lowercase();
-        Self { kind: Kind::Dns, address: wish.server.clone(), target }
+        Self { kind: Kind::Dns, address: route.server.clone(), target }
     }
 
-    pub(crate) fn haproxy(wish: &ProxyWish) -> Self {
-        Self { kind: Kind::HaProxy, address: wish.address.clone(), target: wish.server.clone() }
+    pub(crate) fn haproxy(route: &ProxyWish) -> Self {
+        Self { kind: Kind::HaProxy, address: route.address.clone(), target: route.server.clone() }
     }
 
-    pub(crate) fn proxysql(wish: &HostgroupsWish, hostgroup: u32) -> Self {
-        Self { kind: Kind::ProxySql, address: wish.address.clone(), target: hostgroup.to_string() }
+    pub(crate) fn proxysql(route: &HostgroupsWish, hostgroup: u32) -> Self {
+        Self { kind: Kind::ProxySql, address: route.address.clone(), target: hostgroup.to_string() }
     }
 
-    pub(crate) fn consul(wish: &ConsulWish) -> Self {
-        let (scheme, host) = wish.url.split_once("://").unwrap_or(("http", &wish.url));
+    pub(crate) fn consul(route: &ConsulWish) -> Self {
+        let (scheme, host) = route.url.split_once("://").unwrap_or(("http", &route.url));
         let port = if scheme == "https" { 443 } else { 80 };
         let address = if host.parse::<ServerAddr>().is_ok() { host.to_owned() } else { format!("{host}:{port}") };
-        Self { kind: Kind::Consul, address, target: wish.key.clone() }
+        Self { kind: Kind::Consul, address, target: route.key.clone() }
     }
 
-    fn all(wishes: &Wishes) -> impl Iterator<Item = Self> {
-        let hostgroups = wishes.hostgroups.iter().flat_map(|wish| {
-            iter::once(wish.writer).chain(wish.reader).map(move |hostgroup| Self::proxysql(wish, hostgroup))
+    fn all(routes: &Wishes) -> impl Iterator<Item = Self> {
+        let hostgroups = routes.hostgroups.iter().flat_map(|route| {
+            iter::once(route.writer).chain(route.reader).map(move |hostgroup| Self::proxysql(route, hostgroup))
         });
-        let dns = wishes.dns.iter().map(Self::dns);
-        dns.chain(wishes.proxies.iter().map(Self::haproxy))
+        let dns = routes.dns.iter().map(Self::dns);
+        dns.chain(routes.proxies.iter().map(Self::haproxy))
             .chain(hostgroups)
-            .chain(wishes.keys.iter().map(Self::consul))
+            .chain(routes.keys.iter().map(Self::consul))
     }
 
     fn name(&self) -> Name {
@@ -128,11 +128,11 @@ impl RouteClaims {
 
     /// Registers the routes and servers of a new or changed object.
     pub(crate) fn register(&self, key: &ClusterKey, cluster: &MysqlCluster) {
-        let wishes = wishes(&key.name, &cluster.spec);
+        let routes = external_routes(&key.name, &cluster.spec);
         let mut registry = self.lock();
         let mut before = registry.remove(key).slots;
         let slots: BTreeMap<_, _> =
-            Slot::all(&wishes).map(|slot| (slot.clone(), before.remove(&slot).unwrap_or_default())).collect();
+            Slot::all(&routes).map(|slot| (slot.clone(), before.remove(&slot).unwrap_or_default())).collect();
         if slots.is_empty() {
             return;
         }

@@ -21,7 +21,7 @@ use crate::{
     core::id::ClusterKey,
     k8s::{
         deadline::{CallError, call},
-        records::stored::{StoredCluster, clusters, wishes},
+        records::stored::{StoredCluster, clusters, parse_spec},
     },
 };
 
@@ -33,19 +33,19 @@ const URGENT_PACE: Duration = Duration::from_millis(300);
 /// Delay after a failed write, and between two checks of whether this process has become the leader.
 const RETRY: Duration = Duration::from_secs(1);
 /// Debounce time, so that changes that happen together share one write.
-const GATHER: Duration = Duration::from_millis(100);
+const DEBOUNCE: Duration = Duration::from_millis(100);
 /// Time for which status writes are held back after a recovery starts. The recovery raises the epoch by
 /// compare-and-swap on the same object, and a conflict with a status write would delay the failover.
-const UNDER_WAY: Duration = Duration::from_secs(2);
+const RECOVERY_HOLD: Duration = Duration::from_secs(2);
 /// Time for which status writes are held back after the primary stops responding. A failover may start at any moment,
 /// and its compare-and-swap on the same object must not conflict with a status write.
-const SILENT: Duration = Duration::from_secs(1);
+const UNREACHABLE_HOLD: Duration = Duration::from_secs(1);
 /// Minimum time between two urgent status writes while a recovery is running.
-const UNDER_WAY_URGENT_PACE: Duration = Duration::from_secs(1);
+const RECOVERY_URGENT_PACE: Duration = Duration::from_secs(1);
 /// Minimum time between two ordinary status writes while a recovery is running, when server states change often.
-const UNDER_WAY_PACE: Duration = Duration::from_secs(3);
+const RECOVERY_PACE: Duration = Duration::from_secs(3);
 /// Maximum number of compare-and-swap attempts for one write.
-const SWAPS_MAX: u32 = 5;
+const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Concurrent status writes of all clusters. Each holds a whole object, which can have 1.5 MiB, in memory.
 const WRITES_MAX: usize = 8;
 
@@ -70,13 +70,13 @@ struct Stored {
 
 impl Stored {
     fn of(object: &StoredCluster) -> Self {
-        let ends_semi_sync = wishes(object).is_some_and(|spec| spec.durability.mode != DurabilityMode::SemiSync);
+        let ends_semi_sync = parse_spec(object).is_some_and(|spec| spec.durability.mode != DurabilityMode::SemiSync);
         Self { status: object.status.clone(), ends_semi_sync }
     }
 
     /// Returns the status to write, or `None` if the stored status is up to date.
-    fn update(&self, shown: &Shown) -> Option<MysqlClusterStatus> {
-        let mut status = render(shown, &self.status.clone().unwrap_or_default(), Timestamp::now());
+    fn update(&self, input: &Shown) -> Option<MysqlClusterStatus> {
+        let mut status = render(input, &self.status.clone().unwrap_or_default(), Timestamp::now());
         status.semi_sync.take_if(|_| self.ends_semi_sync);
         Some(status).filter(|status| self.status.as_ref() != Some(status))
     }
@@ -118,37 +118,37 @@ impl Shower {
         self
     }
 
-    /// Keeps the stored status in sync with `shown` until its sender is dropped. `leads` is checked before every write.
-    pub async fn run(mut self, mut shown: watch::Receiver<Option<Shown>>, leads: impl Fn() -> bool) {
+    /// Keeps the stored status in sync with `input` until its sender is dropped. `is_leader` is checked before every write.
+    pub async fn run(mut self, mut input: watch::Receiver<Option<Shown>>, is_leader: impl Fn() -> bool) {
         let mut written: Option<Shown> = None;
-        let (mut last, mut began, mut permit) = (None, None, None);
+        let (mut last, mut held_since, mut permit) = (None, None, None);
         loop {
-            let wanted = shown.borrow_and_update().clone();
+            let wanted = input.borrow_and_update().clone();
             let due = wanted.filter(|wanted| written.as_ref() != Some(wanted));
             let Some(wanted) = due else {
                 permit = None;
-                if shown.changed().await.is_err() {
+                if input.changed().await.is_err() {
                     return;
                 }
-                sleep(GATHER).await;
+                sleep(DEBOUNCE).await;
                 continue;
             };
-            began = held(&wanted).map(|_| began.unwrap_or_else(Instant::now));
-            let until = self.earliest(&wanted, written.as_ref(), last, began);
+            held_since = hold_duration(&wanted).map(|_| held_since.unwrap_or_else(Instant::now));
+            let until = self.earliest(&wanted, written.as_ref(), last, held_since);
             if Instant::now() < until {
                 permit = None;
                 tokio::select! {
                     () = sleep_until(until) => {}
-                    changed = shown.changed() => {
+                    changed = input.changed() => {
                         if changed.is_err() {
                             return;
                         }
-                        sleep(GATHER).await;
+                        sleep(DEBOUNCE).await;
                     }
                 }
                 continue;
             }
-            if !leads() {
+            if !is_leader() {
                 // Another leader may write the status in the meantime, so discard the cached one.
                 (written, self.newest, permit) = (None, None, None);
                 sleep(RETRY).await;
@@ -173,34 +173,34 @@ impl Shower {
     }
 
     /// Returns the earliest time at which `wanted` may be written. `written` is the previous write and `last` is its
-    /// time. `began` is the time since which writes have been held back for a failover.
+    /// time. `held_since` is the time since which writes have been held back for a failover.
     fn earliest(
         &self,
         wanted: &Shown,
         written: Option<&Shown>,
         last: Option<Instant>,
-        began: Option<Instant>,
+        held_since: Option<Instant>,
     ) -> Instant {
         let urgent = written.is_none_or(|old| old.urgent_part() != wanted.urgent_part());
         let pace = match (wanted.under_way(), urgent) {
             (false, true) => URGENT_PACE.min(self.pace),
             (false, false) => self.pace,
-            (true, true) => UNDER_WAY_URGENT_PACE,
-            (true, false) => UNDER_WAY_PACE,
+            (true, true) => RECOVERY_URGENT_PACE,
+            (true, false) => RECOVERY_PACE,
         };
-        let shown = began.zip(held(wanted)).map(|(began, held)| began + held);
-        let rested = last.map(|last| last + pace);
-        rested.max(shown).unwrap_or_else(Instant::now)
+        let held = held_since.zip(hold_duration(wanted)).map(|(held_since, duration)| held_since + duration);
+        let paced = last.map(|last| last + pace);
+        paced.max(held).unwrap_or_else(Instant::now)
     }
 
     /// Writes the status if it differs from the stored one. Returns whether it wrote.
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn write(&mut self, shown: &Shown) -> Result<bool, CallError> {
+    pub async fn write(&mut self, input: &Shown) -> Result<bool, CallError> {
         // A recovery writes its new epoch directly to the stored status, which makes the cached copy stale.
-        let began = |stored: &Stored| shown.epoch() > stored.status.as_ref().and_then(|status| status.epoch);
-        self.newest.take_if(|stored| began(stored) || stored.update(shown).is_some());
+        let is_stale = |stored: &Stored| input.epoch() > stored.status.as_ref().and_then(|status| status.epoch);
+        self.newest.take_if(|stored| is_stale(stored) || stored.update(input).is_some());
         if self.newest.is_some() {
             return Ok(false);
         }
@@ -208,7 +208,7 @@ impl Shower {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         for attempt in 1.. {
             let stored = Stored::of(&object);
-            let Some(status) = stored.update(shown) else {
+            let Some(status) = stored.update(input) else {
                 self.newest = Some(stored);
                 return Ok(false);
             };
@@ -219,7 +219,7 @@ impl Shower {
                     self.newest = Some(Stored::of(&written));
                     return Ok(true);
                 }
-                Err(error) if error.is_conflict() && attempt < SWAPS_MAX => object = self.read().await?,
+                Err(error) if error.is_conflict() && attempt < CAS_ATTEMPTS_MAX => object = self.read().await?,
                 Err(error) => return Err(error),
             }
         }
@@ -233,8 +233,8 @@ impl Shower {
 
 /// Returns how long to hold back `wanted`, so that the write does not conflict with a failover's write to the same
 /// object.
-fn held(wanted: &Shown) -> Option<Duration> {
-    if wanted.under_way() { Some(UNDER_WAY) } else { wanted.silent().then_some(SILENT) }
+fn hold_duration(wanted: &Shown) -> Option<Duration> {
+    if wanted.under_way() { Some(RECOVERY_HOLD) } else { wanted.silent().then_some(UNREACHABLE_HOLD) }
 }
 
 #[cfg(test)]
@@ -264,7 +264,7 @@ mod tests {
         server
     }
 
-    fn shower(server: &ApiServer) -> Shower {
+    fn writer(server: &ApiServer) -> Shower {
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         Shower::new(&server.client(), &key).with_pace(Duration::from_millis(500))
     }
@@ -286,21 +286,21 @@ mod tests {
     #[tokio::test]
     async fn status_of_an_idle_cluster_is_written_once() {
         let server = server();
-        let mut shower = shower(&server);
-        assert!(shower.write(&shown()).await.unwrap());
+        let mut writer = writer(&server);
+        assert!(writer.write(&shown()).await.unwrap());
         for _ in 0..3 {
-            assert!(!shower.write(&shown()).await.unwrap());
+            assert!(!writer.write(&shown()).await.unwrap());
         }
         // A newly started process reads the stored status and finds it up to date.
-        assert!(!self::shower(&server).write(&shown()).await.unwrap());
+        assert!(!self::writer(&server).write(&shown()).await.unwrap());
         assert_eq!(server.writes().len(), 1);
     }
 
     #[tokio::test]
     async fn status_fields_of_other_writers_are_preserved() {
         let server = server();
-        let mut shower = shower(&server);
-        shower.write(&shown()).await.unwrap();
+        let mut writer = writer(&server);
+        writer.write(&shown()).await.unwrap();
         let mut object = server.object("mysqlclusters", "default", "shop").unwrap();
         object["status"]["epoch"] = json!(7);
         object["status"]["lastSwitchover"] =
@@ -310,7 +310,7 @@ mod tests {
         server.put("mysqlclusters", &object);
         let mut changed = shown();
         changed.view.as_mut().unwrap().servers.pop();
-        assert!(shower.write(&changed).await.unwrap());
+        assert!(writer.write(&changed).await.unwrap());
         assert_eq!(status(&server)["epoch"], 7);
         assert_eq!(status(&server)["lastSwitchover"]["record"], "x");
         assert_eq!(status(&server)["semiSync"]["ackers"], json!(["db-2:3306"]), "the view knows less of the wish");
@@ -325,7 +325,7 @@ mod tests {
         object["status"]["semiSync"] = json!({ "source": "db-1:3306", "acks": 1, "ackers": ["db-2:3306"] });
         server.put("mysqlclusters", &object);
         let problem = Problem { category: "Unreadable".to_owned(), message: "unknown variant".to_owned() };
-        shower(&server).write(&Shown { problem: Some(problem), ..shown() }).await.unwrap();
+        writer(&server).write(&Shown { problem: Some(problem), ..shown() }).await.unwrap();
         let conditions = status(&server)["conditions"].as_array().unwrap().clone();
         assert!(conditions.iter().any(|condition| condition["reason"] == "Unreadable"), "{conditions:?}");
         assert_eq!(status(&server)["semiSync"]["acks"], 1, "it is served as it was");
@@ -335,7 +335,7 @@ mod tests {
     async fn ordinary_changes_are_batched_but_a_new_epoch_is_written_promptly() {
         let server = server();
         let (sender, receiver) = watch::channel(Some(shown()));
-        let task = tokio::spawn(shower(&server).run(receiver, || true));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
         soon(|| status(&server)["answering"] == "2/2").await;
         for count in 0..20 {
             let mut changed = shown();
@@ -363,7 +363,7 @@ mod tests {
             Some(Shown { view: Some(view), ..shown() })
         };
         let (sender, receiver) = watch::channel(of(3, Epoch(4)));
-        let task = tokio::spawn(shower(&server).run(receiver, || true));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
         sleep(Duration::from_millis(300)).await;
         assert_eq!(server.writes().len(), 0);
         sender.send_replace(of(4, Epoch(4)));
@@ -380,7 +380,7 @@ mod tests {
             Some(Shown { view: Some(view), ..shown() })
         };
         let (sender, receiver) = watch::channel(of(3, None));
-        let task = tokio::spawn(shower(&server).run(receiver, || true));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
         soon(|| status(&server)["epoch"] == 3).await;
         sender.send_replace(of(3, Some(4)));
         let mut object = server.object("mysqlclusters", "default", "shop").unwrap();
@@ -390,9 +390,9 @@ mod tests {
             sleep(Duration::from_millis(100)).await;
             sender.send_replace(of(4, Some(4)));
         }
-        let mut over = of(4, None);
-        over.as_mut().and_then(|shown| shown.view.as_mut()).unwrap().primary = Some("db-2:3306".parse().unwrap());
-        sender.send_replace(over);
+        let mut finished = of(4, None);
+        finished.as_mut().and_then(|shown| shown.view.as_mut()).unwrap().primary = Some("db-2:3306".parse().unwrap());
+        sender.send_replace(finished);
         soon(|| status(&server)["primary"] == "db-2:3306").await;
         sleep(Duration::from_millis(700)).await;
         assert_eq!(server.writes().len(), 2, "{:?}", server.writes());
@@ -403,7 +403,7 @@ mod tests {
     async fn unreachable_primary_is_reported_after_a_delay_if_no_failover_starts() {
         let server = server();
         let (sender, receiver) = watch::channel(Some(shown()));
-        let task = tokio::spawn(shower(&server).run(receiver, || true));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
         soon(|| status(&server)["answering"] == "2/2").await;
         sleep(Duration::from_millis(400)).await;
         let mut silent = shown();
@@ -425,7 +425,7 @@ mod tests {
             Some(Shown { view: Some(view), ..shown() })
         };
         let (sender, receiver) = watch::channel(recovering("first"));
-        let task = tokio::spawn(shower(&server).run(receiver, || true));
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
         soon(|| status(&server)["conditions"][7]["reason"] == "Recovering").await;
         for message in ["second", "third"] {
             sleep(Duration::from_millis(600)).await;
@@ -446,7 +446,7 @@ mod tests {
     async fn standby_writes_no_status() {
         let server = server();
         let (_sender, receiver) = watch::channel(Some(shown()));
-        let task = tokio::spawn(shower(&server).run(receiver, || false));
+        let task = tokio::spawn(writer(&server).run(receiver, || false));
         sleep(Duration::from_millis(100)).await;
         task.abort();
         assert_eq!(server.writes().len(), 0);

@@ -99,7 +99,7 @@ impl Shown {
     #[must_use]
     pub fn urgent_part(&self) -> impl PartialEq + use<> {
         let view = self.view.as_ref();
-        let recovery = self.last_failover.as_ref().map(|last| (last.record.clone(), ended(last)));
+        let recovery = self.last_failover.as_ref().map(|last| (last.record.clone(), is_finished(last)));
         (
             view.map(|view| (view.primary.clone(), view.epoch, view.recovering)),
             view.map(|view| (view.writable.value, view.writable.reason)),
@@ -113,7 +113,7 @@ impl Shown {
     #[must_use]
     pub fn under_way(&self) -> bool {
         let recovering = self.view.as_ref().is_some_and(|view| view.recovering.is_some());
-        recovering || self.last_failover.as_ref().is_some_and(|last| !ended(last))
+        recovering || self.last_failover.as_ref().is_some_and(|last| !is_finished(last))
     }
 
     /// Checks whether the primary is unreachable and no failover has started yet.
@@ -129,13 +129,13 @@ impl Shown {
     }
 }
 
-fn ended(last: &FailoverSummary) -> bool {
+fn is_finished(last: &FailoverSummary) -> bool {
     [Phase::Succeeded, Phase::Failed, Phase::Refused].map(phase_name).contains(&last.phase.as_str())
 }
 
 /// Checks whether the status shows that the operator manages the object. Returns `None` if the status describes an
 /// earlier generation.
-pub(super) fn is_served(cluster: &MysqlCluster) -> Option<bool> {
+pub(super) fn is_managed(cluster: &MysqlCluster) -> Option<bool> {
     let Some(status) = cluster.status.as_ref().filter(|status| !status.conditions.is_empty()) else {
         return Some(false);
     };
@@ -149,31 +149,31 @@ pub(super) fn probed_servers(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr
     probed.filter_map(|server| server.address.parse().ok()).collect()
 }
 
-/// Renders the new status from `shown` and the currently stored status `previous`.
+/// Renders the new status from `input` and the currently stored status `previous`.
 #[must_use]
-pub fn render(shown: &Shown, previous: &MysqlClusterStatus, now: Timestamp) -> MysqlClusterStatus {
-    let told = shown.view.as_ref().and_then(|view| view.name.clone());
+pub fn render(input: &Shown, previous: &MysqlClusterStatus, now: Timestamp) -> MysqlClusterStatus {
+    let queried_name = input.view.as_ref().and_then(|view| view.name.clone());
     let mut status = MysqlClusterStatus {
-        observed_generation: shown.generation,
-        cluster_name: told.or_else(|| Some(shown.cluster_name.clone())),
-        domain: match &shown.view {
-            Some(view) => shown.domain.clone().or_else(|| view.domain.clone()),
+        observed_generation: input.generation,
+        cluster_name: queried_name.or_else(|| Some(input.cluster_name.clone())),
+        domain: match &input.view {
+            Some(view) => input.domain.clone().or_else(|| view.domain.clone()),
             None => previous.domain.clone(),
         },
         ..previous.clone()
     };
-    if let Some(view) = &shown.view {
+    if let Some(view) = &input.view {
         render_view(&mut status, view, previous, now);
-        status.quarantined = quarantine::render(shown, view, &previous.quarantined, previous.rebuilt.as_deref());
+        status.quarantined = quarantine::render(input, view, &previous.quarantined, previous.rebuilt.as_deref());
     }
-    if let Some(last) = newer(shown.last_failover.as_ref(), previous.last_failover.as_ref()) {
+    if let Some(last) = newer(input.last_failover.as_ref(), previous.last_failover.as_ref()) {
         status.last_failover = Some(last.clone());
     }
-    if let Some(last) = newer(shown.last_switchover.as_ref(), previous.last_switchover.as_ref()) {
+    if let Some(last) = newer(input.last_switchover.as_ref(), previous.last_switchover.as_ref()) {
         status.last_switchover = Some(last.clone());
     }
-    status.conditions = conditions::render(&previous.conditions, &wanted(shown), shown.generation, now);
-    if warning(shown).is_none() {
+    status.conditions = conditions::render(&previous.conditions, &wanted(input), input.generation, now);
+    if warning(input).is_none() {
         status.conditions.retain(|condition| condition.type_ != SPEC_WARNING);
     }
     status
@@ -251,29 +251,29 @@ fn server(view: &ServerView) -> ServerStatus {
     }
 }
 
-fn answer(type_: &'static str, answer: &Answer) -> Wanted {
+fn condition_of(type_: &'static str, answer: &Answer) -> Wanted {
     let truth = answer.value.map_or(Truth::Unknown, Truth::from);
     Wanted::new(type_, truth, answer.reason, &answer.message)
 }
 
 /// Returns all conditions in the order in which the status lists them.
-fn wanted(shown: &Shown) -> Vec<Wanted> {
-    let mut wanted = match &shown.view {
-        Some(view) => of_view(view),
-        None => of_nothing(shown.problem.is_none()),
+fn wanted(input: &Shown) -> Vec<Wanted> {
+    let mut wanted = match &input.view {
+        Some(view) => conditions_of_view(view),
+        None => conditions_without_view(input.problem.is_none()),
     };
-    let stalled = shown.problem.as_ref().or(shown.routing.as_ref());
+    let stalled = input.problem.as_ref().or(input.routing.as_ref());
     if let Some(problem) = stalled {
-        let concerned = |type_| type_ == "Ready" || (type_ == "FailoverReady" && shown.view.is_none());
+        let concerned = |type_| type_ == "Ready" || (type_ == "FailoverReady" && input.view.is_none());
         for one in wanted.iter_mut().filter(|one| concerned(one.type_)) {
             *one = Wanted::new(one.type_, Truth::False, &problem.category, &problem.message);
         }
     }
-    wanted.push(match stalled.or(shown.routes.as_ref()) {
+    wanted.push(match stalled.or(input.routes.as_ref()) {
         Some(problem) => Wanted::new("Stalled", Truth::True, &problem.category, &problem.message),
         None => Wanted::new("Stalled", Truth::False, "Served", ""),
     });
-    wanted.extend(warning(shown));
+    wanted.extend(warning(input));
     wanted
 }
 
@@ -281,26 +281,26 @@ fn wanted(shown: &Shown) -> Vec<Wanted> {
 const SPEC_WARNING: &str = "SpecWarning";
 
 /// Returns the condition [`SPEC_WARNING`], with the reason of the first warning and the messages of all.
-fn warning(shown: &Shown) -> Option<Wanted> {
-    let warnings = &shown.view.as_ref()?.warnings;
+fn warning(input: &Shown) -> Option<Wanted> {
+    let warnings = &input.view.as_ref()?.warnings;
     let messages: Vec<_> = warnings.iter().map(|warning| warning.message.as_str()).collect();
     Some(Wanted::new(SPEC_WARNING, Truth::True, warnings.first()?.reason, &messages.join(". ")))
 }
 
-fn of_view(view: &ClusterView) -> Vec<Wanted> {
+fn conditions_of_view(view: &ClusterView) -> Vec<Wanted> {
     let readiness = &view.readiness;
     let reconciling = match view.recovering {
         Some(epoch) => Wanted::new("Reconciling", Truth::True, "Recovering", &format!("failover {epoch} is under way")),
         None => Wanted::new("Reconciling", Truth::False, "Idle", ""),
     };
     vec![
-        answer("Ready", &view.ready),
+        condition_of("Ready", &view.ready),
         Wanted::new("FailoverReady", Truth::from(readiness.ready), readiness.reason, &failover_message(view)),
-        answer("Replicating", &view.replicating),
-        answer("Durable", &view.durable),
-        answer("Writable", &view.writable),
-        answer("Paused", &view.paused),
-        answer("TlsVerified", &view.tls_verified),
+        condition_of("Replicating", &view.replicating),
+        condition_of("Durable", &view.durable),
+        condition_of("Writable", &view.writable),
+        condition_of("Paused", &view.paused),
+        condition_of("TlsVerified", &view.tls_verified),
         reconciling,
     ]
 }
@@ -316,10 +316,10 @@ fn failover_message(view: &ClusterView) -> String {
     format!("{}; not candidates: {}", view.readiness.message, excluded.join(", "))
 }
 
-/// Returns the conditions of a cluster without probe results. `looking` is true if probing is starting, and false if
+/// Returns the conditions of a cluster without probe results. `starting` is true if probing is starting, and false if
 /// the object is rejected.
-fn of_nothing(looking: bool) -> Vec<Wanted> {
-    let (reason, message) = if looking {
+fn conditions_without_view(starting: bool) -> Vec<Wanted> {
+    let (reason, message) = if starting {
         ("Starting", "the servers are being looked at")
     } else {
         (NOT_SERVED, "see the condition Stalled")
@@ -327,7 +327,7 @@ fn of_nothing(looking: bool) -> Vec<Wanted> {
     let unknown = |type_| Wanted::new(type_, Truth::Unknown, reason, message);
     let mut wanted: Vec<_> =
         ["Ready", "FailoverReady", "Replicating", "Durable", "Writable", "Paused", "TlsVerified"].map(unknown).into();
-    wanted.push(Wanted::new("Reconciling", Truth::from(looking), reason, message));
+    wanted.push(Wanted::new("Reconciling", Truth::from(starting), reason, message));
     wanted
 }
 

@@ -46,7 +46,7 @@ use crate::{
     },
 };
 
-pub(super) use self::routing::wishes;
+pub(super) use self::routing::external_routes;
 pub use self::{
     routing::{routes, wish},
     servers::{servers, told, under_maintenance},
@@ -243,9 +243,9 @@ pub struct Desired {
 #[must_use]
 pub fn cluster_name(cluster: &MysqlCluster) -> String {
     let spec = &cluster.spec;
-    let asked = spec.queries.as_ref().is_some_and(|queries| queries.cluster_name.is_some());
-    let told = || cluster.status.as_ref()?.cluster_name.clone().filter(|_| asked);
-    spec.cluster_name.clone().or_else(told).unwrap_or_else(|| cluster.name_any())
+    let has_query = spec.queries.as_ref().is_some_and(|queries| queries.cluster_name.is_some());
+    let queried = || cluster.status.as_ref()?.cluster_name.clone().filter(|_| has_query);
+    spec.cluster_name.clone().or_else(queried).unwrap_or_else(|| cluster.name_any())
 }
 
 /// Validates a `MysqlCluster` and converts it to the engine's desired state.
@@ -283,7 +283,7 @@ pub fn validate(
         verification: verification(&spec.tls),
     };
     let semi_sync = status.semi_sync.as_ref().and_then(membership);
-    if let Some(route) = routing::twice(&key_of(cluster), spec) {
+    if let Some(route) = routing::first_duplicate(&key_of(cluster), spec) {
         return Err(Invalid::RouteTwice(route));
     }
     Ok(Desired {
@@ -296,7 +296,7 @@ pub fn validate(
         invalid_name: names::invalid_in(spec),
         hooks: spec.hooks.clone(),
         routing: wish(spec),
-        routes: routing::wishes(&cluster.name_any(), spec),
+        routes: routing::external_routes(&cluster.name_any(), spec),
         leaving: pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.leaving.clone()?))).collect(),
         export: exports::wish(spec, pods),
         saved: exports::saved(&status),

@@ -16,17 +16,17 @@ use crate::{
 /// Prefix of the name of a variable's plain copy.
 const COPY: &str = "BATON_PLAIN_";
 
-/// Points the container's `$(NAME)` references to plain copies, without shell syntax, of the event variables in `told`.
+/// Points the container's `$(NAME)` references to plain copies, without shell syntax, of the event variables in `event_vars`.
 /// Defines the copies that are used.
 ///
-/// The container's `env` must begin with `told`. A variable that has no shell syntax needs no copy.
-pub(super) fn make_plain(container: &mut Container, told: &[(&'static str, String)]) {
+/// The container's `env` must begin with `event_vars`. A variable that has no shell syntax needs no copy.
+pub(super) fn make_plain(container: &mut Container, event_vars: &[(&'static str, String)]) {
     let differs = |(name, value): &(&'static str, String)| {
         let copy = plain(value, SENTENCES.contains(name));
         (copy != *value).then(|| ((*name).to_owned(), (*name, copy)))
     };
-    let mut copies = Copies { by_name: told.iter().filter_map(differs).collect(), used: BTreeMap::new() };
-    for own in container.env.iter_mut().flatten().skip(told.len()) {
+    let mut copies = Copies { by_name: event_vars.iter().filter_map(differs).collect(), used: BTreeMap::new() };
+    for own in container.env.iter_mut().flatten().skip(event_vars.len()) {
         // `value: $(NAME)` only renames a variable. The new name keeps the exact text, and is guarded like the old one.
         let source = own.value.as_deref().and_then(|value| value.strip_prefix("$(")?.strip_suffix(')'));
         if let Some(copy) = source.and_then(|name| copies.by_name.get(name)).cloned() {

@@ -41,8 +41,8 @@ fn job_with(options: Option<PodOptions>, what: &Value, on: Event, template: Opti
     };
     let (key, run) = (key(), Run { hook: "ask".to_owned(), on });
     let occasion = Occasion { key: &key, uid: "uid", record: "shop-7", mark: "7", run: &run };
-    let told = [("BATON_REASON", "$(BATON_RECORD)".to_owned())];
-    json!(jobs::job(&setup, &occasion.task(&hook(what), &told, template)))
+    let event_vars = [("BATON_REASON", "$(BATON_RECORD)".to_owned())];
+    json!(jobs::job(&setup, &occasion.task(&hook(what), &event_vars, template)))
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::{BUDGET, Jobs, cut, within};
 
 /// Longest message that is returned, in characters. The end of a program's output is kept, because that is where the
 /// error is.
-const SAID_LEN_MAX: usize = 512;
+const MESSAGE_LEN_MAX: usize = 512;
 /// Limits for reading a log: the number of trailing lines, and the number of bytes in case the lines are long.
 const LOG_MAX: (i64, i64) = (10, 262_144);
 
@@ -44,8 +44,8 @@ impl Jobs {
         let params = ListParams::default().labels(&format!("batch.kubernetes.io/controller-uid={uid}"));
         let pods = within(BUDGET, "list the Job's pods", api.list(&params)).await.ok()?.items;
         match pods.iter().max_by_key(|pod| pod.creation_timestamp().map(|time| time.0)) {
-            Some(pod) => Some(Ok(told(pod))),
-            None => self.refused(namespace, uid).await.map(Err),
+            Some(pod) => Some(Ok(pod_result(pod))),
+            None => self.create_failure(namespace, uid).await.map(Err),
         }
     }
 
@@ -68,27 +68,27 @@ impl Jobs {
 
     /// Returns the message of the Job's newest `FailedCreate` Event, caused for example by a quota, a missing
     /// ServiceAccount or the Pod Security Standard. The Job's status does not show this.
-    async fn refused(&self, namespace: &str, uid: &str) -> Option<String> {
+    async fn create_failure(&self, namespace: &str, uid: &str) -> Option<String> {
         let api: Api<Event> = Api::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().fields(&format!("involvedObject.uid={uid},reason=FailedCreate"));
         let events = within(BUDGET, "list the Job's Events", api.list(&params)).await.ok()?.items;
         let newest = events.into_iter().max_by_key(|event| event.last_timestamp.as_ref().map(|time| time.0))?;
         // Keep the start of the message: unlike program output, an Event gives the reason first.
-        newest.message.map(|message| cut(&message, SAID_LEN_MAX).to_owned())
+        newest.message.map(|message| cut(&message, MESSAGE_LEN_MAX).to_owned())
     }
 }
 
-fn told(pod: &Pod) -> Told {
+fn pod_result(pod: &Pod) -> Told {
     let succeeded = pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Succeeded"));
     let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
     let log = container.map(|container| Log { pod: pod.name_any(), container: container.name.clone() });
-    Told { succeeded, said: said(pod, succeeded), log }
+    Told { succeeded, said: pod_message(pod, succeeded), log }
 }
 
-fn said(pod: &Pod, succeeded: bool) -> Option<String> {
+fn pod_message(pod: &Pod, succeeded: bool) -> Option<String> {
     let status = pod.status.as_ref()?;
     let states = status.container_statuses.iter().flatten().filter_map(|container| container.state.as_ref());
-    let told = |state: &ContainerState| {
+    let message_of = |state: &ContainerState| {
         // Ignore `ContainerStatusUnknown`. The kubelet eventually reports it for a container that never started, and
         // its message only says that the container cannot be found.
         let found = |reason: Option<&str>| reason != Some("ContainerStatusUnknown");
@@ -103,12 +103,12 @@ fn said(pod: &Pod, succeeded: bool) -> Option<String> {
         let mut conditions = status.conditions.iter().flatten();
         conditions.find(|one| one.type_ == "PodScheduled" && one.status == "False")?.message.clone()
     };
-    tail(&states.filter_map(told).next().or_else(unscheduled)?)
+    tail(&states.filter_map(message_of).next().or_else(unscheduled)?)
 }
 
 fn tail(text: &str) -> Option<String> {
     let text = text.trim();
-    let skip = text.chars().count().saturating_sub(SAID_LEN_MAX);
+    let skip = text.chars().count().saturating_sub(MESSAGE_LEN_MAX);
     Some(text.chars().skip(skip).collect()).filter(|text: &String| !text.is_empty())
 }
 
@@ -129,28 +129,28 @@ mod tests {
     fn succeeded_pod_reports_its_termination_message() {
         let ended = |message: &str| pod("Succeeded", &json!({ "terminated": { "exitCode": 0, "message": message } }));
         assert_eq!(
-            told(&ended("ticket 42\n")),
+            pod_result(&ended("ticket 42\n")),
             Told { succeeded: true, said: Some("ticket 42".to_owned()), log: None }
         );
-        assert_eq!(told(&ended("")), Told { succeeded: true, said: None, log: None });
-        let long = told(&ended(&"x".repeat(5000))).said.unwrap();
-        assert_eq!(long.len(), SAID_LEN_MAX);
+        assert_eq!(pod_result(&ended("")), Told { succeeded: true, said: None, log: None });
+        let long = pod_result(&ended(&"x".repeat(5000))).said.unwrap();
+        assert_eq!(long.len(), MESSAGE_LEN_MAX);
     }
 
     #[test]
     fn pod_reports_why_it_failed_or_does_not_start() {
-        let said = |pod: &Pod| told(pod).said;
+        let message = |pod: &Pod| pod_result(pod).said;
         let ended =
             |code: i32| pod("Failed", &json!({ "terminated": { "exitCode": code, "message": "no such host\n" } }));
-        assert_eq!(said(&ended(1)).as_deref(), Some("no such host"));
-        assert_eq!(said(&ended(0)), None, "another container has failed");
+        assert_eq!(message(&ended(1)).as_deref(), Some("no such host"));
+        assert_eq!(message(&ended(0)), None, "another container has failed");
         let lost = json!({ "exitCode": 137, "reason": "ContainerStatusUnknown", "message": "could not be located" });
-        assert_eq!(said(&pod("Failed", &json!({ "terminated": lost }))), None);
+        assert_eq!(message(&pod("Failed", &json!({ "terminated": lost }))), None);
         let pull = json!({ "waiting": { "reason": "ImagePullBackOff", "message": "Back-off pulling image \"x\"" } });
-        assert_eq!(said(&pod("Pending", &pull)).as_deref(), Some("Back-off pulling image \"x\""));
-        assert_eq!(said(&pod("Pending", &json!({ "waiting": { "reason": "ContainerCreating" } }))), None);
+        assert_eq!(message(&pod("Pending", &pull)).as_deref(), Some("Back-off pulling image \"x\""));
+        assert_eq!(message(&pod("Pending", &json!({ "waiting": { "reason": "ContainerCreating" } }))), None);
         let conditions = json!([{ "type": "PodScheduled", "status": "False", "message": "no node fits" }]);
         let waits = serde_json::from_value(json!({ "status": { "conditions": conditions } })).unwrap();
-        assert_eq!(said(&waits).as_deref(), Some("no node fits"));
+        assert_eq!(message(&waits).as_deref(), Some("no node fits"));
     }
 }

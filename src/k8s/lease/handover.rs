@@ -7,7 +7,7 @@ use super::{Leader, pod, wire};
 use crate::k8s::deadline::call;
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
-const SWAPS_MAX: u32 = 5;
+const CAS_ATTEMPTS_MAX: u32 = 5;
 
 impl Leader {
     /// Asks the current leader to release the Lease, preferably to a pod whose name contains `to`. Does nothing if the
@@ -16,17 +16,17 @@ impl Leader {
     /// # Errors
     /// A message for the user if there is no leader or the request could not be written.
     pub async fn hand_over(&self, to: &str) -> Result<(), String> {
-        for _ in 0..SWAPS_MAX {
+        for _ in 0..CAS_ATTEMPTS_MAX {
             let read = call("read the Lease", self.api.get(&self.name)).await;
             let mut lease = read.map_err(|error| error.to_string())?;
             let record = wire::record(&lease);
             let holder = record.as_ref().and_then(|record| record.holder()).ok_or("nobody leads")?;
-            let known = wire::wish(&lease).is_some_and(|(from, _)| from == holder);
+            let known = wire::handover_request(&lease).is_some_and(|(from, _)| from == holder);
             if known || !to.is_empty() && pod(holder).contains(to) {
                 return Ok(());
             }
-            let wish = format!("{holder} {to}");
-            lease.annotations_mut().insert(wire::WISH.to_owned(), wish);
+            let handover_request = format!("{holder} {to}");
+            lease.annotations_mut().insert(wire::HANDOVER_ANNOTATION.to_owned(), handover_request);
             lease.metadata.managed_fields = None;
             match call("write the Lease", self.api.replace(&self.name, &PostParams::default(), &lease)).await {
                 Err(error) if error.is_conflict() => {}

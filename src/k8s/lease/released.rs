@@ -37,7 +37,7 @@ impl Releases {
     pub(super) fn of(api: Api<Lease>, settings: &Settings, pause: Duration) -> Self {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", settings.name)).timeout(WATCH_S);
         let me = pod(&settings.identity).to_owned();
-        let stream = watcher(api, config).backoff(Pause(pause));
+        let stream = watcher(api, config).backoff(ConstantBackoff(pause));
         let stream = stream.filter_map(move |event| future::ready(release(event, &me)));
         Self { stream: Box::pin(stream) }
     }
@@ -56,7 +56,7 @@ fn release(event: Result<Event<Lease>, watcher::Error>, me: &str) -> Option<()> 
         Ok(Event::Apply(lease) | Event::InitApply(lease)) => {
             // If a successor was requested, only that pod reacts immediately. The other standbys wait for their next
             // poll.
-            let passed_over = wire::wish(&lease).is_some_and(|(_, to)| !me.contains(to));
+            let passed_over = wire::handover_request(&lease).is_some_and(|(_, to)| !me.contains(to));
             wire::record(&lease).filter(|record| record.is_released() && !passed_over).map(|_| ())
         }
         Ok(Event::Delete(_) | Event::Init | Event::InitDone) => None,
@@ -69,9 +69,9 @@ fn release(event: Result<Event<Lease>, watcher::Error>, me: &str) -> Option<()> 
 
 /// Backoff with a constant delay.
 #[derive(Debug)]
-struct Pause(Duration);
+struct ConstantBackoff(Duration);
 
-impl Iterator for Pause {
+impl Iterator for ConstantBackoff {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
@@ -79,6 +79,6 @@ impl Iterator for Pause {
     }
 }
 
-impl Backoff for Pause {
+impl Backoff for ConstantBackoff {
     fn reset(&mut self) {}
 }

@@ -6,7 +6,7 @@ mod fake;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::http::Method;
-use fake::{FakeServer, Fault, Way};
+use fake::{Connection, FakeServer, Fault};
 use serde_json::json;
 use tokio::{task::JoinHandle, time::Instant};
 
@@ -49,28 +49,28 @@ struct Contender<C> {
     task: JoinHandle<Result<Outcome, Lost>>,
     end: CancellationToken,
     leader: Leader,
-    way: Way,
+    connection: Connection,
     clock: Arc<C>,
 }
 
 impl<C: Clock> Contender<C> {
     fn start(server: &FakeServer, clock: &Arc<C>, name: &str, timing: Timing) -> Self {
-        let (client, way) = server.client();
+        let (client, connection) = server.client();
         let (namespace, lease) = ("ops".to_owned(), "baton".to_owned());
         let settings = Settings { namespace, name: lease, identity: name.to_owned(), timing };
         let (elector, leader) = Elector::new(client, settings, Arc::clone(clock));
         let end = CancellationToken::new();
         let task = tokio::spawn(elector.run(end.clone()));
-        Self { task, end, leader, way, clock: Arc::clone(clock) }
+        Self { task, end, leader, connection, clock: Arc::clone(clock) }
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.leader.leader_until().is_some_and(|until| self.clock.now() < until)
     }
 
     /// Waits until this contender is the leader, and returns the clock time in milliseconds.
-    async fn led_at(&mut self) -> u64 {
-        while !self.leads() {
+    async fn leader_at(&mut self) -> u64 {
+        while !self.is_leader() {
             assert!(self.leader.changed().await, "the elector has ended");
         }
         self.clock.now().0
@@ -85,9 +85,9 @@ async fn pass(ms: u64) {
 async fn a_released_lease_is_taken_and_renewed_with_one_request_a_period() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    assert_eq!(a.led_at().await, 0);
+    assert_eq!(a.leader_at().await, 0);
     pass(1_000).await;
-    assert_eq!(a.way.requests(), [Method::GET, Method::PUT, Method::PUT, Method::PUT]);
+    assert_eq!(a.connection.requests(), [Method::GET, Method::PUT, Method::PUT, Method::PUT]);
     assert_eq!(
         server.lease()["spec"],
         json!({"holderIdentity": "a", "leaseDurationSeconds": 3, "leaseTransitions": 5,
@@ -104,19 +104,19 @@ async fn missing_lease_is_created_and_acquired_after_one_lease_duration() {
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
     pass(100).await;
     assert_eq!(server.lease()["spec"]["holderIdentity"], json!(""));
-    assert_eq!(a.led_at().await, 3_000);
+    assert_eq!(a.leader_at().await, 3_000);
 }
 
 #[tokio::test(start_paused = true)]
 async fn graceful_shutdown_lets_a_standby_take_over_immediately() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
+    a.leader_at().await;
     let mut b = Contender::start(&server, &clock, "b", Timing::FAST);
     pass(2_450).await;
     let released_at = clock.now();
     a.end.cancel();
-    let taken_ms = b.led_at().await - released_at.0;
+    let taken_ms = b.leader_at().await - released_at.0;
     assert!(taken_ms < 100, "{taken_ms} ms; the next look was due in 350 ms");
     assert_eq!(a.task.await.unwrap(), Ok(Outcome::Released));
     assert_eq!(server.lease()["spec"]["leaseTransitions"], json!(6));
@@ -126,7 +126,7 @@ async fn graceful_shutdown_lets_a_standby_take_over_immediately() {
 async fn leader_sees_a_handover_request_and_the_preferred_successor_wins() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
+    a.leader_at().await;
     pass(100).await;
     let b = Contender::start(&server, &clock, "b", Timing::FAST);
     let mut c = Contender::start(&server, &clock, "c", Timing::FAST);
@@ -136,13 +136,13 @@ async fn leader_sees_a_handover_request_and_the_preferred_successor_wins() {
     while !a.leader.standing().unwanted {
         assert!(a.leader.changed().await, "the elector has ended");
     }
-    assert!(a.leads() && clock.now() <= Mono(1_600), "nobody else may yet, and it is told with the next renewal");
+    assert!(a.is_leader() && clock.now() <= Mono(1_600), "nobody else may yet, and it is told with the next renewal");
     a.end.cancel();
     let released_at = clock.now().0;
-    assert!(c.led_at().await < released_at + 50, "b and c would have looked after 100 ms");
+    assert!(c.leader_at().await < released_at + 50, "b and c would have looked after 100 ms");
     assert_eq!(a.task.await.unwrap(), Ok(Outcome::Released));
     pass(1_000).await;
-    assert!(!b.leads() && !c.leader.standing().unwanted, "that is over");
+    assert!(!b.is_leader() && !c.leader.standing().unwanted, "that is over");
     assert_eq!(server.lease()["metadata"]["annotations"], json!({}));
 }
 
@@ -150,17 +150,17 @@ async fn leader_sees_a_handover_request_and_the_preferred_successor_wins() {
 async fn partitioned_leader_stops_before_a_standby_takes_over() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
+    a.leader_at().await;
     let b = Contender::start(&server, &clock, "b", Timing::FAST);
     pass(1_000).await;
-    a.way.set(Some(Fault::Lost));
+    a.connection.set(Some(Fault::Lost));
     let (mut a_end, mut b_begin) = (0, 0);
     for _ in 0..400 {
         pass(10).await;
-        assert!(!(a.leads() && b.leads()));
-        if a.leads() {
+        assert!(!(a.is_leader() && b.is_leader()));
+        if a.is_leader() {
             a_end = clock.now().0;
-        } else if b.leads() && b_begin == 0 {
+        } else if b.is_leader() && b_begin == 0 {
             b_begin = clock.now().0;
         }
     }
@@ -174,15 +174,15 @@ async fn partitioned_leader_stops_before_a_standby_takes_over() {
 async fn renewals_that_are_applied_but_not_answered_do_not_count() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
+    a.leader_at().await;
     pass(100).await;
-    a.way.set(Some(Fault::Unanswered));
+    a.connection.set(Some(Fault::Unanswered));
     pass(1_000).await;
     assert_eq!(a.leader.leader_until(), Some(Mono(2_000)), "no answer yet");
-    a.way.set(None);
+    a.connection.set(None);
     pass(500).await;
     assert!(a.leader.leader_until() > Some(Mono(3_000)), "{:?}", a.leader);
-    a.way.set(Some(Fault::Unanswered));
+    a.connection.set(Some(Fault::Unanswered));
     assert_eq!(a.task.await.unwrap(), Err(Lost::Validity));
 }
 
@@ -190,14 +190,14 @@ async fn renewals_that_are_applied_but_not_answered_do_not_count() {
 async fn leader_survives_external_edits_of_the_lease_unless_the_holder_changes() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
+    a.leader_at().await;
     server.edit(|lease| lease["metadata"]["labels"] = json!({"team": "db"}));
     pass(3_000).await;
-    assert!(a.leads());
+    assert!(a.is_leader());
     assert_eq!(server.lease()["metadata"]["labels"], json!({"team": "db"}));
     server.delete();
     pass(3_000).await;
-    assert!(a.leads(), "a deleted lease is created again");
+    assert!(a.is_leader(), "a deleted lease is created again");
     server.edit(|lease| lease["spec"]["holderIdentity"] = json!("c"));
     assert_eq!(a.task.await.unwrap(), Err(Lost::Taken { holder: Some("c".to_owned()) }));
 }
@@ -206,12 +206,12 @@ async fn leader_survives_external_edits_of_the_lease_unless_the_holder_changes()
 async fn frozen_process_sees_its_expired_leadership_before_it_acts() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
+    a.leader_at().await;
     pass(500).await;
-    assert!(a.leads());
+    assert!(a.is_leader());
     clock.freeze_ms(5_000);
     // No task has run since the freeze, but the expired leadership is already visible to a caller.
-    assert!(!a.leads());
+    assert!(!a.is_leader());
     assert_eq!(a.task.await.unwrap(), Err(Lost::Validity));
 }
 
@@ -222,9 +222,9 @@ async fn a_blocked_thread_loses_its_leadership() {
     let clock = Arc::new(SystemClock::start());
     let timing = Timing::new(1_000, 500, 100).unwrap();
     let mut a = Contender::start(&server, &clock, "a", timing);
-    a.led_at().await;
+    a.leader_at().await;
     std::thread::sleep(Duration::from_millis(550));
-    assert!(!a.leads());
+    assert!(!a.is_leader());
     assert_eq!(a.task.await.unwrap(), Err(Lost::Validity));
 }
 
@@ -232,8 +232,8 @@ async fn a_blocked_thread_loses_its_leadership() {
 async fn release_times_out_if_the_api_server_does_not_respond() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
-    a.way.set(Some(Fault::Lost));
+    a.leader_at().await;
+    a.connection.set(Some(Fault::Lost));
     a.end.cancel();
     assert_eq!(a.task.await.unwrap(), Ok(Outcome::Unreleased));
     assert!(clock.now() <= Mono(2_400), "{:?}", clock.now());
@@ -243,11 +243,11 @@ async fn release_times_out_if_the_api_server_does_not_respond() {
 async fn release_with_a_lost_response_is_confirmed_by_a_read() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
-    a.way.set(Some(Fault::Unanswered));
+    a.leader_at().await;
+    a.connection.set(Some(Fault::Unanswered));
     a.end.cancel();
     pass(350).await;
-    a.way.set(None);
+    a.connection.set(None);
     assert_eq!(a.task.await.unwrap(), Ok(Outcome::NotHeld));
     assert_eq!(server.lease()["spec"]["holderIdentity"], json!(""));
     assert_eq!(server.lease()["spec"]["leaseDurationSeconds"], json!(1));
@@ -257,11 +257,11 @@ async fn release_with_a_lost_response_is_confirmed_by_a_read() {
 async fn failing_api_server_gets_one_request_per_retry_period() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.way.set(Some(Fault::Broken));
+    a.connection.set(Some(Fault::Broken));
     pass(4_100).await;
-    assert_eq!(a.way.requests().len(), 11);
-    a.way.set(None);
-    assert_eq!(a.led_at().await, 4_400);
+    assert_eq!(a.connection.requests().len(), 11);
+    a.connection.set(None);
+    assert_eq!(a.leader_at().await, 4_400);
     a.end.cancel();
     assert_eq!(a.task.await.unwrap(), Ok(Outcome::Released));
 }
@@ -270,13 +270,13 @@ async fn failing_api_server_gets_one_request_per_retry_period() {
 async fn a_standby_stops_without_touching_the_lease() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
-    a.led_at().await;
+    a.leader_at().await;
     let b = Contender::start(&server, &clock, "b", Timing::FAST);
     pass(1_000).await;
     b.end.cancel();
     assert_eq!(b.task.await.unwrap(), Ok(Outcome::NotHeld));
-    assert!(b.way.requests().iter().all(Method::is_safe));
-    assert!(a.leads());
+    assert!(b.connection.requests().iter().all(Method::is_safe));
+    assert!(a.is_leader());
 }
 
 #[test]

@@ -10,12 +10,12 @@ use crate::core::election::{Claim, Record, Version};
 
 /// Annotation that requests a change of leader. Its value is the current holder's identity, a space, and a substring of
 /// the preferred successor's pod name.
-pub(super) const WISH: &str = "mysql.baton.dev/hand-over";
+pub(super) const HANDOVER_ANNOTATION: &str = "mysql.baton.dev/hand-over";
 
 /// Parses the request for a change of leader into the identity of the holder that should release the Lease and a
 /// substring of the successor's pod name.
-pub(super) fn wish(lease: &Lease) -> Option<(&str, &str)> {
-    lease.metadata.annotations.as_ref()?.get(WISH)?.split_once(' ')
+pub(super) fn handover_request(lease: &Lease) -> Option<(&str, &str)> {
+    lease.metadata.annotations.as_ref()?.get(HANDOVER_ANNOTATION)?.split_once(' ')
 }
 
 /// Returns the UID and `resourceVersion` of a Lease, or `None` if the response lacks either.
@@ -62,8 +62,8 @@ fn with_claim(mut lease: Lease, claim: &Claim, wall_ms: u64) -> Lease {
         spec.acquire_time.clone_from(&now);
         // A new holder ends any request for a change of leader: either it is fulfilled, or the holder that it named is
         // gone.
-        if let Some(notes) = &mut lease.metadata.annotations {
-            notes.remove(WISH);
+        if let Some(annotations) = &mut lease.metadata.annotations {
+            annotations.remove(HANDOVER_ANNOTATION);
         }
     }
     spec.renew_time = now;

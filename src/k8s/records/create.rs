@@ -25,7 +25,7 @@ impl Records {
         recovery: &Recovery,
     ) -> Result<MysqlFailover, JournalError> {
         let mut wanted = new_record(&self.key, cluster, name, recovery);
-        wanted.metadata.finalizers = self.turns.as_ref().map(|_| vec![FINALIZER_RECOVERY.to_owned()]);
+        wanted.metadata.finalizers = self.limiter.as_ref().map(|_| vec![FINALIZER_RECOVERY.to_owned()]);
         let params = params();
         let create = self.records.create(&params, &wanted);
         match within(self.budget, "create the MysqlFailover", create).await {
@@ -36,8 +36,8 @@ impl Records {
             Err(error) => {
                 let found = self.record(name).await.map_err(|_| unavailable(&error))?;
                 // Reuse a record that Baton created but never started, even if it describes the cause differently.
-                let unbegun = found.status.is_none() && found.labels().contains_key(LABEL_CLUSTER);
-                let ours = unbegun && about_the_same(&found.spec, &wanted.spec);
+                let never_started = found.status.is_none() && found.labels().contains_key(LABEL_CLUSTER);
+                let ours = never_started && is_same_failover(&found.spec, &wanted.spec);
                 if found.spec != wanted.spec && !ours {
                     return Err(JournalError::Lost(format!("{name} is about something else")));
                 }
@@ -49,7 +49,7 @@ impl Records {
 
 /// Checks whether two records describe the same failover. An epoch has one failover of its primary, and one for each
 /// intermediate primary.
-fn about_the_same(found: &MysqlFailoverSpec, wanted: &MysqlFailoverSpec) -> bool {
+fn is_same_failover(found: &MysqlFailoverSpec, wanted: &MysqlFailoverSpec) -> bool {
     let server = wanted.role == LostRole::Primary || found.cause.server == wanted.cause.server;
     found.cluster_name == wanted.cluster_name && found.role == wanted.role && server
 }

@@ -11,9 +11,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
 
 use super::{
-    Claim, Records, SWAPS_MAX, contended, left, params,
+    CAS_ATTEMPTS_MAX, Records, WriteAccess, contended, params, record_error, superseded,
     translate::{read_phase, recovery_of},
-    unavailable, unwritten,
+    unavailable,
 };
 use crate::{
     api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::ClaimStatus},
@@ -43,9 +43,9 @@ pub enum Found {
     Over(String),
 }
 
-/// Returns the state of a record for the Job process with the identity `me`.
+/// Returns the state of a record for the Job process with the identity `identity`.
 #[must_use]
-pub fn found(record: &MysqlFailover, me: &str) -> Found {
+pub fn found(record: &MysqlFailover, identity: &str) -> Found {
     let Some(status) = &record.status else { return Found::Waiting };
     let phase = status.phase.map(read_phase).unwrap_or_default();
     let executor = status.executor.as_deref().unwrap_or("nobody");
@@ -60,7 +60,7 @@ pub fn found(record: &MysqlFailover, me: &str) -> Found {
         (None, None) => Found::Left,
         // This process already acquired the executor lease, but the response was lost or a later step failed. It may
         // acquire the lease again.
-        (None, Some(executor)) if status.claim.is_some() && executor == me => Found::Left,
+        (None, Some(executor)) if status.claim.is_some() && executor == identity => Found::Left,
         (None, Some(_)) if status.claim.is_some() => Found::Over(format!("{executor} carries it out")),
         (None, Some(_)) => Found::Waiting,
     }
@@ -85,7 +85,7 @@ pub(super) fn hold(record: &MysqlFailover) -> Option<Hold> {
 }
 
 /// Checks whether the record has already been handed to its Job, so that the write that hands it over can be skipped.
-pub(super) fn is_left(before: &MysqlFailoverStatus, recovery: &Recovery) -> bool {
+pub(super) fn is_delegated(before: &MysqlFailoverStatus, recovery: &Recovery) -> bool {
     let ours = before.executor.as_ref() == Some(&recovery.executor);
     let usable = before.job.as_ref().is_some_and(|job| job.message.is_none());
     usable && !ours && (before.executor.is_none() || before.claim.is_some())
@@ -93,17 +93,17 @@ pub(super) fn is_left(before: &MysqlFailoverStatus, recovery: &Recovery) -> bool
 
 /// Returns `status.claim` for an ordinary write of the record, or `None` if the writer is not a Job. The renewal time
 /// is kept, because any change to the record already shows that the Job is alive.
-pub(super) fn claim(before: &MysqlFailoverStatus, claim_s: Option<u32>, now: Timestamp) -> Option<ClaimStatus> {
+pub(super) fn claim(before: &MysqlFailoverStatus, lease_s: Option<u32>, now: Timestamp) -> Option<ClaimStatus> {
     let renewed = before.claim.as_ref().map(|claim| claim.renew_time.clone());
     let renew_time = renewed.unwrap_or(MicroTime(now));
-    claim_s.map(|duration_seconds| ClaimStatus { duration_seconds, renew_time })
+    lease_s.map(|duration_seconds| ClaimStatus { duration_seconds, renew_time })
 }
 
 impl Records {
-    /// Configures the store for a Job, whose executor lease lasts `claim_s` seconds from each renewal.
+    /// Configures the store for a Job, whose executor lease lasts `lease_s` seconds from each renewal.
     #[must_use]
-    pub fn of_job(mut self, claim_s: u32) -> Self {
-        self.claim_s = Some(claim_s);
+    pub fn of_job(mut self, lease_s: u32) -> Self {
+        self.lease_s = Some(lease_s);
         self
     }
 
@@ -113,11 +113,11 @@ impl Records {
     /// refused or failed.
     ///
     /// A Job can take only a record that was handed to it. The leader can take a record from a Job only if the record
-    /// still has the version in `over`.
+    /// still has the version in `expired`.
     ///
     /// # Errors
     /// As [`Self::begin`].
-    pub async fn claim(&self, name: &str, executor: &str, over: Option<&Hold>) -> Result<Recovery, JournalError> {
+    pub async fn claim(&self, name: &str, executor: &str, expired: Option<&Hold>) -> Result<Recovery, JournalError> {
         let mut record = self.record(name).await?;
         if record.spec.cluster_name != self.key.name {
             return Err(JournalError::Lost(format!("{name} is about another cluster")));
@@ -126,7 +126,7 @@ impl Records {
             return Err(JournalError::Lost(format!("{name} was made anew and has not begun")));
         }
         let ours = record.status.as_ref().and_then(|status| status.executor.as_deref()) == Some(executor);
-        if ours && self.claim_s.is_some() {
+        if ours && self.lease_s.is_some() {
             // The Job counts the validity of its executor lease from now, so a waiting leader must see the record
             // change.
             self.renew(name, executor).await?;
@@ -139,14 +139,14 @@ impl Records {
         if recovery.phase.finished() {
             return Ok(recovery);
         }
-        self.may_claim(&record, &mut recovery, executor, over)?;
+        self.check_takeover(&record, &mut recovery, executor, expired)?;
         let from = std::mem::replace(&mut recovery.executor, executor.to_owned());
         let from = Some(from.as_str()).filter(|from| !from.is_empty());
-        let claim = if over.is_some() { Claim::Taken(from) } else { Claim::Over(from) };
-        Box::pin(self.write(record, &recovery, claim)).await?;
+        let access = if expired.is_some() { WriteAccess::TakeOverVersion(from) } else { WriteAccess::TakeOver(from) };
+        Box::pin(self.write(record, &recovery, access)).await?;
         let cluster = self.cluster().await?;
-        match Box::pin(self.win_epoch(cluster, name, &recovery)).await {
-            Err(JournalError::Lost(reason)) => recovery = left(recovery, &reason),
+        match Box::pin(self.raise_epoch(cluster, name, &recovery)).await {
+            Err(JournalError::Lost(reason)) => recovery = superseded(recovery, &reason),
             won => return won.map(|()| recovery),
         }
         Box::pin(self.save(&recovery)).await?;
@@ -155,26 +155,27 @@ impl Records {
 
     /// Checks whether `executor` may take over the record as it was just read. If the leader takes it from a Job,
     /// stores the reason in `recovery`.
-    fn may_claim(
+    fn check_takeover(
         &self,
         record: &MysqlFailover,
         recovery: &mut Recovery,
         executor: &str,
-        over: Option<&Hold>,
+        expired: Option<&Hold>,
     ) -> Result<(), JournalError> {
         let hold = hold(record);
-        let elsewhere = |name: String| Err(JournalError::Unavailable(format!("{name} is not this process' to claim")));
-        if self.claim_s.is_some() {
+        let held_elsewhere =
+            |name: String| Err(JournalError::Unavailable(format!("{name} is not this process' to claim")));
+        if self.lease_s.is_some() {
             let open = recovery.executor.is_empty() || recovery.executor == executor;
-            return if open && hold.is_some() { Ok(()) } else { elsewhere(record.name_any()) };
+            return if open && hold.is_some() { Ok(()) } else { held_elsewhere(record.name_any()) };
         }
-        match (hold, over, &mut recovery.job) {
+        match (hold, expired, &mut recovery.job) {
             (None, ..) => Ok(()),
-            (Some(hold), Some(over), Some(job)) if hold.version == over.version => {
-                job.problem.clone_from(&over.reason);
+            (Some(hold), Some(expired), Some(job)) if hold.version == expired.version => {
+                job.problem.clone_from(&expired.reason);
                 Ok(())
             }
-            _ => elsewhere(record.name_any()),
+            _ => held_elsewhere(record.name_any()),
         }
     }
 
@@ -184,7 +185,7 @@ impl Records {
     /// As [`Self::begin`].
     pub async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let record = self.cached_or_read(&recovery.record).await?;
-        Box::pin(self.write(record, recovery, Claim::Leave)).await
+        Box::pin(self.write(record, recovery, WriteAccess::Delegate)).await
     }
 
     /// Renews the executor lease that `executor` holds on the record `name`.
@@ -193,7 +194,7 @@ impl Records {
     /// [`JournalError::Lost`] if the record has another executor or was deleted. [`JournalError::Unavailable`] if it is
     /// unknown whether the lease was renewed.
     pub async fn renew(&self, name: &str, executor: &str) -> Result<(), JournalError> {
-        for _ in 0..SWAPS_MAX {
+        for _ in 0..CAS_ATTEMPTS_MAX {
             let mut record = self.record(name).await?;
             let status = record.status.get_or_insert_default();
             if status.executor.as_deref() != Some(executor) {
@@ -201,7 +202,7 @@ impl Records {
                 return Err(JournalError::Lost(format!("{name} is carried out by {other}")));
             }
             let now = MicroTime(Timestamp::now());
-            let duration_seconds = self.claim_s.unwrap_or_default();
+            let duration_seconds = self.lease_s.unwrap_or_default();
             status.claim = Some(ClaimStatus { duration_seconds, renew_time: now });
             let params = params();
             let put = self.records.replace_status(name, &params, &record);
@@ -211,19 +212,19 @@ impl Records {
                     return Ok(());
                 }
                 Err(error) if error.is_conflict() => {}
-                Err(error) => return Err(unwritten(name, &error)),
+                Err(error) => return Err(record_error(name, &error)),
             }
         }
         Err(contended(name))
     }
 
-    /// Reads the record `name` and returns its state for the Job process with the identity `me`.
+    /// Reads the record `name` and returns its state for the Job process with the identity `identity`.
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].
-    pub async fn look(&self, name: &str, me: &str) -> Result<Found, JournalError> {
+    pub async fn look(&self, name: &str, identity: &str) -> Result<Found, JournalError> {
         let get = self.records.get_opt(name);
         let record = within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;
-        Ok(record.map_or_else(|| Found::Over(format!("{name} is gone")), |record| found(&record, me)))
+        Ok(record.map_or_else(|| Found::Over(format!("{name} is gone")), |record| found(&record, identity)))
     }
 }

@@ -69,15 +69,15 @@ where
 }
 
 impl Records {
-    /// Makes this store add and remove the recovery finalizer. It makes no patches while the limiter `turns` shows many
+    /// Makes this store add and remove the recovery finalizer. It makes no patches while the limiter `limiter` shows many
     /// concurrent recoveries.
     #[must_use]
-    pub fn with_finalizers(self, turns: Turns) -> Self {
-        Self { turns: Some(turns), ..self }
+    pub fn with_finalizers(self, limiter: Turns) -> Self {
+        Self { limiter: Some(limiter), ..self }
     }
 
     fn patches(&self) -> bool {
-        self.turns.as_ref().is_some_and(|turns| turns.taken() < BUSY)
+        self.limiter.as_ref().is_some_and(|limiter| limiter.taken() < BUSY)
     }
 
     /// Adds the finalizer to the cluster while `call` runs. Returns the patched cluster, if any, and the result of `call`.

@@ -129,10 +129,11 @@ pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Opti
 
 /// Returns the records that are finished in `now` but were not in `before`, each with its final phase.
 pub fn ended<'a>(before: &[MysqlFailover], now: &'a [MysqlFailover]) -> Vec<(Phase, &'a MysqlFailover)> {
-    let over = |record: &MysqlFailover| phase(record).filter(|phase| phase.finished());
-    let were_over: BTreeSet<_> = before.iter().filter(|old| over(old).is_some()).map(|old| &old.metadata.uid).collect();
-    let known = |record: &MysqlFailover| were_over.contains(&record.metadata.uid);
-    now.iter().filter(|record| !known(record)).filter_map(|record| Some((over(record)?, record))).collect()
+    let final_phase = |record: &MysqlFailover| phase(record).filter(|phase| phase.finished());
+    let already_finished: BTreeSet<_> =
+        before.iter().filter(|old| final_phase(old).is_some()).map(|old| &old.metadata.uid).collect();
+    let known = |record: &MysqlFailover| already_finished.contains(&record.metadata.uid);
+    now.iter().filter(|record| !known(record)).filter_map(|record| Some((final_phase(record)?, record))).collect()
 }
 
 fn age_ms(record: &MysqlFailover, now: Timestamp) -> u64 {

@@ -1,7 +1,7 @@
 //! Stores hook runs in `status.hooks` of a record. The planned runs are part of the record's first write. Their results
 //! are written only after the recovery has finished, so that they cannot cause conflicts for the recovery's own writes.
 
-use super::{Records, SWAPS_MAX, contended, params, translate::recovery_of, unavailable, unwritten};
+use super::{CAS_ATTEMPTS_MAX, Records, contended, params, record_error, translate::recovery_of, unavailable};
 use crate::{
     api::{
         MysqlFailover,
@@ -89,7 +89,7 @@ impl Records {
     pub async fn ran(&self, recovery: &Recovery, runs: &[Ran]) -> Result<(), JournalError> {
         let name = &recovery.record;
         let wanted: Vec<_> = runs.iter().map(status_of).collect();
-        for _ in 0..SWAPS_MAX {
+        for _ in 0..CAS_ATTEMPTS_MAX {
             let mut record = self.record(name).await?;
             let status = record.status.get_or_insert_default();
             if status.epoch != i64::try_from(recovery.epoch.0).ok() {
@@ -104,7 +104,7 @@ impl Records {
             match within(self.budget, "write how hooks ended", put).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_conflict() => {}
-                Err(error) if error.is_refusal() => return Err(unwritten(name, &error)),
+                Err(error) if error.is_refusal() => return Err(record_error(name, &error)),
                 Err(error) => return Err(unavailable(&error)),
             }
         }

@@ -22,7 +22,7 @@ impl Records {
             if found.as_ref() != from {
                 return Err(JournalError::Lost("other ackers are written down by now".to_owned()));
             }
-            status.semi_sync = Some(written(to));
+            status.semi_sync = Some(to_status(to));
             Ok(true)
         })
         .await
@@ -42,7 +42,7 @@ pub fn membership(status: &SemiSyncStatus) -> Option<Membership> {
     })
 }
 
-fn written(membership: &Membership) -> SemiSyncStatus {
+fn to_status(membership: &Membership) -> SemiSyncStatus {
     SemiSyncStatus {
         source: membership.source.to_string(),
         acks: membership.acks,

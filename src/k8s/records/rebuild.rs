@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Records,
-    stored::{StoredCluster, wishes},
+    stored::{StoredCluster, parse_spec},
 };
 use crate::{
     api::{
@@ -62,7 +62,7 @@ impl Records {
         basis: Option<&Basis>,
     ) -> Result<(), JournalError> {
         self.update_status(WRITE, |cluster, status| {
-            if let Some(problem) = basis.and_then(|basis| against(cluster, status, addr, basis)) {
+            if let Some(problem) = basis.and_then(|basis| unmet_precondition(cluster, status, addr, basis)) {
                 return Err(JournalError::Lost(problem));
             }
             let Some(entry) = status.quarantined.iter_mut().find(|entry| entry.address == addr.to_string()) else {
@@ -76,7 +76,7 @@ impl Records {
             if found.as_ref() != from {
                 return Err(JournalError::Lost(format!("something else is written about rebuilding {addr} by now")));
             }
-            entry.rebuild = to.map(written);
+            entry.rebuild = to.map(to_status);
             Ok(true)
         })
         .await
@@ -94,7 +94,9 @@ impl Records {
             let entry = entries.find(|entry| entry.address == addr.to_string());
             let found = entry.and_then(|entry| entry.rebuild.as_ref()).map(rebuild);
             match () {
-                () if status.rebuilt.as_deref() == Some(record) => Err(JournalError::Lost(format!("{addr}: {ONCE}"))),
+                () if status.rebuilt.as_deref() == Some(record) => {
+                    Err(JournalError::Lost(format!("{addr}: {ALREADY_REBUILT}")))
+                }
                 () if found.as_ref() != Some(running) => {
                     Err(JournalError::Lost(format!("something else is written about rebuilding {addr} by now")))
                 }
@@ -130,27 +132,32 @@ impl Records {
 }
 
 /// Error message for a second rebuild after the same failover.
-const ONCE: &str = "it was overwritten, or was to be, since that failover already";
+const ALREADY_REBUILT: &str = "it was overwritten, or was to be, since that failover already";
 
 /// Returns the first precondition for rebuilding `addr` that the stored cluster does not meet.
-fn against(cluster: &StoredCluster, status: &MysqlClusterStatus, addr: &ServerAddr, basis: &Basis) -> Option<String> {
+fn unmet_precondition(
+    cluster: &StoredCluster,
+    status: &MysqlClusterStatus,
+    addr: &ServerAddr,
+    basis: &Basis,
+) -> Option<String> {
     let epoch = status.epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or_default();
     let running = |entry: &&QuarantineStatus| {
         let runs = entry.rebuild.as_ref().is_some_and(|rebuild| rebuild.state == RebuildState::Running);
         runs && entry.address != addr.to_string()
     };
     let entry = status.quarantined.iter().find(|entry| entry.address == addr.to_string());
-    let saved = |entry: &QuarantineStatus| {
+    let exported = |entry: &QuarantineStatus| {
         let export = entry.export.as_ref();
         export.is_some_and(|export| export.state == ExportState::Succeeded && export.job == basis.job)
     };
-    let wished = wishes(cluster).is_some_and(|spec| spec.failover.rebuild == wire::Rebuild::Clone && !spec.paused);
+    let enabled = parse_spec(cluster).is_some_and(|spec| spec.failover.rebuild == wire::Rebuild::Clone && !spec.paused);
     let problem = match entry {
         _ if cluster.metadata.generation != basis.generation => "the MysqlCluster has changed",
-        _ if !wished => "it is not wished for",
+        _ if !enabled => "it is not wished for",
         _ if epoch != basis.epoch.0 => "another reign has begun",
         _ if status.primary.as_ref() != Some(&basis.primary.to_string()) => "another primary is written down",
-        _ if status.rebuilt.as_ref() == Some(&basis.record) => ONCE,
+        _ if status.rebuilt.as_ref() == Some(&basis.record) => ALREADY_REBUILT,
         _ if status.quarantined.iter().any(|entry| running(&entry)) => "another server is being rebuilt",
         _ if status.semi_sync.iter().any(|known| known.ackers.contains(&addr.to_string())) => {
             "it is written down as one that may acknowledge"
@@ -163,7 +170,7 @@ fn against(cluster: &StoredCluster, status: &MysqlClusterStatus, addr: &ServerAd
         Some(entry) if entry.extra.as_ref().and_then(|extra| extra.set.clone()) != Some(basis.extra.to_string()) => {
             "other transactions are written down, or too many to be written down"
         }
-        Some(entry) if !saved(entry) => "it is not written down that its transactions are saved",
+        Some(entry) if !exported(entry) => "it is not written down that its transactions are saved",
         Some(_) => return None,
     };
     Some(format!("{addr}: {problem}"))
@@ -207,7 +214,7 @@ fn rebuild(status: &RebuildStatus) -> Rebuild {
     }
 }
 
-fn written(rebuild: &Rebuild) -> RebuildStatus {
+fn to_status(rebuild: &Rebuild) -> RebuildStatus {
     RebuildStatus {
         state: match rebuild.state {
             State::Waiting => RebuildState::Waiting,

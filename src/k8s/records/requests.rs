@@ -4,7 +4,9 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
-use super::{Claim, Records, SWAPS_MAX, contended, epoch_swap, left, params, phase_conditions, unavailable};
+use super::{
+    CAS_ATTEMPTS_MAX, Records, WriteAccess, contended, epoch_swap, params, phase_conditions, superseded, unavailable,
+};
 use crate::{
     api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
     core::recovery::{Phase, Recovery},
@@ -26,10 +28,10 @@ impl Records {
         epoch_swap(&cluster, &recovery.record, recovery)?;
         let (protected, record) = Box::pin(self.protect_during(&cluster, self.protect_request(record?))).await;
         let cluster = protected.unwrap_or(cluster);
-        Box::pin(self.write(record, recovery, Claim::Begin)).await?;
-        let won = Box::pin(self.win_epoch(cluster, &recovery.record, recovery)).await;
+        Box::pin(self.write(record, recovery, WriteAccess::Begin)).await?;
+        let won = Box::pin(self.raise_epoch(cluster, &recovery.record, recovery)).await;
         if let Err(JournalError::Lost(reason)) = &won {
-            Box::pin(self.save(&left(recovery.clone(), reason))).await?;
+            Box::pin(self.save(&superseded(recovery.clone(), reason))).await?;
         }
         won
     }
@@ -39,7 +41,7 @@ impl Records {
     /// # Errors
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
-        for _ in 0..SWAPS_MAX {
+        for _ in 0..CAS_ATTEMPTS_MAX {
             let get = self.records.get_opt(name);
             let found =
                 within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;

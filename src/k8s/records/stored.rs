@@ -18,6 +18,6 @@ pub(in crate::k8s) fn clusters(client: &Client, namespace: &str) -> Api<StoredCl
 }
 
 /// Parses the spec. Returns `None` if this version of the operator cannot parse it.
-pub(in crate::k8s) fn wishes(cluster: &StoredCluster) -> Option<MysqlClusterSpec> {
+pub(in crate::k8s) fn parse_spec(cluster: &StoredCluster) -> Option<MysqlClusterSpec> {
     serde_json::from_value(cluster.spec.clone()).ok()
 }

@@ -177,7 +177,7 @@ fn job_of(job: &JobRecord) -> JobStatus {
 
 fn switchover_of((switchover, to): (&Switchover, &ServerAddr)) -> SwitchoverStatus {
     let Switchover { name, uid, max_block_ms, requested_by } = switchover.clone();
-    let requested_by = Some(requested_by).filter(|who| !who.is_empty());
+    let requested_by = Some(requested_by).filter(|user| !user.is_empty());
     SwitchoverStatus { name, uid, to: to.to_string(), max_write_block_ms: stored(max_block_ms), requested_by }
 }
 

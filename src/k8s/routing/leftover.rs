@@ -17,15 +17,15 @@ use crate::{
 };
 
 /// Deletes each EndpointSlice that the `MysqlCluster` with this `key` and `uid` owns and that belongs to none of the
-/// Services in `wishes`. Returns the number of deleted slices.
+/// Services in `configs`. Returns the number of deleted slices.
 ///
 /// # Errors
 /// [`CallError`].
-pub async fn remove(client: &Client, key: &ClusterKey, uid: &str, wishes: &[Wish]) -> Result<usize, CallError> {
+pub async fn remove(client: &Client, key: &ClusterKey, uid: &str, configs: &[Wish]) -> Result<usize, CallError> {
     let slices: Api<EndpointSlice> = Api::namespaced(client.clone(), &key.namespace);
     let params = ListParams::default().labels(&made_by_baton(key));
     let found = call("list the EndpointSlices", slices.list(&params)).await?;
-    let left = |slice: &&EndpointSlice| owned_by_uid(slice, uid) && !wishes.iter().any(|wish| is_of(slice, wish));
+    let left = |slice: &&EndpointSlice| owned_by_uid(slice, uid) && !configs.iter().any(|config| is_of(slice, config));
     let mut removed = 0;
     for slice in found.items.iter().filter(left) {
         remove_one(&slices, slice).await?;
@@ -57,11 +57,11 @@ mod tests {
     async fn service_that_changes_its_role_loses_its_old_slices() {
         let server = ApiServer::new();
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        let wish = |part| Wish { service: "db".to_owned(), port: 3306, part };
+        let config = |part| Wish { service: "db".to_owned(), port: 3306, part };
         let addr = |text: &str| text.parse::<ServerAddr>().unwrap();
         let readers = Readers::new(&server.client(), key.clone(), "uid-1");
-        readers.lead(&wish(Part::Replica), &[addr("10.0.0.2:3306")].into(), &BTreeSet::new()).await.unwrap();
-        let routing = Routing::new(&server.client(), key.clone(), "uid-1", wish(Part::Primary));
+        readers.lead(&config(Part::Replica), &[addr("10.0.0.2:3306")].into(), &BTreeSet::new()).await.unwrap();
+        let routing = Routing::new(&server.client(), key.clone(), "uid-1", config(Part::Primary));
         routing.ensure().await.unwrap();
         routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
         let there = |name| server.object("endpointslices", "default", name).is_some();
@@ -69,7 +69,7 @@ mod tests {
 
         let client = server.client();
         assert_eq!(remove(&client, &key, "uid-2", &[]).await.unwrap(), 0, "another cluster's are its own business");
-        assert_eq!(remove(&client, &key, "uid-1", &[wish(Part::Primary)]).await.unwrap(), 1);
+        assert_eq!(remove(&client, &key, "uid-1", &[config(Part::Primary)]).await.unwrap(), 1);
         assert!(!there("db-baton-3306") && there("db-baton"));
         assert_eq!(remove(&client, &key, "uid-1", &[]).await.unwrap(), 1);
         assert!(!there("db-baton"));

@@ -82,15 +82,15 @@ fn metadata(key: &ClusterKey, uid: &str, part: Part, name: String, labels: &[(&s
 
 /// Builds the desired Service, which has no selector.
 #[must_use]
-pub fn service(key: &ClusterKey, uid: &str, wish: &Wish) -> Service {
+pub fn service(key: &ClusterKey, uid: &str, config: &Wish) -> Service {
     let port = ServicePort {
         name: Some(PORT_NAME.to_owned()),
-        port: i32::from(wish.port),
+        port: i32::from(config.port),
         protocol: Some("TCP".to_owned()),
         ..ServicePort::default()
     };
     Service {
-        metadata: metadata(key, uid, wish.part, wish.service.clone(), &[("app.kubernetes.io/managed-by", "baton")]),
+        metadata: metadata(key, uid, config.part, config.service.clone(), &[("app.kubernetes.io/managed-by", "baton")]),
         // Servers can have IPv4 or IPv6 addresses.
         spec: Some(ServiceSpec {
             ports: Some(vec![port]),
@@ -107,21 +107,21 @@ pub fn service(key: &ClusterKey, uid: &str, wish: &Wish) -> Service {
 pub fn slice(
     key: &ClusterKey,
     uid: &str,
-    wish: &Wish,
+    config: &Wish,
     family: Family,
     primary: Option<&ServerAddr>,
     leaving: bool,
 ) -> EndpointSlice {
-    let endpoints = primary.map(|addr| endpoint(addr, wish.part, leaving)).into_iter().collect();
-    let port = primary.map_or(wish.port, ServerAddr::port);
-    slice_of(key, uid, wish, slice_name(&wish.service, family), family, port, endpoints)
+    let endpoints = primary.map(|addr| endpoint(addr, config.part, leaving)).into_iter().collect();
+    let port = primary.map_or(config.port, ServerAddr::port);
+    slice_of(key, uid, config, slice_name(&config.service, family), family, port, endpoints)
 }
 
 /// Builds an EndpointSlice with the given name, port and endpoints.
 pub(super) fn slice_of(
     key: &ClusterKey,
     uid: &str,
-    wish: &Wish,
+    config: &Wish,
     name: String,
     family: Family,
     port: u16,
@@ -133,9 +133,9 @@ pub(super) fn slice_of(
         protocol: Some("TCP".to_owned()),
         app_protocol: None,
     };
-    let labels = [(LABEL_SERVICE, wish.service.as_str()), (LABEL_MANAGED_BY, GROUP)];
+    let labels = [(LABEL_SERVICE, config.service.as_str()), (LABEL_MANAGED_BY, GROUP)];
     EndpointSlice {
-        metadata: metadata(key, uid, wish.part, name, &labels),
+        metadata: metadata(key, uid, config.part, name, &labels),
         address_type: family.address_type().to_owned(),
         endpoints: Some(endpoints),
         ports: Some(vec![port]),
@@ -160,10 +160,10 @@ pub(super) fn made_by_baton(key: &ClusterKey) -> String {
     format!("{LABEL_CLUSTER}={},{LABEL_MANAGED_BY}={GROUP}", key.name)
 }
 
-/// Checks whether a slice has the Service name and the role of `wish`.
-pub(super) fn is_of(slice: &EndpointSlice, wish: &Wish) -> bool {
+/// Checks whether a slice has the Service name and the role of `config`.
+pub(super) fn is_of(slice: &EndpointSlice, config: &Wish) -> bool {
     let label = |name: &str| slice.labels().get(name).map(String::as_str);
-    label(LABEL_SERVICE) == Some(&wish.service) && label(LABEL_ROLE) == Some(role(wish.part))
+    label(LABEL_SERVICE) == Some(&config.service) && label(LABEL_ROLE) == Some(role(config.part))
 }
 
 /// Returns the single server to which a slice points, or `Some(None)` if it has no endpoint. Returns `None` if the

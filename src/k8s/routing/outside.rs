@@ -10,7 +10,7 @@ use super::Wish;
 use crate::k8s::secrets::{Loaded, SecretError, fetch};
 
 /// Longest wait for reading a route's Secret again. After that, the cached copy is used.
-const PATIENCE: Duration = Duration::from_millis(300);
+const REREAD_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A DNS name that points to the primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,10 +88,10 @@ impl Wishes {
         let names = self.dns.iter().map(|dns| format!("the name {}", dns.name));
         let proxies = self.proxies.iter().map(|proxy| &proxy.name);
         let proxies =
-            proxies.chain(self.hostgroups.iter().map(|wish| &wish.name)).map(|name| format!("the proxy {name}"));
-        let keys = self.keys.iter().map(|wish| match &wish.datacenter {
-            Some(datacenter) => format!("the key {} in {datacenter}", wish.key),
-            None => format!("the key {}", wish.key),
+            proxies.chain(self.hostgroups.iter().map(|config| &config.name)).map(|name| format!("the proxy {name}"));
+        let keys = self.keys.iter().map(|config| match &config.datacenter {
+            Some(datacenter) => format!("the key {} in {datacenter}", config.key),
+            None => format!("the key {}", config.key),
         });
         names.chain(proxies).chain(keys).collect()
     }
@@ -102,14 +102,14 @@ impl Wishes {
 #[derive(Debug)]
 pub struct RouteSecret {
     api: Api<Secret>,
-    known: Option<Loaded>,
+    cached: Option<Loaded>,
 }
 
 impl RouteSecret {
     /// Creates a reader with an empty cache for Secrets in `namespace`.
     #[must_use]
     pub fn new(client: &Client, namespace: &str) -> Self {
-        Self { api: Api::namespaced(client.clone(), namespace), known: None }
+        Self { api: Api::namespaced(client.clone(), namespace), cached: None }
     }
 
     /// Reads the Secret `name`. Returns the cached copy if the API server is slow or unavailable.
@@ -117,21 +117,21 @@ impl RouteSecret {
     /// # Errors
     /// [`SecretError`].
     pub async fn read(&mut self, name: &str) -> Result<Loaded, SecretError> {
-        let known = self.known.take().filter(|known| known.name() == name);
-        let loaded = match known {
-            Some(known) => match timeout(PATIENCE, fetch(&self.api, name)).await {
-                Err(_) | Ok(Err(SecretError::Call(_))) => known,
+        let cached = self.cached.take().filter(|cached| cached.name() == name);
+        let loaded = match cached {
+            Some(cached) => match timeout(REREAD_TIMEOUT, fetch(&self.api, name)).await {
+                Err(_) | Ok(Err(SecretError::Call(_))) => cached,
                 Ok(read) => read?,
             },
             None => fetch(&self.api, name).await?,
         };
-        self.known = Some(loaded.clone());
+        self.cached = Some(loaded.clone());
         Ok(loaded)
     }
 
     /// Returns `text` with the password, token or key of the cached Secret redacted.
     pub(crate) fn redact(&self, text: &str) -> String {
-        self.known.as_ref().map_or_else(|| text.to_owned(), |known| known.redact(text))
+        self.cached.as_ref().map_or_else(|| text.to_owned(), |cached| cached.redact(text))
     }
 }
 

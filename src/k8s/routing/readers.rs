@@ -47,22 +47,23 @@ impl Readers {
     /// published.
     pub async fn lead(
         &self,
-        wish: &Wish,
+        config: &Wish,
         to: &BTreeSet<ServerAddr>,
         leaving: &BTreeSet<ServerAddr>,
     ) -> Result<bool, RoutingError> {
-        ensure(&self.services, &self.key, &self.uid, wish).await?;
+        ensure(&self.services, &self.key, &self.uid, config).await?;
         let params = ListParams::default().labels(&made_by_baton(&self.key));
         let mut found = call("list the EndpointSlices", self.slices.list(&params)).await?.items;
-        found.retain(|slice| is_of(slice, wish));
+        found.retain(|slice| is_of(slice, config));
         let mut changed = false;
-        for (name, wanted) in self.slices(wish, to, leaving) {
-            let there = found.iter().position(|slice| slice.name_any() == name).map(|index| found.swap_remove(index));
-            let same = |there: &EndpointSlice| {
-                let leads = (&there.endpoints, &there.ports) == (&wanted.endpoints, &wanted.ports);
-                leads && owned_by_uid(there, &self.uid)
+        for (name, wanted) in self.slices(config, to, leaving) {
+            let existing =
+                found.iter().position(|slice| slice.name_any() == name).map(|index| found.swap_remove(index));
+            let same = |existing: &EndpointSlice| {
+                let matches = (&existing.endpoints, &existing.ports) == (&wanted.endpoints, &wanted.ports);
+                matches && owned_by_uid(existing, &self.uid)
             };
-            if !there.as_ref().is_some_and(same) {
+            if !existing.as_ref().is_some_and(same) {
                 apply(&self.slices, &name, "apply the EndpointSlice", &wanted).await?;
                 changed = true;
             }
@@ -77,17 +78,17 @@ impl Readers {
 
     fn slices(
         &self,
-        wish: &Wish,
+        config: &Wish,
         to: &BTreeSet<ServerAddr>,
         leaving: &BTreeSet<ServerAddr>,
     ) -> BTreeMap<String, EndpointSlice> {
         let mut groups: BTreeMap<(Family, u16), Vec<Endpoint>> = BTreeMap::new();
         for (addr, family) in to.iter().filter_map(|addr| Some((addr, Family::of(addr)?))) {
-            groups.entry((family, addr.port())).or_default().push(endpoint(addr, wish.part, leaving.contains(addr)));
+            groups.entry((family, addr.port())).or_default().push(endpoint(addr, config.part, leaving.contains(addr)));
         }
         let slice = |((family, port), endpoints)| {
-            let name = format!("{}-{port}", slice_name(&wish.service, family));
-            (name.clone(), slice_of(&self.key, &self.uid, wish, name, family, port, endpoints))
+            let name = format!("{}-{port}", slice_name(&config.service, family));
+            (name.clone(), slice_of(&self.key, &self.uid, config, name, family, port, endpoints))
         };
         groups.into_iter().map(slice).collect()
     }
@@ -105,7 +106,7 @@ mod tests {
         Readers::new(&server.client(), key, "uid-1")
     }
 
-    fn wish() -> Wish {
+    fn config() -> Wish {
         Wish { service: "shop-replicas".to_owned(), port: 3306, part: Part::Replica }
     }
 
@@ -114,7 +115,7 @@ mod tests {
     }
 
     /// Returns `address ready terminating` for each endpoint of a slice, and the slice's port.
-    fn led(server: &ApiServer, slice: &str) -> Option<(Vec<String>, Value)> {
+    fn endpoints_of(server: &ApiServer, slice: &str) -> Option<(Vec<String>, Value)> {
         let slice = server.object("endpointslices", "default", slice)?;
         let shown = |endpoint: &Value| {
             let conditions = &endpoint["conditions"];
@@ -134,30 +135,31 @@ mod tests {
         let server = ApiServer::new();
         let readers = readers(&server);
         let to = set(&["10.0.0.2:3306", "10.0.0.3:3306", "10.0.0.4:3307", "[2001:db8::1]:3306"]);
-        assert!(readers.lead(&wish(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
+        assert!(readers.lead(&config(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
         let both = vec!["10.0.0.2 true false".to_owned(), "10.0.0.3 false true".to_owned()];
-        assert_eq!(led(&server, "shop-replicas-baton-3306"), Some((both, json!(3306))));
+        assert_eq!(endpoints_of(&server, "shop-replicas-baton-3306"), Some((both, json!(3306))));
         let other = |addr: &str, port: u16| Some((vec![format!("{addr} true false")], json!(port)));
-        assert_eq!(led(&server, "shop-replicas-baton-3307"), other("10.0.0.4", 3307));
-        assert_eq!(led(&server, "shop-replicas-baton-ipv6-3306"), other("2001:db8::1", 3306));
+        assert_eq!(endpoints_of(&server, "shop-replicas-baton-3307"), other("10.0.0.4", 3307));
+        assert_eq!(endpoints_of(&server, "shop-replicas-baton-ipv6-3306"), other("2001:db8::1", 3306));
         let service = server.object("services", "default", "shop-replicas").unwrap();
         assert_eq!(service["metadata"]["labels"]["mysql.baton.dev/role"], "replica");
 
         let before = server.writes().len();
-        assert!(!readers.lead(&wish(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
+        assert!(!readers.lead(&config(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
         assert_eq!(server.writes().len(), before, "what is there is not written again");
-        assert!(readers.lead(&wish(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap());
-        assert_eq!(led(&server, "shop-replicas-baton-3306"), other("10.0.0.2", 3306));
-        assert_eq!(led(&server, "shop-replicas-baton-3307"), None);
-        assert_eq!(led(&server, "shop-replicas-baton-ipv6-3306"), None);
+        assert!(readers.lead(&config(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap());
+        assert_eq!(endpoints_of(&server, "shop-replicas-baton-3306"), other("10.0.0.2", 3306));
+        assert_eq!(endpoints_of(&server, "shop-replicas-baton-3307"), None);
+        assert_eq!(endpoints_of(&server, "shop-replicas-baton-ipv6-3306"), None);
     }
 
     #[tokio::test]
     async fn replica_with_a_host_name_does_not_block_the_other_endpoints() {
         let server = ApiServer::new();
-        let error = readers(&server).lead(&wish(), &set(&["10.0.0.2:3306", "db-3:3306"]), &set(&[])).await.unwrap_err();
+        let error =
+            readers(&server).lead(&config(), &set(&["10.0.0.2:3306", "db-3:3306"]), &set(&[])).await.unwrap_err();
         assert_eq!(error.category(), "RoutingUnavailable");
-        assert!(led(&server, "shop-replicas-baton-3306").is_some());
+        assert!(endpoints_of(&server, "shop-replicas-baton-3306").is_some());
     }
 
     #[tokio::test]
@@ -167,7 +169,7 @@ mod tests {
             "services",
             &json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "shop-replicas", "namespace": "default" } }),
         );
-        let error = readers(&server).lead(&wish(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap_err();
+        let error = readers(&server).lead(&config(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap_err();
         assert_eq!((error.category(), server.writes().len()), ("ServiceNotOurs", 0));
     }
 }

@@ -28,7 +28,7 @@ fn routing_of(server: &ApiServer, uid: &str) -> Routing {
 }
 
 /// Returns the address and port of each endpoint in both slices.
-fn led(server: &ApiServer) -> Vec<String> {
+fn endpoints_of(server: &ApiServer) -> Vec<String> {
     let mut found = Vec::new();
     for name in ["shop-primary-baton", "shop-primary-baton-ipv6"] {
         let slice = server.object("endpointslices", "default", name).unwrap_or(Value::Null);
@@ -47,10 +47,10 @@ async fn changing_the_primary_endpoint_takes_one_write() {
     routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
     let before = server.writes().len();
     routing.publish(Some(&addr("10.0.0.2:3307"))).await.unwrap();
-    assert_eq!(led(&server), ["10.0.0.2 3307"]);
+    assert_eq!(endpoints_of(&server), ["10.0.0.2 3307"]);
     assert_eq!(server.writes().len() - before, 1);
     routing.withdraw().await.unwrap();
-    assert_eq!(led(&server), Vec::<String>::new());
+    assert_eq!(endpoints_of(&server), Vec::<String>::new());
     let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
     assert_eq!(slice["metadata"]["labels"]["kubernetes.io/service-name"], "shop-primary");
     assert_eq!(slice["metadata"]["labels"]["endpointslice.kubernetes.io/managed-by"], "mysql.baton.dev");
@@ -88,8 +88,8 @@ async fn externally_modified_slice_is_restored() {
         let mut changed = wanted.clone();
         *changed.pointer_mut(pointer).unwrap() = value;
         server.put("endpointslices", &changed);
-        let mended = publish().await;
-        assert_eq!(mended.pointer(pointer), wanted.pointer(pointer), "{pointer}");
+        let restored = publish().await;
+        assert_eq!(restored.pointer(pointer), wanted.pointer(pointer), "{pointer}");
     }
 }
 
@@ -104,16 +104,16 @@ async fn primary_whose_pod_is_being_deleted_is_marked_terminating_and_ready() {
         let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
         slice["endpoints"][0]["conditions"].clone()
     };
-    let told = |leaving: bool| json!({ "ready": true, "serving": true, "terminating": leaving });
-    assert_eq!(conditions().await, told(false));
+    let expected = |leaving: bool| json!({ "ready": true, "serving": true, "terminating": leaving });
+    assert_eq!(conditions().await, expected(false));
     routing.set_leaving([addr("10.0.0.1:3306")]);
-    assert_eq!(conditions().await, told(true));
+    assert_eq!(conditions().await, expected(true));
     let before = server.writes().len();
     routing.ensure().await.unwrap();
-    assert_eq!(conditions().await, told(true));
+    assert_eq!(conditions().await, expected(true));
     assert_eq!(server.writes().len(), before, "that is there already");
     routing.set_leaving([addr("10.0.0.2:3306")]);
-    assert_eq!(conditions().await, told(false));
+    assert_eq!(conditions().await, expected(false));
 }
 
 #[tokio::test]
@@ -121,7 +121,7 @@ async fn withdraw_removes_the_endpoint_without_cached_state() {
     let server = ApiServer::new();
     routing(&server).publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
     routing(&server).withdraw().await.unwrap();
-    assert_eq!(led(&server), Vec::<String>::new());
+    assert_eq!(endpoints_of(&server), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -131,10 +131,10 @@ async fn ipv4_and_ipv6_slices_never_point_to_two_servers() {
     routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
     server.set_faults(|call| (call.verb == Verb::Patch && call.name.ends_with("-baton")).then_some(Fault::Refuse(503)));
     routing.publish(Some(&addr("[2001:db8::1]:3306"))).await.unwrap_err();
-    assert_eq!(led(&server), ["10.0.0.1 3306"], "the old one is led away from first");
+    assert_eq!(endpoints_of(&server), ["10.0.0.1 3306"], "the old one is led away from first");
     server.clear_faults();
     routing.publish(Some(&addr("[2001:db8::1]:3306"))).await.unwrap();
-    assert_eq!(led(&server), ["2001:db8::1 3306"]);
+    assert_eq!(endpoints_of(&server), ["2001:db8::1 3306"]);
     let slice = server.object("endpointslices", "default", "shop-primary-baton-ipv6").unwrap();
     assert_eq!(slice["addressType"], "IPv6");
 }
@@ -146,7 +146,7 @@ async fn primary_with_a_host_name_clears_the_endpoint_and_returns_an_error() {
     routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
     let error = routing.publish(Some(&addr("db-1.example:3306"))).await.unwrap_err();
     assert_eq!(error.category(), "RoutingUnavailable");
-    assert_eq!(led(&server), Vec::<String>::new());
+    assert_eq!(endpoints_of(&server), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -157,7 +157,7 @@ async fn endpoint_is_withdrawn_after_a_write_with_an_unknown_result() {
     routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap_err();
     server.clear_faults();
     routing.publish(None).await.unwrap();
-    assert_eq!(led(&server), Vec::<String>::new());
+    assert_eq!(endpoints_of(&server), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -186,8 +186,8 @@ async fn service_that_baton_does_not_own_is_not_modified() {
 async fn a_changed_port_is_applied() {
     let server = ApiServer::new();
     routing(&server).ensure().await.unwrap();
-    let wish = Wish { service: "shop-primary".to_owned(), port: 3399, part: Part::Primary };
-    Routing::new(&server.client(), key(), "uid-1", wish).ensure().await.unwrap();
+    let config = Wish { service: "shop-primary".to_owned(), port: 3399, part: Part::Primary };
+    Routing::new(&server.client(), key(), "uid-1", config).ensure().await.unwrap();
     assert_eq!(server.object("services", "default", "shop-primary").unwrap()["spec"]["ports"][0]["port"], 3399);
 }
 
@@ -199,7 +199,7 @@ async fn endpoint_made_obsolete_by_a_failover_is_not_published() {
     let (old, new) = (addr("10.0.0.1:3306"), addr("10.0.0.2:3306"));
     routing.publish(Some(&new)).await.unwrap();
     assert!(!routing.publish_if(Some(&old), || false).await.unwrap(), "it says that it was not done");
-    assert_eq!(led(&server), ["10.0.0.2 3306"]);
+    assert_eq!(endpoints_of(&server), ["10.0.0.2 3306"]);
 }
 
 /// Kubernetes garbage-collects the slice of a deleted cluster with the same name, even if its content is correct.

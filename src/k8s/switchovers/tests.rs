@@ -39,15 +39,15 @@ fn failed_switchover_is_rolled_back_if_the_old_primary_ends_writable() {
 
 #[test]
 fn dry_run_estimates_the_write_block_from_recent_switchovers() {
-    let asked = |minute: usize, cluster: &str, status: Value| {
+    let requested = |minute: usize, cluster: &str, status: Value| {
         let metadata = json!({ "name": "a", "creationTimestamp": format!("2026-12-20T10:{minute:02}:00Z") });
         serde_json::from_value(json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
             "metadata": metadata, "spec": { "clusterName": cluster }, "status": status }))
         .unwrap()
     };
     let took = |ms: usize| json!({ "writeBlockMs": ms });
-    let mut all: Vec<_> = (1..7).map(|minute| asked(minute, "shop", took(700 - 100 * minute))).collect();
-    all.extend([asked(9, "crm", took(900)), asked(10, "shop", json!({})), asked(11, "shop", Value::Null)]);
+    let mut all: Vec<_> = (1..7).map(|minute| requested(minute, "shop", took(700 - 100 * minute))).collect();
+    all.extend([requested(9, "crm", took(900)), requested(10, "shop", json!({})), requested(11, "shop", Value::Null)]);
     assert_eq!(usual_block_ms(all, "a"), Some(500), "the sixth is too long ago");
     assert_eq!(usual_block_ms(Vec::new(), "a"), None);
 }
@@ -61,14 +61,14 @@ async fn unparsable_switchover_affects_neither_the_list_nor_a_dry_run() {
         server.put("mysqlswitchovers", &object)
     };
     put("endless", json!({ "clusterName": "shop", "deadline": "9999-12-31T23:59:59Z" }));
-    let asked = serde_json::from_value(put(
+    let requested = serde_json::from_value(put(
         "dry",
         json!({ "clusterName": "shop", "dryRun": true, "deadline": "2030-01-01T00:00:00Z" }),
     ))
     .unwrap();
     let found = Checked { from: Some(addr("p")), to: Some(addr("r1")), checks: Vec::new(), waits: false };
     let switchovers = Switchovers::new(&server.client(), "default");
-    switchovers.checked(&request(&asked, Timestamp::now()), &found).await.unwrap();
+    switchovers.checked(&request(&requested, Timestamp::now()), &found).await.unwrap();
     assert_eq!(server.object("mysqlswitchovers", "default", "dry").unwrap()["status"]["phase"], "Succeeded");
     let found = switchovers.all().await.unwrap();
     assert_eq!(found.iter().map(ResourceExt::name_any).collect::<Vec<_>>(), ["dry"]);
@@ -79,8 +79,8 @@ async fn finished_switchover_for_a_deleted_pod_is_garbage_collected() {
     let server = ApiServer::new();
     let switchovers = Switchovers::new(&server.client(), "default");
     let cluster = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-    let asked = switchovers.before_deletion(&cluster, "uid", (&addr("p"), "0f3c-9a"), &addr("r1")).await;
-    assert_eq!(asked.unwrap(), "shop-deletion-0f3c");
+    let requested = switchovers.before_deletion(&cluster, "uid", (&addr("p"), "0f3c-9a"), &addr("r1")).await;
+    assert_eq!(requested.unwrap(), "shop-deletion-0f3c");
     let mut object = server.object("mysqlswitchovers", "default", "shop-deletion-0f3c").unwrap();
     let ended = json!({ "type": "Ready", "status": "True", "reason": "Succeeded", "message": "",
         "lastTransitionTime": "2026-01-01T00:00:00Z" });
@@ -93,24 +93,24 @@ async fn finished_switchover_for_a_deleted_pod_is_garbage_collected() {
 async fn status_reports_why_a_switchover_is_pending_and_its_hook_results() {
     let server = ApiServer::new();
     let spec = json!({ "clusterName": "shop", "notBefore": "2030-01-01T00:00:00Z" });
-    let asked: MysqlSwitchover = serde_json::from_value(server.put(
+    let requested: MysqlSwitchover = serde_json::from_value(server.put(
         "mysqlswitchovers",
         &json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
             "metadata": { "name": "tonight", "namespace": "default" }, "spec": spec }),
     ))
     .unwrap();
     let switchovers = Switchovers::new(&server.client(), "default");
-    let told = || server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"].clone();
-    switchovers.follow(std::slice::from_ref(&asked), &[]).await.unwrap();
+    let stored = || server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"].clone();
+    switchovers.follow(std::slice::from_ref(&requested), &[]).await.unwrap();
     assert_eq!(
-        (&told()["phase"], &told()["message"]),
+        (&stored()["phase"], &stored()["message"]),
         (&json!("Pending"), &json!("it begins at 2030-01-01T00:00:00Z"))
     );
 
-    let wanted = request(&asked, Timestamp::now());
+    let wanted = request(&requested, Timestamp::now());
     let lags = Checked { waits: true, ..Checked::refused("TargetCaughtUp", "it lags") };
     switchovers.checked(&wanted, &lags).await.unwrap();
-    assert_eq!((&told()["phase"], &told()["message"]), (&json!("Pending"), &json!("it lags")));
+    assert_eq!((&stored()["phase"], &stored()["message"]), (&json!("Pending"), &json!("it lags")));
 
     let switchover = Switchover {
         name: "tonight".to_owned(),
@@ -123,9 +123,9 @@ async fn status_reports_why_a_switchover_is_pending_and_its_hook_results() {
     switchovers.ran(&switchover, &[ran(Event::PreSwitchover, jobs::Outcome::Succeeded)]).await.unwrap();
     switchovers.checked(&wanted, &Checked::refused("TargetCaughtUp", "it lags")).await.unwrap();
     switchovers.ran(&switchover, &[ran(Event::PostUnsuccessfulFailover, jobs::Outcome::Succeeded)]).await.unwrap();
-    let hooks = told()["hooks"].as_array().unwrap().iter().map(|hook| hook["on"].clone()).collect::<Vec<_>>();
+    let hooks = stored()["hooks"].as_array().unwrap().iter().map(|hook| hook["on"].clone()).collect::<Vec<_>>();
     assert_eq!(
-        (&told()["phase"], hooks),
+        (&stored()["phase"], hooks),
         (&json!("Refused"), vec![json!("PreSwitchover"), json!("PostUnsuccessfulFailover")])
     );
 }
@@ -137,16 +137,16 @@ fn invalid_target_and_expired_deadline_fail_separate_checks() {
         ("db-2:3306", "2026-12-20T09:59:59Z", Some("InTime")),
         ("db-2:3306", "2026-12-20T10:00:01Z", None),
     ] {
-        let asked = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
+        let requested = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
             "metadata": { "name": "a" }, "spec": { "clusterName": "shop", "to": to, "deadline": deadline } });
-        let asked = request(&serde_json::from_value(asked).unwrap(), "2026-12-20T10:00:00Z".parse().unwrap());
-        assert_eq!(asked.problem.map(|(check, _)| check), failed);
+        let requested = request(&serde_json::from_value(requested).unwrap(), "2026-12-20T10:00:00Z".parse().unwrap());
+        assert_eq!(requested.problem.map(|(check, _)| check), failed);
     }
 }
 
 #[test]
 fn refusal_triggers_hooks_once_and_only_while_it_is_recent() {
-    let asked = |dry_run: bool, phase: &str, hooks: Value| -> MysqlSwitchover {
+    let requested = |dry_run: bool, phase: &str, hooks: Value| -> MysqlSwitchover {
         let stalled = json!({ "type": "Stalled", "status": "True", "reason": phase, "message": "",
             "lastTransitionTime": "2026-12-20T10:00:00Z" });
         serde_json::from_value(json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
@@ -154,13 +154,13 @@ fn refusal_triggers_hooks_once_and_only_while_it_is_recent() {
             "status": { "phase": phase, "message": "it lags", "conditions": [stalled], "hooks": hooks } }))
         .unwrap()
     };
-    let told = json!([{ "name": "page", "on": "PostUnsuccessfulFailover", "outcome": "Succeeded" }]);
+    let stored = json!([{ "name": "page", "on": "PostUnsuccessfulFailover", "outcome": "Succeeded" }]);
     let asked_first = json!([{ "name": "page", "on": "PreSwitchover", "outcome": "Succeeded" }]);
     let all = [
-        asked(false, "Refused", asked_first),
-        asked(false, "Refused", told),
-        asked(true, "Refused", json!([])),
-        asked(false, "RolledBack", json!([])),
+        requested(false, "Refused", asked_first),
+        requested(false, "Refused", stored),
+        requested(true, "Refused", json!([])),
+        requested(false, "RolledBack", json!([])),
     ];
     let untold = |time: &str, cluster| untold(&all, cluster, time.parse().unwrap());
     let found = untold("2026-12-20T10:09:00Z", "shop");

@@ -27,17 +27,17 @@ pub struct AnalysisChanged<'a> {
 impl<'a> AnalysisChanged<'a> {
     /// Returns the analyses in `some` that are not in `others`. Compares the code and the server, and ignores the
     /// message.
-    fn beyond(some: &'a [AnalysisView], others: &'a [AnalysisView]) -> impl Iterator<Item = &'a AnalysisView> {
+    fn difference(some: &'a [AnalysisView], others: &'a [AnalysisView]) -> impl Iterator<Item = &'a AnalysisView> {
         let same = |a: &AnalysisView, b: &AnalysisView| a.code == b.code && a.server == b.server;
         some.iter().filter(move |one| !others.iter().any(|other| same(one, other)))
     }
 
-    fn begun(&self) -> impl Iterator<Item = &'a AnalysisView> {
-        Self::beyond(self.now, self.before)
+    fn detected(&self) -> impl Iterator<Item = &'a AnalysisView> {
+        Self::difference(self.now, self.before)
     }
 
-    fn ended(&self) -> impl Iterator<Item = &'a AnalysisView> {
-        Self::beyond(self.before, self.now)
+    fn cleared(&self) -> impl Iterator<Item = &'a AnalysisView> {
+        Self::difference(self.before, self.now)
     }
 }
 
@@ -45,10 +45,10 @@ impl Event for AnalysisChanged<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { cluster, epoch: Epoch(epoch), now, .. } = self;
         metrics.analyses(cluster, now.iter().map(|analysis| analysis.code.as_str()));
-        for AnalysisView { code, server, message } in self.begun() {
+        for AnalysisView { code, server, message } in self.detected() {
             tracing::warn!(%cluster, epoch, code, %server, "{cluster}: {code} of {server}: {message}");
         }
-        for AnalysisView { code, server, .. } in self.ended() {
+        for AnalysisView { code, server, .. } in self.cleared() {
             tracing::info!(%cluster, epoch, code, %server, "{cluster}: no longer {code} of {server}");
         }
     }
@@ -58,11 +58,11 @@ impl Event for AnalysisChanged<'_> {
             let note = format!("{}: {}", analysis.server, analysis.message);
             KubernetesEvent::new(EventType::Warning, &analysis.code, "Analyse", &note)
         };
-        let over = |analysis: &AnalysisView| {
+        let cleared_event = |analysis: &AnalysisView| {
             let note = format!("{}: no longer {}", analysis.server, analysis.code);
             KubernetesEvent::new(EventType::Normal, &analysis.code, "Clear", &note)
         };
-        self.begun().map(event).chain(self.ended().map(over)).collect()
+        self.detected().map(event).chain(self.cleared().map(cleared_event)).collect()
     }
 }
 

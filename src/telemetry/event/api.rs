@@ -24,23 +24,16 @@ impl Event for ApiWritten<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { kind, object, outcome, took_ms, error } = *self;
         metrics.api_write(kind, outcome, took_ms);
-        let outcome_word = outcome.label();
+        let label = outcome.label();
         match outcome {
             WriteOutcome::Applied => {
-                tracing::debug!(kind, object, outcome = outcome_word, took_ms, "wrote {kind} {object} in {took_ms} ms");
+                tracing::debug!(kind, object, outcome = label, took_ms, "wrote {kind} {object} in {took_ms} ms");
             }
             WriteOutcome::Conflict => {
-                tracing::info!(kind, object, outcome = outcome_word, took_ms, "{kind} {object} has changed: {error}");
+                tracing::info!(kind, object, outcome = label, took_ms, "{kind} {object} has changed: {error}");
             }
             WriteOutcome::Refused | WriteOutcome::Failed => {
-                tracing::warn!(
-                    kind,
-                    object,
-                    outcome = outcome_word,
-                    took_ms,
-                    error,
-                    "cannot write {kind} {object}: {error}"
-                );
+                tracing::warn!(kind, object, outcome = label, took_ms, error, "cannot write {kind} {object}: {error}");
             }
         }
     }

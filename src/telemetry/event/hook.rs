@@ -28,23 +28,23 @@ impl Event for HookEnded<'_> {
         let Self { cluster, record, run: Run { hook, on }, job, .. } = self;
         metrics.hook(cluster, self.result.is_ok());
         match self.result {
-            Ok(said) => {
-                let said = if said.is_empty() { String::new() } else { format!(": {said}") };
-                tracing::info!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} succeeded{said}")
+            Ok(output) => {
+                let output = if output.is_empty() { String::new() } else { format!(": {output}") };
+                tracing::info!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} succeeded{output}")
             }
-            Err(why) => {
-                tracing::warn!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} failed: {why}")
+            Err(error) => {
+                tracing::warn!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} failed: {error}")
             }
         }
     }
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
         let Run { hook, on } = self.run;
-        let told = |why: &str| {
-            let note = format!("hook {hook} for {on:?} failed: {why}");
+        let events = |error: &str| {
+            let note = format!("hook {hook} for {on:?} failed: {error}");
             KubernetesEvent::new(EventType::Warning, "HookFailed", &format!("{on:?}"), &note)
         };
-        self.result.err().map(told).into_iter().collect()
+        self.result.err().map(events).into_iter().collect()
     }
 }
 
@@ -57,11 +57,12 @@ mod tests {
     fn only_failures_produce_kubernetes_events() {
         let cluster = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let run = Run { hook: "page".to_owned(), on: hook::Event::PostFailover };
-        let told = |result| {
-            let fact = HookEnded { cluster: &cluster, record: "shop-7", run: &run, job: Some("shop-7-hook-1"), result };
-            fact.kubernetes().into_iter().map(|event| event.note).collect::<Vec<_>>()
+        let events = |result| {
+            let event =
+                HookEnded { cluster: &cluster, record: "shop-7", run: &run, job: Some("shop-7-hook-1"), result };
+            event.kubernetes().into_iter().map(|event| event.note).collect::<Vec<_>>()
         };
-        assert_eq!(told(Ok("ticket 42")), Vec::<String>::new());
-        assert_eq!(told(Err("no such host")), ["hook page for PostFailover failed: no such host"]);
+        assert_eq!(events(Ok("ticket 42")), Vec::<String>::new());
+        assert_eq!(events(Err("no such host")), ["hook page for PostFailover failed: no such host"]);
     }
 }

@@ -24,50 +24,50 @@ pub struct QuarantineChanged<'a> {
 
 impl QuarantineChanged<'_> {
     /// Returns the entries that are new or have changed.
-    fn begun(&self) -> impl Iterator<Item = &Quarantined> {
-        self.now.iter().filter(|one| !self.before.contains(one))
+    fn changed(&self) -> impl Iterator<Item = &Quarantined> {
+        self.now.iter().filter(|entry| !self.before.contains(entry))
     }
 
-    fn ended(&self) -> impl Iterator<Item = &Quarantined> {
-        let gone = |one: &&Quarantined| self.now.iter().all(|other| other.server != one.server);
+    fn released(&self) -> impl Iterator<Item = &Quarantined> {
+        let gone = |entry: &&Quarantined| self.now.iter().all(|other| other.server != entry.server);
         self.before.iter().filter(gone)
     }
 }
 
 /// Describes a quarantined server in one sentence. Omits the GTID set, which can be long.
-fn sentence(one: &Quarantined) -> String {
-    let count = one.extra.as_ref().map_or(String::new(), |extra| format!("{} ", extra.count()));
-    let told = match one.acknowledged {
+fn describe(entry: &Quarantined) -> String {
+    let count = entry.extra.as_ref().map_or(String::new(), |extra| format!("{} ", extra.count()));
+    let notes = match entry.acknowledged {
         Acknowledged::Impossible => "not acknowledged",
         Acknowledged::Possible => "possibly acknowledged",
     };
-    let Quarantined { server, reason, .. } = one;
-    format!("{server} has {count}transactions that the primary lacks, {told}: {reason}")
+    let Quarantined { server, reason, .. } = entry;
+    format!("{server} has {count}transactions that the primary lacks, {notes}: {reason}")
 }
 
 impl Event for QuarantineChanged<'_> {
     fn emit(&self, _metrics: &Metrics) {
         let cluster = self.cluster;
-        for one in self.begun() {
-            let (server, extra) = (&one.server, one.extra.as_ref().map(ToString::to_string));
-            tracing::warn!(%cluster, %server, extra, "{cluster}: {}", sentence(one));
+        for entry in self.changed() {
+            let (server, extra) = (&entry.server, entry.extra.as_ref().map(ToString::to_string));
+            tracing::warn!(%cluster, %server, extra, "{cluster}: {}", describe(entry));
         }
-        for one in self.ended() {
-            tracing::info!(%cluster, server = %one.server, "{cluster}: {} is no longer quarantined", one.server);
+        for entry in self.released() {
+            tracing::info!(%cluster, server = %entry.server, "{cluster}: {} is no longer quarantined", entry.server);
         }
     }
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
-        let begun = |one: &Quarantined| {
+        let changed = |entry: &Quarantined| {
             // Use different actions, because Events that differ only in their note are aggregated into one.
-            let action = if one.extra.is_some() { "Judge" } else { "Quarantine" };
-            KubernetesEvent::new(EventType::Warning, "Quarantined", action, &sentence(one))
+            let action = if entry.extra.is_some() { "Judge" } else { "Quarantine" };
+            KubernetesEvent::new(EventType::Warning, "Quarantined", action, &describe(entry))
         };
-        let ended = |one: &Quarantined| {
-            let note = format!("{} is no longer quarantined", one.server);
+        let released = |entry: &Quarantined| {
+            let note = format!("{} is no longer quarantined", entry.server);
             KubernetesEvent::new(EventType::Normal, "Quarantined", "Release", &note)
         };
-        self.begun().map(begun).chain(self.ended().map(ended)).collect()
+        self.changed().map(changed).chain(self.released().map(released)).collect()
     }
 }
 
@@ -91,16 +91,16 @@ mod tests {
             acknowledged: Acknowledged::Impossible,
             ..open.clone()
         };
-        let told = |before: &[Quarantined], now: &[Quarantined]| {
+        let notes = |before: &[Quarantined], now: &[Quarantined]| {
             let events = QuarantineChanged { cluster: &cluster, before, now }.kubernetes();
             events.into_iter().map(|event| event.note).collect::<Vec<_>>()
         };
         let (open, known) = (std::slice::from_ref(&open), std::slice::from_ref(&known));
         let first = "db-1:3306 has transactions that the primary lacks, possibly acknowledged: somebody wrote there";
-        assert_eq!(told(&[], open), [first]);
+        assert_eq!(notes(&[], open), [first]);
         let second = "db-1:3306 has 3 transactions that the primary lacks, not acknowledged: somebody wrote there";
-        assert_eq!(told(open, known), [second]);
-        assert_eq!(told(known, known), Vec::<String>::new());
-        assert_eq!(told(known, &[]), ["db-1:3306 is no longer quarantined"]);
+        assert_eq!(notes(open, known), [second]);
+        assert_eq!(notes(known, known), Vec::<String>::new());
+        assert_eq!(notes(known, &[]), ["db-1:3306 is no longer quarantined"]);
     }
 }

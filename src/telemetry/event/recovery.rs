@@ -29,7 +29,7 @@ pub struct RecoveryPhase<'a> {
 
 impl RecoveryPhase<'_> {
     /// Describes the phase for users. The text contains no timings, because it is also the note of a Kubernetes Event.
-    fn sentence(&self) -> String {
+    fn note(&self) -> String {
         match self.recovery.part {
             Part::Primary if self.recovery.cause.reopens() => self.of_reopening(),
             Part::Primary => self.of_primary(),
@@ -84,12 +84,12 @@ impl Event for RecoveryPhase<'_> {
         if let Some((phase, took_ms)) = left {
             metrics.recovery_phase(*phase, *took_ms);
         }
-        let (name, sentence) = (phase_name(phase), self.sentence());
+        let (name, note) = (phase_name(phase), self.note());
         match phase {
             Phase::Failed | Phase::Refused => {
-                tracing::error!(%cluster, epoch, recovery, phase = name, at_ms, "{cluster}: {sentence}");
+                tracing::error!(%cluster, epoch, recovery, phase = name, at_ms, "{cluster}: {note}");
             }
-            _ => tracing::info!(%cluster, epoch, recovery, phase = name, at_ms, "{cluster}: {sentence}"),
+            _ => tracing::info!(%cluster, epoch, recovery, phase = name, at_ms, "{cluster}: {note}"),
         }
     }
 
@@ -104,7 +104,7 @@ impl Event for RecoveryPhase<'_> {
             Part::IntermediatePrimary => "Relocation",
         };
         let reason = format!("{action}{}", phase_name(self.recovery.phase));
-        vec![KubernetesEvent::new(type_, &reason, action, &self.sentence())]
+        vec![KubernetesEvent::new(type_, &reason, action, &self.note())]
     }
 }
 
@@ -186,14 +186,14 @@ mod tests {
     fn recovery_phases_are_logged_and_timed() {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
-        let story = [
+        let phases = [
             (Phase::Pending, None, 90),
             (Phase::Fencing, Some((Phase::Pending, 20)), 110),
             (Phase::Writable, Some((Phase::Promoting, 60)), 400),
             (Phase::Succeeded, Some((Phase::Completing, 2000)), 2500),
         ];
         let lines = Lines::of("info", |_| {
-            for (phase, left, at_ms) in story {
+            for (phase, left, at_ms) in phases {
                 let recovery = recovery(phase);
                 RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, left, at_ms }.emit(&metrics);
             }

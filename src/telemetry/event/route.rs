@@ -33,13 +33,13 @@ impl Event for RouteChanged<'_> {
         match self.result {
             Ok(()) if to.is_empty() => tracing::info!(%cluster, route, took_ms, "{cluster}: {route} leads to nobody"),
             Ok(()) => tracing::info!(%cluster, route, took_ms, "{cluster}: {route} leads to {to}"),
-            Err(why) => tracing::warn!(%cluster, route, took_ms, "{cluster}: {route} is not led to {to}: {why}"),
+            Err(error) => tracing::warn!(%cluster, route, took_ms, "{cluster}: {route} is not led to {to}: {error}"),
         }
     }
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
-        let note = |why: &str| format!("{} is not led to the right server: {why}", self.route);
-        let event = |why: &str| KubernetesEvent::new(EventType::Warning, "NotRouted", self.route, &note(why));
+        let note = |error: &str| format!("{} is not led to the right server: {error}", self.route);
+        let event = |error: &str| KubernetesEvent::new(EventType::Warning, "NotRouted", self.route, &note(error));
         self.result.err().map(event).into_iter().collect()
     }
 }
@@ -51,12 +51,12 @@ mod tests {
     #[test]
     fn only_failures_produce_kubernetes_events() {
         let cluster = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        let told = |result| {
+        let events = |result| {
             let took = Duration::ZERO;
-            let fact = RouteChanged { cluster: &cluster, route: "proxy edge", to: "10.0.0.2:3306", took, result };
-            fact.kubernetes().into_iter().map(|event| event.note).collect::<Vec<_>>()
+            let event = RouteChanged { cluster: &cluster, route: "proxy edge", to: "10.0.0.2:3306", took, result };
+            event.kubernetes().into_iter().map(|event| event.note).collect::<Vec<_>>()
         };
-        assert_eq!(told(Ok(())), Vec::<String>::new());
-        assert_eq!(told(Err("no answer")), ["proxy edge is not led to the right server: no answer"]);
+        assert_eq!(events(Ok(())), Vec::<String>::new());
+        assert_eq!(events(Err("no answer")), ["proxy edge is not led to the right server: no answer"]);
     }
 }

@@ -211,7 +211,7 @@ pub(super) struct Rule {
 impl Rules {
     pub(super) fn new(runbooks: &str) -> Self {
         let runbooks = runbooks.trim_end_matches('/');
-        let own = |alerts: &[Alert], whose| alerts.iter().map(|alert| alert.rule(whose, runbooks)).collect();
+        let own = |alerts: &[Alert], subject| alerts.iter().map(|alert| alert.rule(subject, runbooks)).collect();
         let analyses = Code::ALL.iter().map(|code| of_analysis(*code, runbooks)).collect();
         let group = |name, rules| Group { name, rules };
         Self {
@@ -228,14 +228,14 @@ impl Rules {
 const CLUSTER: &str = "{{ $labels.cluster }}";
 
 impl Alert {
-    fn rule(&self, whose: &str, runbooks: &str) -> Rule {
+    fn rule(&self, subject: &str, runbooks: &str) -> Rule {
         let page = format!("{runbooks}/alerts.md#{}", self.name.to_lowercase());
         Rule {
             alert: self.name.to_owned(),
             expr: self.expr.to_owned(),
             hold: self.hold,
             labels: [("severity", label(self.severity))].into(),
-            annotations: annotations(format!("{whose}: {}", self.about), self.advice, page),
+            annotations: annotations(format!("{subject}: {}", self.about), self.advice, page),
         }
     }
 }
@@ -243,7 +243,7 @@ impl Alert {
 fn of_analysis(code: Code, runbooks: &str) -> Rule {
     let row = code.row();
     let series = format!("baton_analysis{{code=\"{}\"}}", row.name);
-    let (expr, whose) = if of_the_operator(code) {
+    let (expr, subject) = if of_the_operator(code) {
         // This analysis affects all clusters of an operator replica at once, so fire one alert per replica instead of
         // one per cluster.
         (format!("count by (job, instance) ({series} > 0) > 0"), "Baton on {{ $labels.instance }}")
@@ -256,7 +256,7 @@ fn of_analysis(code: Code, runbooks: &str) -> Rule {
         hold: hold(row.severity),
         labels: [("code", row.name), ("severity", label(row.severity))].into(),
         annotations: annotations(
-            format!("{whose}: {}", row.about),
+            format!("{subject}: {}", row.about),
             row.advice,
             format!("{runbooks}/analyses.md#{}", row.name.to_lowercase()),
         ),

@@ -4,13 +4,13 @@ use super::panel::{Kind, Panel, quantile};
 
 /// Returns the table of active analyses. The query copies the code into the `meaning` and `advice` columns, which
 /// [`Kind::Analyses`] maps to text.
-fn wrong(of: &str) -> Panel {
+fn problems(of: &str) -> Panel {
     let now = format!("max by (cluster, code) (baton_analysis{of}) > 0");
     let copied = |series: &str, into| format!(r#"label_replace({series}, "{into}", "$1", "code", "(.*)")"#);
     let named = copied(&copied(&now, "meaning"), "advice");
     Panel {
         title: "Problems",
-        about: "Current analyses, with their meaning and the recommended action.",
+        description: "Current analyses, with their meaning and the recommended action.",
         kind: Kind::Analyses,
         size: (24, 8),
         queries: vec![(named, "")],
@@ -27,14 +27,14 @@ fn durations() -> [Panel; 2] {
     [
         Panel {
             title: "Recovery phase duration",
-            about: "95th percentile of the time spent in each recovery phase.",
+            description: "95th percentile of the time spent in each recovery phase.",
             kind: Kind::Seconds,
             size: (12, 8),
             queries: vec![(of("phase"), "{{phase}}")],
         },
         Panel {
             title: "Recovery step duration",
-            about: "95th percentile of the duration of each recovery step on a server.",
+            description: "95th percentile of the duration of each recovery step on a server.",
             kind: Kind::Seconds,
             size: (12, 8),
             queries: vec![(of("step"), "{{step}}")],
@@ -43,23 +43,23 @@ fn durations() -> [Panel; 2] {
 }
 
 /// Returns a panel that plots the increase of a counter by outcome.
-fn ended(title: &'static str, about: &'static str, metric: &str, of: &str, by: &'static str) -> Panel {
+fn outcome_panel(title: &'static str, description: &'static str, metric: &str, of: &str, by: &'static str) -> Panel {
     let query = format!("sum by (outcome) (max by (cluster, outcome) (increase({metric}{of}[$__rate_interval])))");
-    Panel { title, about, kind: Kind::Lines("short"), size: (8, 7), queries: vec![(query, by)] }
+    Panel { title, description, kind: Kind::Lines("short"), size: (8, 7), queries: vec![(query, by)] }
 }
 
 fn outcomes(of: &str) -> [Panel; 3] {
     let by = "{{outcome}}";
     [
-        ended(
+        outcome_panel(
             "Recoveries",
             "Finished failovers, switchovers and other recoveries, by outcome.",
             "baton_recoveries_total",
             of,
             by,
         ),
-        ended("Hooks", "Finished hook runs, by outcome.", "baton_hooks_total", of, by),
-        ended("Routes", "DNS, proxy and replica Service updates, by outcome.", "baton_routes_total", of, by),
+        outcome_panel("Hooks", "Finished hook runs, by outcome.", "baton_hooks_total", of, by),
+        outcome_panel("Routes", "DNS, proxy and replica Service updates, by outcome.", "baton_routes_total", of, by),
     ]
 }
 
@@ -70,8 +70,13 @@ fn condition(kind: &str) -> String {
 
 /// Returns the panels of the dashboard for all clusters.
 pub(super) fn all() -> Vec<Panel> {
-    let count =
-        |title, about, kind, query: String| Panel { title, about, kind, size: (4, 4), queries: vec![(query, "")] };
+    let count = |title, description, kind, query: String| Panel {
+        title,
+        description,
+        kind,
+        size: (4, 4),
+        queries: vec![(query, "")],
+    };
     let without = |kind| format!("count({} < 1) or vector(0)", condition(kind));
     let mut panels = vec![
         count(
@@ -86,17 +91,17 @@ pub(super) fn all() -> Vec<Panel> {
             Kind::Number,
             "sum(max by (cluster) (baton_cluster_servers))".to_owned(),
         ),
-        count("Not ready", "Clusters whose Ready condition is not True.", Kind::Trouble, without("Ready")),
+        count("Not ready", "Clusters whose Ready condition is not True.", Kind::ProblemCount, without("Ready")),
         count(
             "Not ready for failover",
             "Clusters that could not fail over if the primary failed now.",
-            Kind::Trouble,
+            Kind::ProblemCount,
             without("FailoverReady"),
         ),
         count(
             "Stalled",
             "MysqlClusters that Baton cannot apply as configured.",
-            Kind::Trouble,
+            Kind::ProblemCount,
             format!("count({} > 0) or vector(0)", condition("Stalled")),
         ),
         count(
@@ -105,10 +110,10 @@ pub(super) fn all() -> Vec<Panel> {
             Kind::Number,
             without("Automatic"),
         ),
-        wrong(""),
+        problems(""),
         Panel {
             title: "Clusters",
-            about: "Conditions, server count and epoch of each cluster.",
+            description: "Conditions, server count and epoch of each cluster.",
             kind: Kind::Clusters,
             size: (24, 10),
             queries: vec![
@@ -128,36 +133,36 @@ pub(super) fn all() -> Vec<Panel> {
 /// Returns the panels of the dashboard for a single cluster.
 pub(super) fn one() -> Vec<Panel> {
     let of = "{cluster=\"$cluster\"}";
-    let answer = |title, about, kind| {
+    let condition_panel = |title, description, kind| {
         let query = format!("max(baton_cluster_condition{{cluster=\"$cluster\",type=\"{kind}\"}})");
-        Panel { title, about, kind: Kind::Answer, size: (4, 4), queries: vec![(query, "")] }
+        Panel { title, description, kind: Kind::Condition, size: (4, 4), queries: vec![(query, "")] }
     };
-    let number = |title, about, metric| Panel {
+    let number = |title, description, metric| Panel {
         title,
-        about,
+        description,
         kind: Kind::Number,
         size: (4, 4),
         queries: vec![(format!("max({metric}{of})"), "")],
     };
-    let lines = |title, about, unit, query: String, by| Panel {
+    let lines = |title, description, unit, query: String, by| Panel {
         title,
-        about,
+        description,
         kind: Kind::Lines(unit),
         size: (12, 8),
         queries: vec![(query, by)],
     };
     let mut panels = vec![
-        answer("Ready", "Clients can write to the primary.", "Ready"),
-        answer("Ready for failover", "Baton could fail over if the primary failed now.", "FailoverReady"),
-        answer("Durable", "Confirmed commits survive the loss of the primary.", "Durable"),
-        answer("Automatic", "Automatic failover is enabled.", "Automatic"),
+        condition_panel("Ready", "Clients can write to the primary.", "Ready"),
+        condition_panel("Ready for failover", "Baton could fail over if the primary failed now.", "FailoverReady"),
+        condition_panel("Durable", "Confirmed commits survive the loss of the primary.", "Durable"),
+        condition_panel("Automatic", "Automatic failover is enabled.", "Automatic"),
         number("Servers", "Number of MySQL servers in the cluster.", "baton_cluster_servers"),
         number("Epoch", "Counter that increases with each change of primary.", "baton_cluster_epoch"),
-        wrong(of),
+        problems(of),
         Panel {
             title: "Conditions",
-            about: "The conditions of the MysqlCluster.",
-            kind: Kind::Answers,
+            description: "The conditions of the MysqlCluster.",
+            kind: Kind::Timeline,
             size: (24, 8),
             queries: vec![(format!("max by (type) (baton_cluster_condition{of})"), "{{type}}")],
         },

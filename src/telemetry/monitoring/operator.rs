@@ -6,7 +6,7 @@ use super::panel::{Kind, Panel, quantile};
 pub(super) fn panels() -> Vec<Panel> {
     let panel = |title, about, kind, size, query: &str, by| Panel {
         title,
-        about,
+        description: about,
         kind,
         size,
         queries: vec![(query.to_owned(), by)],
@@ -24,7 +24,7 @@ pub(super) fn panels() -> Vec<Panel> {
             "count by (version) (baton_build_info)",
             "{{version}}",
         ),
-        panel("Leader", "Replica that holds the Lease.", Kind::Answers, (24, 5), "baton_leader", "{{instance}}"),
+        panel("Leader", "Replica that holds the Lease.", Kind::Timeline, (24, 5), "baton_leader", "{{instance}}"),
         lines(
             "Leadership changes",
             "Times that each replica gained or lost leadership. Should stay constant.",

@@ -10,7 +10,7 @@ const COLUMNS: u64 = 24;
 /// Color of healthy values.
 const GREEN: &str = "green";
 /// Color of unknown or neutral values.
-const GREY: &str = "text";
+const GRAY: &str = "text";
 
 /// Visualization of a panel.
 #[derive(Debug, Clone, Copy)]
@@ -18,15 +18,15 @@ pub(super) enum Kind {
     /// Single number in a neutral color.
     Number,
     /// Single number that is green at zero and red otherwise.
-    Trouble,
+    ProblemCount,
     /// Single condition value: yes, no or unknown.
-    Answer,
+    Condition,
     /// Bar gauge with one bar per series, in seconds.
     Seconds,
     /// Time series in the given Grafana unit.
     Lines(&'static str),
     /// State timeline of condition values.
-    Answers,
+    Timeline,
     /// Table with one row per analysis, including its meaning and advice.
     Analyses,
     /// Table with one row per cluster and one column per query.
@@ -37,7 +37,7 @@ pub(super) enum Kind {
 #[derive(Debug, Clone)]
 pub(super) struct Panel {
     pub(super) title: &'static str,
-    pub(super) about: &'static str,
+    pub(super) description: &'static str,
     pub(super) kind: Kind,
     /// Width and height in grid units.
     pub(super) size: (u64, u64),
@@ -61,14 +61,14 @@ pub(super) fn arrange(panels: &[Panel]) -> Vec<Value> {
 }
 
 impl Panel {
-    fn json(&self, id: u64, place: &Value) -> Value {
+    fn json(&self, id: u64, position: &Value) -> Value {
         json!({
             "id": id,
             "type": self.kind.name(),
             "title": self.title,
-            "description": self.about,
+            "description": self.description,
             "datasource": datasource(),
-            "gridPos": place,
+            "gridPos": position,
             "targets": self.targets(),
             "fieldConfig": { "defaults": self.kind.defaults(), "overrides": self.kind.overrides() },
             "options": self.kind.options(),
@@ -77,7 +77,7 @@ impl Panel {
     }
 
     fn targets(&self) -> Vec<Value> {
-        let over_time = matches!(self.kind, Kind::Lines(_) | Kind::Answers);
+        let over_time = matches!(self.kind, Kind::Lines(_) | Kind::Timeline);
         let table = matches!(self.kind, Kind::Analyses | Kind::Clusters);
         let target = |(letter, (expr, legend)): (char, &(String, &str))| {
             json!({
@@ -125,10 +125,10 @@ fn organize(names: &[(&str, &str)], order: &[&str]) -> Value {
 impl Kind {
     fn name(self) -> &'static str {
         match self {
-            Self::Number | Self::Trouble | Self::Answer => "stat",
+            Self::Number | Self::ProblemCount | Self::Condition => "stat",
             Self::Seconds => "bargauge",
             Self::Lines(_) => "timeseries",
-            Self::Answers => "state-timeline",
+            Self::Timeline => "state-timeline",
             Self::Analyses | Self::Clusters => "table",
         }
     }
@@ -136,11 +136,11 @@ impl Kind {
     fn defaults(self) -> Value {
         let steps = |steps: Value| json!({ "mode": "absolute", "steps": steps });
         match self {
-            Self::Number => json!({ "thresholds": steps(json!([{ "color": GREY, "value": null }])) }),
-            Self::Trouble => json!({ "thresholds": steps(json!([
-                { "color": GREEN, "value": null }, { "color": colour(Severity::Critical), "value": 1 },
+            Self::Number => json!({ "thresholds": steps(json!([{ "color": GRAY, "value": null }])) }),
+            Self::ProblemCount => json!({ "thresholds": steps(json!([
+                { "color": GREEN, "value": null }, { "color": color(Severity::Critical), "value": 1 },
             ])) }),
-            Self::Answer | Self::Answers | Self::Clusters => json!({ "mappings": answers() }),
+            Self::Condition | Self::Timeline | Self::Clusters => json!({ "mappings": condition_mappings() }),
             Self::Seconds => {
                 json!({ "unit": "s", "min": 0, "thresholds": steps(json!([{ "color": GREEN, "value": null }])) })
             }
@@ -154,22 +154,22 @@ impl Kind {
             let matcher = json!({ "id": "byName", "options": column });
             json!({ "matcher": matcher, "properties": properties })
         };
-        let words = |words: fn(Code) -> Value| {
+        let mapping = |mapping: fn(Code) -> Value| {
             let options: serde_json::Map<_, _> =
-                Code::ALL.iter().map(|code| (code.name().to_owned(), words(*code))).collect();
+                Code::ALL.iter().map(|code| (code.name().to_owned(), mapping(*code))).collect();
             json!({ "id": "mappings", "value": [{ "type": "value", "options": options }] })
         };
-        let coloured = json!({ "id": "custom.cellOptions", "value": { "type": "color-text" } });
+        let colored = json!({ "id": "custom.cellOptions", "value": { "type": "color-text" } });
         let link = json!({ "title": "This cluster", "url": "/d/baton-cluster?var-cluster=${__value.text}" });
         let width = |width: u64| json!({ "id": "custom.width", "value": width });
         match self {
             Self::Analyses => json!([
                 of(
                     "code",
-                    json!([words(|code| json!({ "color": colour(code.row().severity) })), coloured, width(300)])
+                    json!([mapping(|code| json!({ "color": color(code.row().severity) })), colored, width(300)])
                 ),
-                of("meaning", json!([words(|code| json!({ "text": code.row().about }))])),
-                of("advice", json!([words(|code| json!({ "text": code.row().advice }))])),
+                of("meaning", json!([mapping(|code| json!({ "text": code.row().about }))])),
+                of("advice", json!([mapping(|code| json!({ "text": code.row().advice }))])),
                 of("servers", json!([width(80)])),
             ]),
             Self::Clusters => json!([
@@ -185,27 +185,29 @@ impl Kind {
     fn options(self) -> Value {
         let last = json!({ "calcs": ["lastNotNull"], "fields": "", "values": false });
         match self {
-            Self::Number | Self::Trouble | Self::Answer => json!({ "reduceOptions": last, "colorMode": "value" }),
+            Self::Number | Self::ProblemCount | Self::Condition => {
+                json!({ "reduceOptions": last, "colorMode": "value" })
+            }
             Self::Seconds => json!({ "reduceOptions": last, "displayMode": "basic", "orientation": "horizontal" }),
             Self::Lines(_) => {
                 json!({ "legend": { "displayMode": "list", "placement": "bottom", "showLegend": true, "calcs": [] } })
             }
-            Self::Answers => json!({ "showValue": "never", "mergeValues": true }),
+            Self::Timeline => json!({ "showValue": "never", "mergeValues": true }),
             Self::Analyses | Self::Clusters => json!({ "showHeader": true }),
         }
     }
 }
 
 /// Returns the value mapping from condition values to yes, no and unknown.
-fn answers() -> Value {
+fn condition_mappings() -> Value {
     json!([{ "type": "value", "options": {
         "1": { "text": "yes", "color": GREEN, "index": 0 },
-        "0": { "text": "no", "color": colour(Severity::Critical), "index": 1 },
-        "-1": { "text": "unknown", "color": GREY, "index": 2 },
+        "0": { "text": "no", "color": color(Severity::Critical), "index": 1 },
+        "-1": { "text": "unknown", "color": GRAY, "index": 2 },
     } }])
 }
 
-fn colour(severity: Severity) -> &'static str {
+fn color(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "red",
         Severity::Major => "orange",

@@ -61,7 +61,7 @@ fn of_dashboards() -> Vec<String> {
 }
 
 /// Returns the metrics that `expr` refers to, each with the labels in its selector.
-fn asked(expr: &str) -> Vec<(String, Vec<String>)> {
+fn queried(expr: &str) -> Vec<(String, Vec<String>)> {
     let (series, label) =
         (Regex::new(r"\b((?:baton|process)_\w+)(?:\{([^}]*)\})?").unwrap(), Regex::new(r"(\w+)!?=").unwrap());
     let labels = |text: &str| label.captures_iter(text).map(|found| found[1].to_owned()).collect();
@@ -71,15 +71,15 @@ fn asked(expr: &str) -> Vec<(String, Vec<String>)> {
 
 #[test]
 fn alerts_and_panels_query_only_existing_metrics() {
-    let there = metrics();
+    let exported = metrics();
     let alerts = Rules::new(RUNBOOKS).groups.into_iter().flat_map(|group| group.rules).map(|rule| rule.expr);
     let expressions: Vec<_> = alerts.chain(of_dashboards()).collect();
     assert!(expressions.len() > 100, "{}", expressions.len());
     for expr in expressions {
-        let asked = asked(&expr);
-        assert!(!asked.is_empty(), "{expr}");
-        for (name, labels) in asked {
-            let has = there.get(&name).unwrap_or_else(|| panic!("there is no {name}: {expr}"));
+        let queried = queried(&expr);
+        assert!(!queried.is_empty(), "{expr}");
+        for (name, labels) in queried {
+            let has = exported.get(&name).unwrap_or_else(|| panic!("there is no {name}: {expr}"));
             assert!(labels.iter().all(|label| has.contains(label)), "{name} has {has:?}: {expr}");
         }
     }
@@ -87,13 +87,13 @@ fn alerts_and_panels_query_only_existing_metrics() {
 
 #[test]
 fn every_metric_is_on_a_dashboard() {
-    let shown: BTreeSet<_> = of_dashboards().iter().flat_map(|expr| asked(expr)).map(|(name, _)| name).collect();
+    let shown: BTreeSet<_> = of_dashboards().iter().flat_map(|expr| queried(expr)).map(|(name, _)| name).collect();
     let family = |name: &str| {
         ["_bucket", "_count", "_sum"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name).to_owned()
     };
     let shown: BTreeSet<_> = shown.iter().map(|name| family(name)).collect();
-    let there = metrics().into_keys().filter(|name| name.starts_with("baton_")).map(|name| family(&name));
-    assert_eq!(there.filter(|name| !shown.contains(name)).collect::<BTreeSet<_>>(), BTreeSet::new());
+    let exported = metrics().into_keys().filter(|name| name.starts_with("baton_")).map(|name| family(&name));
+    assert_eq!(exported.filter(|name| !shown.contains(name)).collect::<BTreeSet<_>>(), BTreeSet::new());
 }
 
 #[test]
@@ -107,17 +107,17 @@ fn every_analysis_has_an_alert_and_its_text_on_both_dashboards() {
         let row = code.row();
         let alert = alerts.iter().find(|rule| rule.alert == format!("Baton{}", row.name)).unwrap();
         let alert = serde_json::to_value(alert).unwrap();
-        let said = &alert["annotations"];
-        assert!(said["summary"].as_str().unwrap().ends_with(row.about), "{said}");
-        assert_eq!(said["description"], row.advice);
+        let annotations = &alert["annotations"];
+        assert!(annotations["summary"].as_str().unwrap().ends_with(row.about), "{annotations}");
+        assert_eq!(annotations["description"], row.advice);
         let page = format!("https://example.org/baton/analyses.md#{}", row.name.to_lowercase());
-        assert_eq!(said["runbook_url"], page);
+        assert_eq!(annotations["runbook_url"], page);
         for name in ["baton-clusters", "baton-cluster"] {
             let dashboard = &all.iter().find(|(found, _)| *found == name).unwrap().1;
             let panel = dashboard["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == "Problems");
             let columns = panel.unwrap()["fieldConfig"]["overrides"].as_array().unwrap();
-            let words = |index: usize| &columns[index]["properties"][0]["value"][0]["options"][row.name];
-            assert_eq!((&words(1)["text"], &words(2)["text"]), (&row.about.into(), &row.advice.into()), "{name}");
+            let mapping = |index: usize| &columns[index]["properties"][0]["value"][0]["options"][row.name];
+            assert_eq!((&mapping(1)["text"], &mapping(2)["text"]), (&row.about.into(), &row.advice.into()), "{name}");
         }
     }
 }

@@ -70,7 +70,7 @@ fn record_without_a_cluster_is_released() {
 #[tokio::test(start_paused = true)]
 async fn leader_removes_leftover_finalizers_once_and_keeps_others() {
     use crate::k8s::controller::mysql_cluster::{Controller, Scope};
-    for leads in [false, true] {
+    for is_leader in [false, true] {
         let server = ApiServer::new();
         // This version of the operator cannot parse the spec.
         let cluster = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster",
@@ -79,13 +79,13 @@ async fn leader_removes_leftover_finalizers_once_and_keeps_others() {
         server.put("mysqlfailovers", &record(&meta("shop-1", true, false), "Succeeded", ""));
         let (sender, _changes) = mpsc::channel(64);
         let controller = Controller::new(&server.client(), Scope::All, sender);
-        tokio::spawn(controller.finalizers().run(server.client(), move || leads));
+        tokio::spawn(controller.finalizers().run(server.client(), move || is_leader));
         tokio::spawn(controller.run(CancellationToken::new()));
         sleep(Duration::from_secs(20)).await;
-        assert_eq!(server.writes().len(), if leads { 2 } else { 0 });
+        assert_eq!(server.writes().len(), if is_leader { 2 } else { 0 });
         for (resource, name) in [("mysqlclusters", "shop"), ("mysqlfailovers", "shop-1")] {
             let stored = server.object(resource, "default", name).unwrap();
-            assert_eq!(stored["metadata"]["finalizers"], meta(name, !leads, false)["finalizers"]);
+            assert_eq!(stored["metadata"]["finalizers"], meta(name, !is_leader, false)["finalizers"]);
         }
     }
 }

@@ -56,7 +56,7 @@ impl Fixture {
         }
     }
 
-    async fn silence(&mut self) {
+    async fn assert_no_change(&mut self) {
         if let Ok(change) = timeout(Duration::from_millis(200), self.changes.recv()).await {
             panic!("{change:?}");
         }
@@ -102,7 +102,7 @@ async fn cluster_creation_update_and_deletion_are_each_reported_once() {
     put_cluster(&server, "shop", 1, &servers("db-1"));
     let mut fixture = Fixture::start(&server);
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-1:3306"]);
-    fixture.silence().await;
+    fixture.assert_no_change().await;
     put_cluster(&server, "shop", 1, &servers("db-2"));
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-2:3306"]);
     let hosts = |known: &Known| known.values().map(|object| object.spec.servers[0].host.clone()).collect::<Vec<_>>();
@@ -201,12 +201,12 @@ async fn older_cluster_owns_a_server_that_two_clusters_list() {
     let problem = fixture.refused("young").await;
     assert_eq!(problem.category, "DuplicateServer");
     assert!(problem.message.contains("default/old"), "{}", problem.message);
-    fixture.silence().await;
+    fixture.assert_no_change().await;
     server.remove("mysqlclusters", "default", "old");
-    let mut told = [fixture.next().await, fixture.next().await];
-    told.sort_by_key(|change| change.key.clone());
-    assert!(matches!(told[0].what, Change::Gone), "{:?}", told[0]);
-    assert!(matches!(told[1].what, Change::Desired(_)), "{:?}", told[1]);
+    let mut sent = [fixture.next().await, fixture.next().await];
+    sent.sort_by_key(|change| change.key.clone());
+    assert!(matches!(sent[0].what, Change::Gone), "{:?}", sent[0]);
+    assert!(matches!(sent[1].what, Change::Desired(_)), "{:?}", sent[1]);
 }
 
 #[tokio::test]
@@ -220,7 +220,7 @@ async fn older_object_without_a_secret_claims_nothing() {
     assert_eq!(fixture.refused("old").await.category, "SecretMissing");
     put_cluster(&server, "shop", 2, &servers("db-1"));
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-1:3306"]);
-    fixture.silence().await;
+    fixture.assert_no_change().await;
 }
 
 #[tokio::test]
@@ -239,7 +239,7 @@ async fn served_cluster_keeps_its_name_when_an_older_object_is_renamed() {
     fixture.desired("old").await;
     put_cluster(&server, "old", 1, &json!({ "clusterName": "shop", "servers": [{ "host": "db-2" }] }));
     assert_eq!(fixture.refused("old").await.category, "DuplicateClusterName");
-    fixture.silence().await;
+    fixture.assert_no_change().await;
 }
 
 #[tokio::test]
@@ -249,10 +249,10 @@ async fn unparsable_cluster_does_not_affect_other_clusters() {
     put_cluster(&server, "bad", 1, &json!({ "servers": "none" }));
     put_cluster(&server, "good", 2, &servers("db-1"));
     let mut fixture = Fixture::start(&server);
-    let mut told = [fixture.next().await, fixture.next().await];
-    told.sort_by_key(|change| change.key.clone());
-    assert!(matches!(&told[0].what, Change::Invalid(refusal) if refusal.problem.category == "Unreadable"));
-    assert!(matches!(told[1].what, Change::Desired(_)));
+    let mut sent = [fixture.next().await, fixture.next().await];
+    sent.sort_by_key(|change| change.key.clone());
+    assert!(matches!(&sent[0].what, Change::Invalid(refusal) if refusal.problem.category == "Unreadable"));
+    assert!(matches!(sent[1].what, Change::Desired(_)));
 }
 
 #[tokio::test]
@@ -265,7 +265,7 @@ async fn api_server_outage_sends_no_changes_and_watches_resume_afterwards() {
     server.set_faults(|_| Some(Fault::Refuse(503)));
     server.cut_watches();
     fixture.controller.reread_secrets(&ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() });
-    fixture.silence().await;
+    fixture.assert_no_change().await;
     put_cluster(&server, "shop", 1, &servers("db-2"));
     server.compact();
     server.clear_faults();
@@ -285,16 +285,16 @@ async fn records_are_reported_grouped_by_cluster() {
     server.put("mysqlfailovers", &record("a-1", "a"));
     server.put("mysqlfailovers", &record("b-1", "b"));
     let mut fixture = Fixture::start(&server);
-    let mut told = BTreeMap::new();
+    let mut sent = BTreeMap::new();
     for _ in 0..2 {
         let change = fixture.next().await;
         let Change::Records(records) = change.what else { panic!("{change:?}") };
-        told.insert(change.key.name, records.len());
+        sent.insert(change.key.name, records.len());
     }
-    assert_eq!(told, BTreeMap::from([("a".to_owned(), 1), ("b".to_owned(), 1)]));
+    assert_eq!(sent, BTreeMap::from([("a".to_owned(), 1), ("b".to_owned(), 1)]));
     server.put("mysqlfailovers", &record("a-2", "a"));
     assert!(matches!(fixture.next().await.what, Change::Records(records) if records.len() == 2));
-    fixture.silence().await;
+    fixture.assert_no_change().await;
     server.remove("mysqlfailovers", "default", "b-1");
     let change = fixture.next().await;
     assert!(change.key.name == "b" && matches!(change.what, Change::Records(records) if records.is_empty()));
@@ -343,24 +343,24 @@ fn put_registration(server: &ApiServer, name: &str, spec: &Value) {
 async fn registration_applies_from_the_first_desired_state() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
-    let rest = |server: &str, until: &str| json!({ "server": server, "since": "2026-01-01T00:00:00Z", "until": until, "owner": "ada", "reason": "disk" });
-    let (over, lasts) = ("2026-01-01T01:00:00Z", "2999-01-01T00:00:00Z");
+    let downtime = |server: &str, until: &str| json!({ "server": server, "since": "2026-01-01T00:00:00Z", "until": until, "owner": "ada", "reason": "disk" });
+    let (expired, future) = ("2026-01-01T01:00:00Z", "2999-01-01T00:00:00Z");
     let spec = json!({
-        "downtimes": [rest("db-1:3306", lasts), rest("db-2:3306", over)],
-        "maintenance": [rest("db-3:3307", lasts)],
-        "candidates": [{ "server": "db-2:3306", "rule": "Must", "until": lasts }, { "server": "db-1:3306", "rule": "Must", "until": over }],
+        "downtimes": [downtime("db-1:3306", future), downtime("db-2:3306", expired)],
+        "maintenance": [downtime("db-3:3307", future)],
+        "candidates": [{ "server": "db-2:3306", "rule": "Must", "until": future }, { "server": "db-1:3306", "rule": "Must", "until": expired }],
     });
     put_registration(&server, "shop", &spec);
     put_cluster(&server, "shop", 1, &servers("db-1"));
     let mut fixture = Fixture::start(&server);
     let first = fixture.desired("shop").await;
-    let resting: Vec<_> = first.policy.maintenance.iter().map(ToString::to_string).collect();
-    assert_eq!(resting, ["db-1:3306", "db-3:3307"]);
+    let in_maintenance: Vec<_> = first.policy.maintenance.iter().map(ToString::to_string).collect();
+    assert_eq!(in_maintenance, ["db-1:3306", "db-3:3307"]);
     let rules: Vec<_> =
         first.policy.promotion.registered.iter().map(|(addr, rule)| format!("{addr} {rule:?}")).collect();
     assert_eq!(rules, ["db-2:3306 Must"]);
     put_registration(&server, "other", &spec);
-    fixture.silence().await;
+    fixture.assert_no_change().await;
     put_registration(&server, "shop", &json!({ "alias": "web" }));
     let after = fixture.desired("shop").await;
     assert!(after.policy.maintenance.is_empty() && after.policy.promotion.registered.is_empty());
@@ -375,8 +375,8 @@ async fn rejected_cluster_still_reports_its_audit_entries() {
     let pause = json!({ "at": "2026-01-01T00:00:00Z", "what": "pause", "by": "ann" });
     put_registration(&server, "shop", &json!({ "changes": [pause] }));
     put_cluster(&server, "shop", 1, &servers("db-1"));
-    let told = Fixture::start(&server).next().await.what;
-    assert!(matches!(&told, Change::Invalid(refusal) if refusal.changes.len() == 1), "it has no Secret: {told:?}");
+    let sent = Fixture::start(&server).next().await.what;
+    assert!(matches!(&sent, Change::Invalid(refusal) if refusal.changes.len() == 1), "it has no Secret: {sent:?}");
 }
 
 #[tokio::test]
@@ -385,12 +385,12 @@ async fn global_recovery_switch_pauses_every_cluster() {
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));
     let (sender, changes) = mpsc::channel(16);
-    let (switch, acts) = watch::channel(None);
-    let controller = Controller::new(&server.client(), Scope::All, sender).with_switch(acts);
+    let (switch, receiver) = watch::channel(None);
+    let controller = Controller::new(&server.client(), Scope::All, sender).with_switch(receiver);
     let stop = CancellationToken::new();
     tokio::spawn(controller.clone().run(stop.clone()));
     let mut fixture = Fixture { server, controller, changes, stop };
-    fixture.silence().await;
+    fixture.assert_no_change().await;
     for why in [Some("ann did it".to_owned()), None] {
         switch.send_replace(Some(why.clone().map_or(Recoveries::Enabled, Recoveries::Disabled)));
         let policy = fixture.desired("shop").await.policy;

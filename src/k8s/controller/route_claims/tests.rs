@@ -21,8 +21,8 @@ fn register(claims: &RouteClaims, namespace: &str, primary: &str, routing: &Valu
         "status": { "primary": primary, "servers": servers } });
     let cluster: MysqlCluster = serde_json::from_value(object).unwrap();
     claims.register(&key(namespace), &cluster);
-    let wishes = wishes("shop", &cluster.spec);
-    Slot::all(&wishes).next().unwrap()
+    let routes = external_routes("shop", &cluster.spec);
+    Slot::all(&routes).next().unwrap()
 }
 
 fn at(host: &str) -> [Destination; 1] {

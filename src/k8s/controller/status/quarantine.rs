@@ -24,21 +24,23 @@ const SET_MAX: usize = 4096;
 /// `rebuilt` names the failover whose old primary was overwritten by a rebuild. If that server is quarantined again,
 /// its errant transactions are newer than the failover, so they also count as `Possible`.
 pub(super) fn render(
-    shown: &Shown,
+    input: &Shown,
     view: &ClusterView,
     previous: &[QuarantineStatus],
     rebuilt: Option<&str>,
 ) -> Vec<QuarantineStatus> {
     let render = |one: &Quarantined| {
         let address = one.server.to_string();
-        let doubted = previous.iter().find(|old| {
+        let already_possible = previous.iter().find(|old| {
             old.address == address && old.record == one.record && old.acknowledged == AcknowledgedStatus::Possible
         });
         let known = |old: &QuarantineStatus| old.address == address && old.record == one.record;
-        let anew = rebuilt.is_some() && rebuilt == one.record.as_deref() && !previous.iter().any(known);
+        let after_rebuild = rebuilt.is_some() && rebuilt == one.record.as_deref() && !previous.iter().any(known);
         let grown = one.record.is_some() && previous.iter().any(|old| old.address == address && grew(old, one));
-        let (acknowledged, reason) = match (one.acknowledged, doubted) {
-            (Acknowledged::Impossible, None) if grown || anew => (AcknowledgedStatus::Possible, GREW.to_owned()),
+        let (acknowledged, reason) = match (one.acknowledged, already_possible) {
+            (Acknowledged::Impossible, None) if grown || after_rebuild => {
+                (AcknowledgedStatus::Possible, GREW_REASON.to_owned())
+            }
             (Acknowledged::Impossible, None) => (AcknowledgedStatus::Impossible, one.reason.clone()),
             (Acknowledged::Impossible, Some(old)) => (AcknowledgedStatus::Possible, old.reason.clone()),
             (Acknowledged::Possible, _) => (AcknowledgedStatus::Possible, one.reason.clone()),
@@ -49,12 +51,12 @@ pub(super) fn render(
             extra: one.extra.as_ref().map(extra),
             acknowledged,
             reason,
-            export: shown.exports.get(&one.server).map(export),
+            export: input.exports.get(&one.server).map(export),
             rebuild: previous
                 .iter()
                 .find(|old| old.address == one.server.to_string() && (old.record == one.record || stays(old)))
                 .and_then(|old| old.rebuild.clone()),
-            instructions: shown.instructions.get(&one.server).cloned().unwrap_or_default(),
+            instructions: input.instructions.get(&one.server).cloned().unwrap_or_default(),
         }
     };
     let found = view.quarantined.iter().map(render);
@@ -74,7 +76,7 @@ pub(super) fn render(
     all
 }
 
-const GREW: &str = "it has transactions that it did not have when it was first looked at after it was replaced: clients \
+const GREW_REASON: &str = "it has transactions that it did not have when it was first looked at after it was replaced: clients \
                     may have been told that they are committed";
 
 /// Checks whether an old primary has gained errant transactions since its entry was written.
@@ -131,9 +133,12 @@ mod tests {
         };
         let sure = shown(Acknowledged::Impossible, &[]);
         assert_eq!(sure.extra.clone().map(|extra| (extra.count, extra.set)), Some((3, Some(SET.to_owned()))));
-        let doubted = shown(Acknowledged::Possible, &[sure]);
-        assert_eq!((doubted.acknowledged, doubted.reason.as_str()), (AcknowledgedStatus::Possible, "Possible"));
-        assert_eq!(shown(Acknowledged::Impossible, std::slice::from_ref(&doubted)), doubted);
+        let already_possible = shown(Acknowledged::Possible, &[sure]);
+        assert_eq!(
+            (already_possible.acknowledged, already_possible.reason.as_str()),
+            (AcknowledgedStatus::Possible, "Possible")
+        );
+        assert_eq!(shown(Acknowledged::Impossible, std::slice::from_ref(&already_possible)), already_possible);
         const MORE: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562:101-104";
         let mut growing = vec![one(Acknowledged::Impossible, SET)];
         let first = render(&everything(), &with(growing.clone()), &[]);
@@ -142,14 +147,14 @@ mod tests {
         assert_eq!(fewer[0].acknowledged, AcknowledgedStatus::Impossible, "the primary got some");
         growing[0].extra = Some(MORE.parse().unwrap());
         let more = render(&everything(), &with(growing.clone()), &first);
-        assert_eq!((more[0].acknowledged, more[0].reason.as_str()), (AcknowledgedStatus::Possible, GREW));
-        assert_eq!(render(&everything(), &with(growing), &more)[0].reason, GREW, "and it stays");
+        assert_eq!((more[0].acknowledged, more[0].reason.as_str()), (AcknowledgedStatus::Possible, GREW_REASON));
+        assert_eq!(render(&everything(), &with(growing), &more)[0].reason, GREW_REASON, "and it stays");
         let found = with(vec![one(Acknowledged::Impossible, SET)]);
         let again = super::render(&everything(), &found, &[], Some("shop-7")).remove(0);
         assert_eq!(again.acknowledged, AcknowledgedStatus::Possible, "it was overwritten since");
         assert_eq!(super::render(&everything(), &found, &first, Some("shop-7")), first, "it is about to be");
         assert_eq!(super::render(&everything(), &found, &[], Some("shop-6")), first);
-        let other = QuarantineStatus { record: Some("shop-8".to_owned()), ..doubted };
+        let other = QuarantineStatus { record: Some("shop-8".to_owned()), ..already_possible };
         assert_eq!(shown(Acknowledged::Impossible, &[other]).acknowledged, AcknowledgedStatus::Impossible);
     }
 

@@ -102,14 +102,14 @@ fn rendered_status_matches_the_snapshot() {
 
 #[test]
 fn queried_name_and_domain_are_rendered_and_the_spec_domain_takes_precedence() {
-    let told = ClusterView { name: Some("told".to_owned()), domain: Some("told.example".to_owned()), ..view() };
-    let told = Shown { view: Some(told), ..shown() };
-    let status = render(&told, &MysqlClusterStatus::default(), at(0));
+    let queried = ClusterView { name: Some("told".to_owned()), domain: Some("told.example".to_owned()), ..view() };
+    let queried = Shown { view: Some(queried), ..shown() };
+    let status = render(&queried, &MysqlClusterStatus::default(), at(0));
     assert_eq!((status.cluster_name.as_deref(), status.domain.as_deref()), (Some("told"), Some("told.example")));
-    let given = Shown { domain: Some("given.example".to_owned()), ..told.clone() };
+    let given = Shown { domain: Some("given.example".to_owned()), ..queried.clone() };
     assert_eq!(render(&given, &status, at(1)).domain.as_deref(), Some("given.example"));
-    let blind = Shown { view: None, ..told };
-    assert_eq!(render(&blind, &status, at(1)).domain.as_deref(), Some("told.example"), "what was known stays");
+    let without_view = Shown { view: None, ..queried };
+    assert_eq!(render(&without_view, &status, at(1)).domain.as_deref(), Some("told.example"), "what was known stays");
 }
 
 #[test]

@@ -31,7 +31,7 @@ pub fn wish(spec: &MysqlClusterSpec) -> Option<Wish> {
 
 /// Returns all routes other than the primary Service: DNS name, proxies, Consul keys and the replica Service. `cluster`
 /// is the name of the object, which is used in default names.
-pub(in crate::k8s::controller) fn wishes(cluster: &str, spec: &MysqlClusterSpec) -> Wishes {
+pub(in crate::k8s::controller) fn external_routes(cluster: &str, spec: &MysqlClusterSpec) -> Wishes {
     let routing = spec.routing.clone().unwrap_or_default();
     let name = routing.dns.as_ref().and_then(|zone| zone.name.clone().or_else(|| spec.domain.clone()));
     let dns = routing.dns.zip(name).map(|(zone, name)| DnsWish {
@@ -57,48 +57,48 @@ pub(in crate::k8s::controller) fn wishes(cluster: &str, spec: &MysqlClusterSpec)
 }
 
 fn keys(cluster: &str, consul: &Consul) -> Vec<ConsulWish> {
-    let wish = ConsulWish {
+    let route = ConsulWish {
         url: consul.url.trim_end_matches('/').to_owned(),
         key: consul.key.clone().unwrap_or_else(|| format!("mysql/master/{cluster}")),
         datacenter: None,
         secret: consul.secret_name.clone(),
     };
-    let of = |name: &String| ConsulWish { datacenter: Some(name.clone()), ..wish.clone() };
-    if consul.datacenters.is_empty() { vec![wish] } else { consul.datacenters.iter().map(of).collect() }
+    let of = |name: &String| ConsulWish { datacenter: Some(name.clone()), ..route.clone() };
+    if consul.datacenters.is_empty() { vec![route] } else { consul.datacenters.iter().map(of).collect() }
 }
 
 /// Returns a name for each route of the cluster. No two clusters of a namespace may share one of these names.
 #[must_use]
 pub fn routes(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> BTreeSet<String> {
-    named(cluster, spec).into_iter().collect()
+    route_names(cluster, spec).into_iter().collect()
 }
 
 /// Returns the first route that the spec lists twice.
-pub(super) fn twice(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Option<String> {
+pub(super) fn first_duplicate(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Option<String> {
     let mut seen = BTreeSet::new();
-    named(cluster, spec).into_iter().find(|name| !seen.insert(name.clone()))
+    route_names(cluster, spec).into_iter().find(|name| !seen.insert(name.clone()))
 }
 
-fn named(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Vec<String> {
-    let Wishes { dns, proxies, hostgroups, keys, readers } = wishes(&cluster.name, spec);
+fn route_names(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Vec<String> {
+    let Wishes { dns, proxies, hostgroups, keys, readers } = external_routes(&cluster.name, spec);
     let services = wish(spec).into_iter().chain(readers);
     services
-        .map(|wish| format!("Service {}/{}", cluster.namespace, wish.service))
+        .map(|route| format!("Service {}/{}", cluster.namespace, route.service))
         .chain(dns.map(|dns| format!("the name {}", dns.name.trim_end_matches('.').to_ascii_lowercase())))
         .chain(
             proxies
                 .iter()
                 .map(|proxy| format!("server {} of the haproxy {}", proxy.server, proxy.address.to_ascii_lowercase())),
         )
-        .chain(hostgroups.iter().flat_map(|wish| {
-            let groups = iter::once(wish.writer).chain(wish.reader);
-            groups.map(|group| format!("hostgroup {group} of the proxysql {}", wish.address.to_ascii_lowercase()))
+        .chain(hostgroups.iter().flat_map(|route| {
+            let groups = iter::once(route.writer).chain(route.reader);
+            groups.map(|group| format!("hostgroup {group} of the proxysql {}", route.address.to_ascii_lowercase()))
         }))
-        .chain(keys.iter().flat_map(|wish| {
+        .chain(keys.iter().flat_map(|route| {
             let (url, datacenter) =
-                (wish.url.to_ascii_lowercase(), wish.datacenter.as_deref().unwrap_or("its datacenter"));
+                (route.url.to_ascii_lowercase(), route.datacenter.as_deref().unwrap_or("its datacenter"));
             let parts = ["", "/hostname", "/port", "/ipv4", "/ipv6"];
-            parts.map(|part| format!("the key {}{part} in {datacenter} of {url}", wish.key))
+            parts.map(|part| format!("the key {}{part} in {datacenter} of {url}", route.key))
         }))
         .collect()
 }

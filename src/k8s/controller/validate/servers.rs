@@ -78,9 +78,9 @@ pub(super) fn known(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
     let replaced = status.last_failover.as_ref().and_then(|failover| failover.from.as_ref());
     let detached = format!("{:?}", Role::Detached);
     let found = status.servers.iter().filter(|server| server.discovered);
-    let held = |address: &String| status.quarantined.iter().any(|held| held.address == *address);
-    let left = |address: &String| Some(address) == replaced || held(address);
-    let counted = found.filter(|server| server.role != detached || left(&server.address));
+    let quarantined = |address: &String| status.quarantined.iter().any(|quarantined| quarantined.address == *address);
+    let must_stay = |address: &String| Some(address) == replaced || quarantined(address);
+    let counted = found.filter(|server| server.role != detached || must_stay(&server.address));
     counted.filter_map(|server| server.address.parse().ok()).collect()
 }
 
@@ -96,11 +96,12 @@ mod tests {
             json!({ "address": format!("{host}:3306"), "role": role, "discovered": discovered, "state": "Answering",
                 "writable": false })
         };
-        let held = json!({ "address": "held:3306", "acknowledged": "Possible", "reason": "somebody wrote there" });
+        let quarantined =
+            json!({ "address": "held:3306", "acknowledged": "Possible", "reason": "somebody wrote there" });
         let status: MysqlClusterStatus = serde_json::from_value(json!({
             "servers": [server("named", "Primary", false), server("found", "Replica", true),
                 server("gone", "Detached", true), server("held", "Detached", true), server("old", "Detached", true)],
-            "quarantined": [held], "lastFailover": { "record": "shop-1", "phase": "Succeeded", "from": "old:3306",
+            "quarantined": [quarantined], "lastFailover": { "record": "shop-1", "phase": "Succeeded", "from": "old:3306",
                 "time": "2026-01-01T00:00:00Z" },
         }))
         .unwrap();

@@ -160,15 +160,15 @@ async fn every_spec_field_reaches_the_policy() {
 async fn explicit_name_and_domain_disable_their_queries() {
     let queries = json!({ "clusterName": "SELECT 'x'", "domain": "SELECT 'd'", "zone": "SELECT 'z'" });
     let mut spec = json!({ "servers": [{ "host": "a" }], "queries": queries });
-    let asked = desired(spec.clone()).await.unwrap().connect.queries;
-    assert_eq!((asked.cluster_name.as_deref(), asked.domain.as_deref()), (Some("SELECT 'x'"), Some("SELECT 'd'")));
+    let queries = desired(spec.clone()).await.unwrap().connect.queries;
+    assert_eq!((queries.cluster_name.as_deref(), queries.domain.as_deref()), (Some("SELECT 'x'"), Some("SELECT 'd'")));
     let mut object = cluster(&spec);
     object.status.as_mut().unwrap().cluster_name = Some("told".to_owned());
     assert_eq!(cluster_name(&object), "told", "two clusters cannot be told the same name");
     spec["clusterName"] = json!("Given");
     spec["domain"] = json!("given.example");
-    let asked = desired(spec.clone()).await.unwrap().connect.queries;
-    assert_eq!((asked.cluster_name, asked.domain, asked.zone.as_deref()), (None, None, Some("SELECT 'z'")));
+    let queries = desired(spec.clone()).await.unwrap().connect.queries;
+    assert_eq!((queries.cluster_name, queries.domain, queries.zone.as_deref()), (None, None, Some("SELECT 'z'")));
     let mut object = cluster(&spec);
     object.status.as_mut().unwrap().cluster_name = Some("told".to_owned());
     assert_eq!(cluster_name(&object), "Given");
@@ -176,7 +176,7 @@ async fn explicit_name_and_domain_disable_their_queries() {
 
 #[tokio::test]
 async fn spec_errors_that_the_crd_cannot_detect_are_rejected() {
-    for (spec, category, words) in [
+    for (spec, category, expected) in [
         (json!({ "servers": [{ "host": "db-1" }, { "host": "DB-1" }] }), "InvalidSpec", "there twice"),
         (json!({ "servers": [{ "host": "a'b" }] }), "InvalidSpec", "servers: host is not"),
         (
@@ -200,7 +200,7 @@ async fn spec_errors_that_the_crd_cannot_detect_are_rejected() {
     ] {
         let error = desired(spec).await.unwrap_err();
         assert_eq!(error.category(), category);
-        assert!(error.to_string().contains(words), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }
 

@@ -33,14 +33,14 @@ pub(super) enum Fault {
 
 /// One client's connection to the server.
 #[derive(Debug, Clone)]
-pub(super) struct Way {
+pub(super) struct Connection {
     server: FakeServer,
     fault: Arc<Mutex<Option<Fault>>>,
     /// HTTP method of each request for the Lease, excluding watches and their lists.
     requests: Arc<Mutex<Vec<Method>>>,
 }
 
-impl Way {
+impl Connection {
     pub(super) fn set(&self, fault: Option<Fault>) {
         *self.fault.lock().unwrap() = fault;
     }
@@ -73,10 +73,10 @@ impl FakeServer {
         server
     }
 
-    pub(super) fn client(&self) -> (Client, Way) {
-        let way = Way { server: self.clone(), fault: Arc::default(), requests: Arc::default() };
-        let router = Router::new().fallback(any(handle)).with_state(way.clone());
-        (Client::new(router, "ops"), way)
+    pub(super) fn client(&self) -> (Client, Connection) {
+        let connection = Connection { server: self.clone(), fault: Arc::default(), requests: Arc::default() };
+        let router = Router::new().fallback(any(handle)).with_state(connection.clone());
+        (Client::new(router, "ops"), connection)
     }
 
     pub(super) fn lease(&self) -> Value {
@@ -92,7 +92,7 @@ impl FakeServer {
 
     pub(super) fn delete(&self) {
         let lease = self.store().lease.take();
-        self.tell("DELETED", &lease.unwrap_or_default());
+        self.notify("DELETED", &lease.unwrap_or_default());
     }
 
     fn store(&self) -> MutexGuard<'_, Store> {
@@ -107,11 +107,11 @@ impl FakeServer {
         lease["metadata"]["resourceVersion"] = json!(store.version.to_string());
         let kind = if store.lease.replace(lease.clone()).is_some() { "MODIFIED" } else { "ADDED" };
         drop(store);
-        self.tell(kind, &lease);
+        self.notify(kind, &lease);
         lease
     }
 
-    fn tell(&self, kind: &str, lease: &Value) {
+    fn notify(&self, kind: &str, lease: &Value) {
         // Sending fails if there is no watcher, which is fine.
         drop(self.events.send(json!({"type": kind, "object": lease})));
     }
@@ -166,15 +166,15 @@ fn status(code: StatusCode, reason: &str) -> Response {
     (code, Json(body)).into_response()
 }
 
-async fn handle(State(way): State<Way>, method: Method, uri: Uri, body: Bytes) -> Response {
-    let fault = *way.fault.lock().unwrap();
+async fn handle(State(connection): State<Connection>, method: Method, uri: Uri, body: Bytes) -> Response {
+    let fault = *connection.fault.lock().unwrap();
     if method != Method::GET || uri.path().ends_with(NAME) {
-        way.requests.lock().unwrap().push(method.clone());
+        connection.requests.lock().unwrap().push(method.clone());
     }
     match fault {
-        None => return way.server.serve(&method, &uri, &body),
+        None => return connection.server.serve(&method, &uri, &body),
         Some(Fault::Broken) => return status(StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),
-        Some(Fault::Unanswered) => drop(way.server.serve(&method, &uri, &body)),
+        Some(Fault::Unanswered) => drop(connection.server.serve(&method, &uri, &body)),
         Some(Fault::Lost) => {}
     }
     std::future::pending().await

@@ -62,7 +62,7 @@ async fn cluster_is_rejected_until_its_pods_can_be_listed() {
         let mut fixture = Fixture::start(&server);
         let Problem { category, message } = fixture.refused("shop").await;
         assert_eq!((&*category, &*message), ("InvalidSpec", "podSelector cannot be used: injected fault"));
-        fixture.silence().await;
+        fixture.assert_no_change().await;
         server.clear_faults();
         assert_eq!(addresses(&fixture.desired("shop").await), ["10.0.0.1:3306"]);
     }
