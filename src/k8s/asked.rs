@@ -60,7 +60,7 @@ pub async fn switchover(client: &Client, namespace: &str, spec: MysqlSwitchoverS
     let status = finished.status.unwrap_or_default();
     let record = status.record.filter(|_| succeeded).ok_or_else(|| failure_message(status.message))?;
     let api: Api<MysqlFailover> = Api::namespaced(client.clone(), namespace);
-    call("read the record", api.get(&record)).await.map_err(|error| error.to_string())
+    call("read the MysqlFailover", api.get(&record)).await.map_err(|error| error.to_string())
 }
 
 /// Creates a dry-run `MysqlSwitchover` and returns it with the results of its checks. The object is deleted afterwards,
@@ -75,8 +75,10 @@ pub async fn check(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) 
     };
     let finished = create_and_wait(client, namespace, &prefix, MysqlSwitchover::new("", spec), is_finished).await?;
     let api: Api<MysqlSwitchover> = Api::namespaced(client.clone(), namespace);
-    if let Err(error) = call("remove the dry run", api.delete(&finished.name_any(), &DeleteParams::default())).await {
-        tracing::debug!("{} stays: {error}", finished.name_any());
+    if let Err(error) =
+        call("delete the dry-run MysqlSwitchover", api.delete(&finished.name_any(), &DeleteParams::default())).await
+    {
+        tracing::debug!(namespace, name = finished.name_any(), %error, "failed to delete a dry-run MysqlSwitchover");
     }
     Ok(finished)
 }
@@ -96,7 +98,7 @@ pub async fn failover(client: &Client, namespace: &str, spec: MysqlFailoverSpec)
 }
 
 fn failure_message(message: Option<String>) -> String {
-    message.unwrap_or_else(|| "no reason is written down".to_owned())
+    message.unwrap_or_else(|| "the request did not succeed, and its status gives no reason".to_owned())
 }
 
 /// Creates `object` with a generated name and watches it until `is_finished` returns true.
@@ -118,16 +120,20 @@ where
 {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     (object.meta_mut().name, object.meta_mut().generate_name) = (None, Some(format!("{prefix}-api-")));
-    let created = call("make what was asked for", api.create(&PostParams::default(), &object)).await;
-    let name = created.map_err(|error| error.to_string())?.name_any();
+    let created = call("create the resource for the request", api.create(&PostParams::default(), &object)).await;
+    let (kind, name) = (K::kind(&()), created.map_err(|error| error.to_string())?.name_any());
     let finished = async {
         loop {
             match await_condition(api.clone(), &name, |object: Option<&K>| object.is_none_or(&is_finished)).await {
-                Ok(found) => return found.ok_or_else(|| format!("{name} was deleted")),
+                Ok(found) => {
+                    return found.ok_or_else(|| format!("{kind} {namespace}/{name} was deleted before it finished"));
+                }
                 Err(_) => sleep(RETRY_DELAY).await,
             }
         }
     };
-    let timed_out = || Err(format!("{name} goes on; it has not ended within {} s", WAIT_LIMIT.as_secs()));
+    let seconds = WAIT_LIMIT.as_secs();
+    let command = format!("kubectl -n {namespace} describe {} {name}", K::plural(&()));
+    let timed_out = || Err(format!("{kind} {name} has not finished within {seconds} s; check it with `{command}`"));
     timeout(WAIT_LIMIT, finished).await.unwrap_or_else(|_| timed_out())
 }

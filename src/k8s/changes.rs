@@ -107,7 +107,7 @@ pub async fn change(
     loop {
         let before = call("read the MysqlCluster", api.get(name)).await?;
         let patch = Patch::Merge(spec(&before, field, &value(&before), pause));
-        match call("change the MysqlCluster", api.patch(name, &params, &patch)).await {
+        match call("update the MysqlCluster", api.patch(name, &params, &patch)).await {
             Err(error) if error.is_conflict() && attempt < CAS_ATTEMPTS_MAX => attempt += 1,
             done => return done.map(drop),
         }
@@ -149,7 +149,7 @@ mod tests {
         let before = [entry(&["db-1:3306", "db-2:3306"], 200), entry(&["db-1:3306"], 300), entry(&["db-3:3306"], 90)];
         let wanted = entry(&["db-1:3306"], 400);
         let after = maintenance(&before, "db-1:3306", Some(wanted.clone()), at(100));
-        assert_eq!(after, [entry(&["db-2:3306"], 200), wanted], "that of db-3 is over");
+        assert_eq!(after, [entry(&["db-2:3306"], 200), wanted], "the entry of db-3 has expired");
         assert_eq!(maintenance(&before, "db-1:3306", None, at(100)), [entry(&["db-2:3306"], 200)]);
     }
 
@@ -168,7 +168,7 @@ mod tests {
         assert!(!ends("db-3:3307", "db-3:3306") && !ends("db-33", "db-3:3306"));
         let (host, one) = (entry(&["db-3"], 300), entry(&["db-3:3306"], 200));
         let both = maintenance(std::slice::from_ref(&host), "db-3:3306", Some(one.clone()), at(100));
-        assert_eq!(both, [host, one], "another server of the host may still be worked on");
+        assert_eq!(both, [host, one], "the host entry may cover other servers");
     }
 
     #[tokio::test]

@@ -23,7 +23,7 @@ const CONNECT: Duration = Duration::from_secs(2);
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// The call timed out. It may or may not have taken effect.
-    #[error("cannot {what}: the api server did not answer within {ms} ms")]
+    #[error("failed to {what}: the API server did not respond within {ms} ms")]
     Timeout {
         /// The attempted action, for example "read the Lease".
         what: &'static str,
@@ -31,7 +31,7 @@ pub enum CallError {
         ms: u128,
     },
     /// The API server returned an error, or the connection failed.
-    #[error("cannot {what}: {}", describe(error))]
+    #[error("failed to {what}: {}", describe(error))]
     Api {
         /// The attempted action, for example "read the Lease".
         what: &'static str,
@@ -96,7 +96,7 @@ pub fn configure(config: &mut kube::Config) {
     config.read_timeout = Some(READ_TIMEOUT);
 }
 
-/// Waits at most `budget` for `call`. `what` completes the error message "cannot ...".
+/// Waits at most `budget` for `call`. `what` completes the error message "failed to ...".
 ///
 /// # Errors
 /// [`CallError`].
@@ -132,8 +132,8 @@ mod tests {
         let server = ApiServer::new();
         server.set_faults(|_| Some(Fault::Hang));
         let api: Api<ConfigMap> = Api::default_namespaced(server.client());
-        let error = within(Duration::from_millis(20), "read it", api.get("a")).await.unwrap_err();
-        assert_eq!(error.to_string(), "cannot read it: the api server did not answer within 20 ms");
+        let error = within(Duration::from_millis(20), "read the ConfigMap", api.get("a")).await.unwrap_err();
+        assert_eq!(error.to_string(), "failed to read the ConfigMap: the API server did not respond within 20 ms");
         assert!(!error.is_refusal());
     }
 
@@ -141,10 +141,10 @@ mod tests {
     async fn rejections_are_distinguished_from_unknown_outcomes() {
         let server = ApiServer::new();
         let api: Api<ConfigMap> = Api::default_namespaced(server.client());
-        let error = call("read it", api.get("a")).await.unwrap_err();
+        let error = call("read the ConfigMap", api.get("a")).await.unwrap_err();
         assert!(error.is_not_found() && error.is_refusal(), "{error}");
         server.set_faults(|_| Some(Fault::Refuse(503)));
-        let error = call("read it", api.get("a")).await.unwrap_err();
+        let error = call("read the ConfigMap", api.get("a")).await.unwrap_err();
         assert!(!error.is_not_found() && !error.is_refusal(), "{error}");
     }
 }

@@ -68,7 +68,7 @@ impl Events {
                 let mut next = Some(first);
                 while let Some((event, regarding)) = next {
                     if let Err(error) = call("publish an Event", recorder.publish(&event, &regarding)).await {
-                        tracing::debug!("{error}");
+                        tracing::debug!(reason = event.reason, %error, "failed to publish an Event");
                     }
                     next = waiting.try_recv().ok();
                 }
@@ -91,7 +91,7 @@ impl Events {
             secondary: related,
         };
         if self.queue.try_send((event, regarding)).is_err() {
-            tracing::warn!("an Event is dropped: too many are waiting");
+            tracing::warn!("dropping an Event because the queue is full");
         }
     }
 
@@ -149,7 +149,7 @@ mod tests {
                 events.recovery(&key(), "uid", &format!("shop-{count}"), &event("Writable"));
             }
         };
-        tokio::time::timeout(Duration::from_secs(1), publishing).await.expect("telling does not wait");
+        tokio::time::timeout(Duration::from_secs(1), publishing).await.expect("publishing must not block");
         assert!(server.calls().len() <= 2);
         work.abort();
     }

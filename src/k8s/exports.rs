@@ -166,7 +166,8 @@ impl Export {
     /// Returns the reason why no Job can perform this export, if there is one.
     #[must_use]
     pub fn impossible(&self) -> Option<&'static str> {
-        (self.set.len() > SET_MAX).then_some("the set is too long for a Job: follow the instructions")
+        let reason = "the errant GTID set is too long for an export Job; follow status.quarantined[].instructions";
+        (self.set.len() > SET_MAX).then_some(reason)
     }
 
     /// Builds the definition of the export Job.
@@ -265,7 +266,7 @@ mod tests {
             name("a", &one("db-1:3306", Some("shop-7"), 104)),
         ];
         assert!(others.iter().all(|other| *other != name("a", &first)), "{others:?}");
-        assert_eq!(name("a", &first), "baton-export-a29f8b23c9c39c02", "it must not change with the version");
+        assert_eq!(name("a", &first), "baton-export-a29f8b23c9c39c02", "the name must be stable across versions");
         let v6 = Export::of(&key, "a", &config, &one("[2001:db8::1]:3306", None, 103)).unwrap();
         assert!(v6.place.starts_with("saved/shop-2001-db8--1-3306-") && v6.place.ends_with(".binlog"), "{}", v6.place);
         let growing = Quarantined { extra: None, ..first };
@@ -299,7 +300,9 @@ mod tests {
         let (key, one, config) = (key(), one("db-1:3306", Some("shop-7"), 103), config(Target::S3(bucket())));
         let export = Export::of(&key, "a", &config, &one).unwrap();
         assert_eq!(export.place, format!("s3://saved/mysql/shop/{}.binlog", export.file));
-        let Work::Program(task) = export.task(&key, "a", &config, &one).work else { panic!("another image") };
+        let Work::Program(task) = export.task(&key, "a", &config, &one).work else {
+            panic!("expected the operator's image")
+        };
         let env = task.env.iter().filter(|variable| variable.name.starts_with("BATON_S3_"));
         insta::assert_yaml_snapshot!(serde_json::to_value((&task.volumes, env.collect::<Vec<_>>())).unwrap());
         let plain = Target::S3(S3Export { prefix: None, ..bucket() });

@@ -83,7 +83,7 @@ pub fn problem(hook: &Hook) -> Option<String> {
     let sql = hook.sql.iter().flat_map(|sql| sql.params.iter().map(String::as_str));
     let http = hook.http.iter().flat_map(|http| http.headers.values().chain(&http.body).chain([&http.url]));
     let unknown = sql.chain(http.flat_map(|text| referenced_names(text))).find(unknown)?;
-    Some(format!("hook {}: there is no variable {unknown}", hook.name))
+    Some(format!("hook {} refers to the unknown variable {unknown}", hook.name))
 }
 
 /// Returns the reason why a hook must never be run if its `sh -c` script uses `$(NAME)` where `"$NAME"` is meant.
@@ -94,7 +94,7 @@ pub fn problem(hook: &Hook) -> Option<String> {
 pub fn unsafe_line(hook: &Hook) -> Option<String> {
     let name = referenced_names(script(hook.job.as_ref()?)?)
         .find(|name| name.starts_with("BATON_") || name.starts_with("ORC_"))?;
-    Some(format!("a shell would run what $({name}) says: write \"${name}\", in quotes"))
+    Some(format!("the shell script uses $({name}), which would run the value as code; write \"${name}\" instead"))
 }
 
 /// Returns the script that a shell would run, as in `sh -c SCRIPT` or `bash -euo pipefail -c SCRIPT`, also after a

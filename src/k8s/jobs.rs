@@ -213,7 +213,9 @@ impl Jobs {
         let found = within(BUDGET, "read the Job", api.get_opt(&task.name)).await?;
         let outcome = |found: &Job| match same(found, &job(&self.setup, task), task.hook.is_some()) {
             true => outcome(found),
-            false => Outcome::Failed(format!("the Job {} is not what Baton makes: somebody else made it", task.name)),
+            false => {
+                Outcome::Failed(format!("Job {} exists, but has another owner or spec than Baton expects", task.name))
+            }
         };
         Ok(found.map(|found| (outcome(&found), found.metadata.uid.unwrap_or_default())))
     }
@@ -265,7 +267,7 @@ pub fn outcome(job: &Job) -> Outcome {
     }
     if let Some(failed) = ended("Failed") {
         let message = failed.message.as_deref().or(failed.reason.as_deref());
-        return Outcome::Failed(message.unwrap_or("it failed").chars().take(256).collect());
+        return Outcome::Failed(message.unwrap_or("the Job failed without a message").chars().take(256).collect());
     }
     if status.active.unwrap_or_default() > 0 { Outcome::Running } else { Outcome::Pending }
 }

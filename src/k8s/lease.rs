@@ -97,11 +97,11 @@ impl Leadership for Leader {
 /// Reasons why a Lease request produced no usable response.
 #[derive(Debug, thiserror::Error)]
 enum CallError {
-    #[error("no answer within {0} ms")]
+    #[error("the API server did not respond within {0} ms")]
     Timeout(u64),
-    #[error("lease in the answer has no uid or resource version")]
+    #[error("the API server returned a Lease without a UID or resourceVersion")]
     Malformed,
-    #[error("lease was not read before it is written")]
+    #[error("cannot update the Lease before it has been read")]
     Unread,
     #[error(transparent)]
     Api(#[from] kube::Error),
@@ -201,8 +201,8 @@ impl<C: Clock> Elector<C> {
         if result.is_ok() == self.failing {
             self.failing = result.is_err();
             match &result {
-                Ok(_) => tracing::info!("requests for the lease succeed again"),
-                Err(error) => tracing::warn!(%error, "request for the lease failed, trying on"),
+                Ok(_) => tracing::info!("leader election Lease requests succeed again"),
+                Err(error) => tracing::warn!(%error, "leader election Lease request failed; retrying"),
             }
         }
         result.unwrap_or(Input::Failed)

@@ -141,7 +141,7 @@ mod tests {
         assert_eq!(names(&mirror), ["a", "b"]);
         mirror.apply(Event::Init);
         mirror.apply(Event::InitApply(object("c")));
-        assert_eq!(names(&mirror), ["a", "b"], "until the new list is whole");
+        assert_eq!(names(&mirror), ["a", "b"], "the old objects stay until the new list is complete");
         mirror.apply(Event::InitDone);
         assert_eq!(names(&mirror), ["c"]);
         assert!(mirror.apply(Event::Delete(object("c"))));

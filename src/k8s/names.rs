@@ -22,7 +22,7 @@ pub(crate) fn is_valid(name: &str) -> bool {
 /// The error message for a name that is not valid.
 pub(crate) fn refusal(name: &str) -> String {
     let name: String = name.chars().take(NAME_LEN_MAX).collect();
-    format!("{name:?} is not the name of an object in this namespace; use lower-case letters, digits, '-' and '.'")
+    format!("{name:?} is not a valid Kubernetes object name; use only lowercase letters, digits, '-' and '.'")
 }
 
 fn first_invalid<'a>(references: impl IntoIterator<Item = Reference<'a>>) -> Option<String> {

@@ -147,18 +147,18 @@ impl Operations {
             let Some(object) =
                 object.filter(|object| !is_finished(object) && object.uid().as_ref() == Some(&report.uid))
             else {
-                return Err(JournalError::Lost(format!("{name} is over or gone")));
+                return Err(JournalError::Lost(format!("MysqlOperation {name} has finished or was deleted")));
             };
             let object = MysqlOperation { status: Some(render_status(&object, report)), ..object };
             let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
             let put = self.api.replace_status(name, &params, &object);
-            match call("write the MysqlOperation", put).await {
+            match call("write the MysqlOperation status", put).await {
                 Err(error) if error.is_conflict() => {}
                 // A retry would be rejected too.
                 Err(error) if error.is_refusal() => return Err(JournalError::Lost(error.to_string())),
                 written => return written.map(drop).map_err(|error| unavailable(&error)),
             }
         }
-        Err(JournalError::Unavailable(format!("{name} changes all the time")))
+        Err(JournalError::Unavailable(format!("repeated write conflicts on MysqlOperation {name}")))
     }
 }

@@ -44,7 +44,7 @@ where
     for object in objects.iter().take(REMOVALS_MAX) {
         let preconditions = Preconditions { uid: object.uid(), resource_version: None };
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
-        match call("remove what is over", api.delete(&object.name_any(), &params)).await {
+        match call("delete an old finished resource", api.delete(&object.name_any(), &params)).await {
             Ok(_) => {}
             Err(error) if error.is_not_found() || error.is_conflict() => {}
             Err(error) => return Err(error),

@@ -79,12 +79,24 @@ fn unavailable(error: &CallError) -> JournalError {
 /// Converts an error from reading or writing the existing record `name`. If the record was deleted, its executor has
 /// lost it and must stop.
 fn record_error(name: &str, error: &CallError) -> JournalError {
-    if error.is_not_found() { JournalError::Lost(format!("{name} is gone")) } else { unavailable(error) }
+    if error.is_not_found() {
+        JournalError::Lost(format!("MysqlFailover {name} was deleted"))
+    } else {
+        unavailable(error)
+    }
 }
 
-/// Returns the error for a compare-and-swap on `object` that has used up its attempts.
-fn contended(object: impl std::fmt::Display) -> JournalError {
-    JournalError::Unavailable(format!("{object} changes all the time"))
+/// Returns the error for a compare-and-swap that has used up its attempts.
+fn contended(kind: &str, name: &str) -> JournalError {
+    JournalError::Unavailable(format!("repeated write conflicts on {kind} {name}"))
+}
+
+/// Returns a message that names the executor of the record `name`.
+fn executed_by(name: &str, executor: Option<&str>) -> String {
+    match executor {
+        Some(executor) => format!("MysqlFailover {name} is being executed by {executor}"),
+        None => format!("MysqlFailover {name} has no executor"),
+    }
 }
 
 fn params() -> PostParams {
@@ -202,7 +214,7 @@ impl Records {
             }
             let params = params();
             let put = self.records.replace_status(&name, &params, &record);
-            match within(self.budget, "write the MysqlFailover", put).await {
+            match within(self.budget, "write the MysqlFailover status", put).await {
                 Ok(written) => {
                     *self.newest.lock().await = Some(written);
                     return Ok(());
@@ -224,7 +236,7 @@ impl Records {
         }
         let done = matches!(record_swap(&record, recovery, access, self.lease_s)?, Swap::Done);
         *self.newest.lock().await = Some(record);
-        if done { Ok(()) } else { Err(contended(&name)) }
+        if done { Ok(()) } else { Err(contended("MysqlFailover", &name)) }
     }
 
     /// Applies `change` to the latest cluster status and writes it by compare-and-swap. `change` returns `false` if no
@@ -250,7 +262,7 @@ impl Records {
                 Err(error) => cluster = self.cluster().await.map_err(|_| unavailable(&error))?,
             }
         }
-        Err(contended(format_args!("the status of {}", self.key)))
+        Err(contended("MysqlCluster", &self.key.name))
     }
 
     /// Raises the cluster's epoch by compare-and-swap. The recovery of an intermediate primary does not raise it, and
@@ -268,7 +280,7 @@ impl Records {
             }
             let params = params();
             let put = self.clusters.replace_status(&self.key.name, &params, &cluster);
-            match within(self.budget, "raise the epoch", put).await {
+            match within(self.budget, "raise status.epoch of the MysqlCluster", put).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
                 Err(error) => {
@@ -282,7 +294,7 @@ impl Records {
                 }
             }
         }
-        Err(contended(format_args!("the status of {}", self.key)))
+        Err(contended("MysqlCluster", &self.key.name))
     }
 }
 
@@ -290,7 +302,7 @@ impl Records {
 /// otherwise.
 fn superseded(mut recovery: Recovery, reason: &str) -> Recovery {
     recovery.phase = if recovery.phase == Phase::Pending { Phase::Refused } else { Phase::Failed };
-    recovery.message = format!("another recovery went ahead: {reason}");
+    recovery.message = format!("superseded by another recovery: {reason}");
     recovery
 }
 
@@ -323,7 +335,7 @@ fn record_swap(
     let executor = before.executor.as_deref();
     let begun = before.phase.is_some_and(|phase| read_phase(phase) != Phase::Pending);
     if matches!(access, WriteAccess::Begin) && begun {
-        return Err(JournalError::Lost(format!("{name} was carried out before")));
+        return Err(JournalError::Lost(format!("MysqlFailover {name} has already started or finished")));
     }
     if matches!(access, WriteAccess::Delegate) && executor::is_delegated(&before, recovery) {
         return Ok(Swap::Done);
@@ -335,8 +347,7 @@ fn record_swap(
         _ => false,
     };
     if !ours {
-        let executor = executor.unwrap_or("nobody");
-        return Err(JournalError::Lost(format!("{name} is carried out by {executor}")));
+        return Err(JournalError::Lost(executed_by(&name, executor)));
     }
     let now = Timestamp::now();
     let mut status = status_of(recovery);
@@ -377,13 +388,13 @@ fn epoch_swap(
     match current.cmp(&wanted) {
         std::cmp::Ordering::Equal if recovery.part == Part::IntermediatePrimary => Ok(Swap::Done),
         _ if recovery.part == Part::IntermediatePrimary => {
-            Err(JournalError::Lost(format!("epoch {current} has begun")))
+            Err(JournalError::Lost(format!("the cluster is already at epoch {current}")))
         }
-        std::cmp::Ordering::Greater => Err(JournalError::Lost(format!("epoch {current} has begun"))),
+        std::cmp::Ordering::Greater => Err(JournalError::Lost(format!("the cluster is already at epoch {current}"))),
         std::cmp::Ordering::Equal if holder == Some(name) => Ok(Swap::Done),
         std::cmp::Ordering::Equal => {
-            let holder = holder.unwrap_or("somebody else");
-            Err(JournalError::Lost(format!("epoch {current} is begun by {holder}")))
+            let holder = holder.map_or_else(|| "another recovery".to_owned(), |name| format!("MysqlFailover {name}"));
+            Err(JournalError::Lost(format!("epoch {current} was already started by {holder}")))
         }
         std::cmp::Ordering::Less => {
             status.epoch = Some(wanted);

@@ -87,7 +87,7 @@ pub async fn register(
         let written = if is_there {
             call("write the MysqlRegistration", api.replace(&cluster.name, &params, &object)).await
         } else {
-            call("make the MysqlRegistration", api.create(&params, &object)).await
+            call("create the MysqlRegistration", api.create(&params, &object)).await
         };
         match written {
             Ok(object) => return Ok(object.spec),
@@ -95,7 +95,7 @@ pub async fn register(
             Err(error) => return Err(error.to_string()),
         }
     }
-    Err(format!("the MysqlRegistration {} changes all the time", cluster.name))
+    Err(format!("repeated write conflicts on MysqlRegistration {cluster}; try again"))
 }
 
 /// Adds an audit entry to a cluster's registration for a change that was made to another object, such as a pause.
@@ -111,7 +111,7 @@ pub async fn note(client: &Client, cluster: &ClusterKey, uid: &str, entry: &Deed
         Ok(())
     };
     let written = register(client, cluster, uid, &entry.by, &add).await;
-    written.map(drop).map_err(|reason| format!("it is done, but the audit does not tell it: {reason}"))
+    written.map(drop).map_err(|reason| format!("the change was applied, but its audit entry may be missing: {reason}"))
 }
 
 #[cfg(test)]
@@ -147,7 +147,7 @@ mod tests {
         };
         register(&server.client(), &key(), "u", "ann", &change).await.unwrap();
         register(&server.client(), &key(), "u", "bob", &change).await.unwrap();
-        assert_eq!(server.writes().len(), 1, "what is so already is not written");
+        assert_eq!(server.writes().len(), 1, "an unchanged spec is not written");
         let mut stored = server.object("mysqlregistrations", "default", "shop").unwrap()["spec"].clone();
         let changes = stored.as_object_mut().unwrap().remove("changes").unwrap();
         assert_eq!(stored, json!({ "alias": "web", "pools": [pool("new", "2999-01-01T00:00:00Z")] }));
@@ -169,7 +169,7 @@ mod tests {
         );
         server.set_faults(|_| Some(Fault::Refuse(503)));
         let error = note(&server.client(), &key(), "u", &entry).await.unwrap_err();
-        assert!(error.starts_with("it is done, but"), "{error}");
+        assert!(error.starts_with("the change was applied, but"), "{error}");
     }
 
     #[tokio::test]
@@ -194,8 +194,8 @@ mod tests {
         assert!(both.0.is_ok() && both.1.is_ok(), "{both:?}");
         let stored = server.object("mysqlregistrations", "default", "shop").unwrap();
         assert_eq!(stored["spec"]["tags"].as_array().unwrap().len(), 2);
-        assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], "u", "it goes with its cluster");
-        assert_eq!(stored["spec"]["changes"].as_array().unwrap().len(), 2, "and each has an entry");
+        assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], "u", "the cluster owns the registration");
+        assert_eq!(stored["spec"]["changes"].as_array().unwrap().len(), 2, "each change has an audit entry");
         let refused = register(&client, &key, "u", "ann", &|_: &mut _| Err("no".to_owned())).await;
         assert_eq!(refused, Err("no".to_owned()));
         assert!(server.writes().iter().all(|call| call.verb != Verb::Patch));

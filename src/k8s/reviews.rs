@@ -34,7 +34,7 @@ pub async fn holder(client: &Client, token: &SecretString) -> Result<Option<User
     let spec = TokenReviewSpec { token: token.expose_secret().to_owned(), audiences: None };
     let review = TokenReview { spec, ..TokenReview::default() };
     let api: Api<TokenReview> = Api::all(client.clone());
-    let status = call("review a token", api.create(&PostParams::default(), &review)).await?.status;
+    let status = call("create a TokenReview", api.create(&PostParams::default(), &review)).await?.status;
     Ok(status.filter(|status| status.authenticated == Some(true)).and_then(|status| status.user))
 }
 
@@ -57,7 +57,7 @@ pub async fn may(
     let results = stream::iter(requests.collect::<Vec<_>>()).map(|review| {
         let api = api.clone();
         async move {
-            let response = call("review somebody's rights", api.create(&PostParams::default(), &review)).await?;
+            let response = call("create a SubjectAccessReview", api.create(&PostParams::default(), &review)).await?;
             Ok(response.status.is_some_and(|status| status.allowed))
         }
     });
@@ -120,6 +120,6 @@ mod tests {
             assert_eq!((may(READING).await, may(CHANGING).await), (reads, changes), "{namespaces:?}");
         }
         server.set_reviewer(|_| Value::Null);
-        assert!(!may(&client, &ann, &[], READING).await.unwrap(), "no answer is no right");
+        assert!(!may(&client, &ann, &[], READING).await.unwrap(), "a review without a status denies access");
     }
 }

@@ -40,15 +40,19 @@ pub enum RoutingError {
     #[error(transparent)]
     Call(#[from] CallError),
     /// A Service with this name exists, and this cluster does not own it or it has a selector.
-    #[error("service {service} is not Baton's ({reason}): remove it or choose another name")]
+    #[error(
+        "Baton cannot manage Service {service}, which {reason}; delete the Service or change its name in spec.routing"
+    )]
     Foreign {
         /// Name of the Service.
         service: String,
-        /// Evidence that the Service is not Baton's: its owner or its selector.
+        /// Evidence that the Service is not Baton's: its owner or its selector, as in "has a selector".
         reason: String,
     },
     /// The server is addressed by host name, but an EndpointSlice needs an IP address.
-    #[error("{0} is not an IP address, and a Service can only lead to IP addresses: name the server by its address")]
+    #[error(
+        "cannot add {0} to a Service, because endpoints must be IP addresses; list the server by IP in spec.servers"
+    )]
     NotAnAddress(ServerAddr),
 }
 

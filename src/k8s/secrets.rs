@@ -43,16 +43,16 @@ impl fmt::Debug for Loaded {
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     /// The name is not a valid Kubernetes object name.
-    #[error("secret {}", names::refusal(.0))]
+    #[error("invalid Secret reference: {}", names::refusal(.0))]
     InvalidName(String),
     /// The Secret does not exist.
-    #[error("secret {0} does not exist in this namespace: create it, or correct the reference")]
+    #[error("Secret {0} does not exist in this namespace; create it, or correct its name in the spec")]
     Missing(String),
     /// Baton lacks permission to read the Secret.
-    #[error("secret {0} may not be read: allow `get` on it to Baton's service account")]
+    #[error("permission to read Secret {0} was denied; grant `get` on that Secret to Baton's ServiceAccount")]
     Forbidden(String),
     /// A required key is missing.
-    #[error("secret {name} has no key {key}")]
+    #[error("Secret {name} lacks the required key {key}")]
     NoKey {
         /// Name of the Secret.
         name: String,
@@ -60,7 +60,7 @@ pub enum SecretError {
         key: &'static str,
     },
     /// A value is not valid UTF-8.
-    #[error("secret {name}: the value of {key} is not text in utf-8")]
+    #[error("key {key} of Secret {name} is not valid UTF-8")]
     NotText {
         /// Name of the Secret.
         name: String,
@@ -68,7 +68,7 @@ pub enum SecretError {
         key: &'static str,
     },
     /// The keys that Baton uses are too large.
-    #[error("secret {name}: the keys that Baton uses have {size} bytes, and the limit is {limit} bytes")]
+    #[error("the values that Baton reads from Secret {name} total {size} bytes, but the limit is {limit} bytes")]
     TooLarge {
         /// Name of the Secret.
         name: String,
@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(loaded.text("username").unwrap().expose_secret(), "baton", "without the line break");
         assert!(!format!("{loaded:?} {:?}", loaded.text("password")).contains("hunter2"));
         assert_eq!(loaded.redact("baton: hunter2 is wrong"), "baton: [redacted] is wrong");
-        assert_eq!(loaded.text("nothing").unwrap_err().to_string(), "secret s has no key nothing");
+        assert_eq!(loaded.text("nothing").unwrap_err().to_string(), "Secret s lacks the required key nothing");
         assert_eq!(loaded.text("binary").unwrap_err().category(), "SecretIncomplete");
         assert_eq!(loaded, fetch(&api, "s").await.unwrap());
         put(&server, &json!({ "username": "YmF0b24K", "password": "bmV3" }));
@@ -219,7 +219,7 @@ mod tests {
         let kept = loaded.clone().only(&["password"], 7).unwrap();
         assert_eq!(kept.texts().collect::<Vec<_>>(), [("password".to_owned(), "hunter2".to_owned())]);
         let error = loaded.only(&["password"], 6).unwrap_err().to_string();
-        assert_eq!(error, "secret s: the keys that Baton uses have 7 bytes, and the limit is 6 bytes");
+        assert_eq!(error, "the values that Baton reads from Secret s total 7 bytes, but the limit is 6 bytes");
     }
 
     #[tokio::test]
@@ -228,7 +228,8 @@ mod tests {
         server.set_faults(|_| Some(Fault::Refuse(503)));
         let error = fetch(&Api::default_namespaced(server.client()), "../../b/secrets/x").await.unwrap_err();
         assert_eq!(error.category(), "InvalidSpec");
-        assert!(error.to_string().starts_with("secret \"../../b/secrets/x\" is not the name of an object"), "{error}");
+        let expected = "invalid Secret reference: \"../../b/secrets/x\" is not a valid Kubernetes object name";
+        assert!(error.to_string().starts_with(expected), "{error}");
     }
 
     #[tokio::test]

@@ -38,7 +38,7 @@ pub async fn apply(
         "spec": spec,
     });
     let params = PatchParams::apply(MANAGER).force();
-    let written = call("change the MysqlCluster", api.patch(&cluster.name, &params, &Patch::Apply(&wanted))).await;
+    let written = call("update the MysqlCluster", api.patch(&cluster.name, &params, &Patch::Apply(&wanted))).await;
     written.map_err(|error| error.to_string())?;
     let entry = Deed::new(Timestamp::now(), "reload-configuration", None, user, file);
     registrations::note(client, cluster, uid, &entry).await

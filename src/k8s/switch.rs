@@ -26,7 +26,7 @@ use crate::api::{FIELD_MANAGER, mysql_registration::Deed};
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
 const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Description of a write to the ConfigMap, for error messages.
-const WRITE: &str = "write the ConfigMap of the switch";
+const WRITE: &str = "write the ConfigMap that enables or disables recoveries";
 /// ConfigMap key that holds the state of the switch.
 const KEY: &str = "recoveries";
 /// Value that disables recoveries. Any other value enables them.
@@ -91,7 +91,8 @@ impl Switch {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         let mut attempt = 1;
         loop {
-            let before = call("read the ConfigMap of the switch", self.api.get_opt(&self.name)).await?;
+            let before =
+                call("read the ConfigMap that enables or disables recoveries", self.api.get_opt(&self.name)).await?;
             if is_on(before.as_ref()) == on {
                 return Ok(());
             }
@@ -139,17 +140,21 @@ impl Switch {
     pub async fn follow(self, sender: watch::Sender<Option<Recoveries>>) {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", self.name));
         let mut stream = mirror::watch(self.api.clone(), config);
-        let mut mirror = Mirror::default();
+        let (mut mirror, Self { namespace, name, .. }) = (Mirror::default(), &self);
         while let Some(event) = stream.next().await {
             match event {
                 Ok(event) => self.publish(&mut mirror, event, &sender),
                 // If the operator has never been allowed to read the ConfigMap, treat it as missing.
                 Err(watcher::Error::InitialListFailed(kube::Error::Api(status))) if status.code == 403 => {
                     if sender.send_if_modified(|on| on.is_none() && on.replace(Recoveries::Enabled).is_none()) {
-                        tracing::warn!("the ConfigMap {} may not be read: recoveries are enabled", self.name);
+                        tracing::warn!(
+                            namespace,
+                            name,
+                            "no permission to read the ConfigMap; assuming that recoveries are enabled"
+                        );
                     }
                 }
-                Err(error) => tracing::debug!("the ConfigMap {} cannot be watched now: {error}", self.name),
+                Err(error) => tracing::debug!(namespace, name, %error, "failed to watch the ConfigMap; retrying"),
             }
             if sender.is_closed() {
                 return;
@@ -173,8 +178,10 @@ impl Switch {
         self.audit_entries.send_replace(audit_entries);
         let before = sender.borrow().as_ref().is_none_or(Recoveries::enabled);
         sender.send_if_modified(|old| old.replace(now.clone()) != Some(now));
-        if before != on {
-            tracing::info!("recoveries are {} for all clusters", if on { "enabled" } else { "disabled" });
+        match (before, on) {
+            (false, true) => tracing::info!("automatic recoveries are enabled for all clusters"),
+            (true, false) => tracing::info!("automatic recoveries are disabled for all clusters"),
+            _ => {}
         }
     }
 
@@ -186,8 +193,8 @@ impl Switch {
             .map(|entry| format!(" since {:.0} by {}", entry.at.0, without_client_ip(&entry.by)))
             .unwrap_or_default();
         format!(
-            "all clusters are paused{user}: recoveries are disabled in the ConfigMap {namespace}/{name}; \
-             `orchestrator-client -c enable-global-recoveries` enables them"
+            "all clusters are paused{user}: automatic recoveries are disabled in ConfigMap {namespace}/{name}; \
+             enable them on Baton's web page or with `orchestrator-client -c enable-global-recoveries`"
         )
     }
 }
@@ -226,11 +233,11 @@ mod tests {
         let switch = Switch::new(&server.client(), "default", "baton");
         let both = futures::join!(switch.put(false, "ann"), switch.put(false, "bob"));
         assert!(both.0.is_ok() && both.1.is_ok(), "{both:?}");
-        assert_eq!(server.writes().len(), 2, "both found none");
+        assert_eq!(server.writes().len(), 2, "both calls tried to create the ConfigMap");
         let stored = server.object("configmaps", "default", "baton-recoveries").unwrap();
         let recorded: Vec<_> =
             audit_entries(&serde_json::from_value(stored).unwrap()).into_iter().map(|entry| entry.by).collect();
-        assert_eq!(recorded, ["ann"], "bob changed nothing any more");
+        assert_eq!(recorded, ["ann"], "the second call changed nothing");
     }
 
     #[tokio::test]
@@ -251,18 +258,18 @@ mod tests {
         }
         let mut stored = server.object("configmaps", "default", "baton-recoveries").unwrap();
         assert_eq!(stored["data"]["recoveries"], "enabled");
-        assert_eq!(server.writes().len(), 2, "that there is none means on");
+        assert_eq!(server.writes().len(), 2, "a missing ConfigMap already means enabled");
         let audit_entries = switch.deeds();
         let recorded: Vec<_> = audit_entries.iter().map(|entry| format!("{} {}", entry.by, entry.what)).collect();
         assert_eq!(recorded, ["disable", "enable"].map(|what| format!("ann at 10.0.0.1 {what}-global-recoveries")));
         let paused = |user: &str| {
-            let why = "recoveries are disabled in the ConfigMap default/baton-recoveries; \
-                       `orchestrator-client -c enable-global-recoveries` enables them";
+            let why = "automatic recoveries are disabled in ConfigMap default/baton-recoveries; \
+                       enable them on Baton's web page or with `orchestrator-client -c enable-global-recoveries`";
             Some(Recoveries::Disabled(format!("all clusters are paused{user}: {why}")))
         };
         assert_eq!(off, paused(&format!(" since {:.0} by ann", audit_entries[0].at.0)));
         stored["data"]["recoveries"] = json!("disabled");
         server.put("configmaps", &stored);
-        assert_eq!(wait_until(false).await, paused(""), "nobody knows who did it by hand");
+        assert_eq!(wait_until(false).await, paused(""), "a manual edit has no author");
     }
 }

@@ -129,7 +129,8 @@ fn request(object: &MysqlSwitchover, now: Timestamp) -> Request {
     let to = spec.to.as_deref().map(str::parse).transpose();
     let left_ms = |until: Timestamp| u64::try_from(until.as_millisecond().saturating_sub(now.as_millisecond())).ok();
     let left_ms = spec.deadline.as_ref().map(|deadline| left_ms(deadline.0));
-    let late = matches!(left_ms, Some(None)).then(|| ("InTime", "spec.deadline has passed".to_owned()));
+    let late = matches!(left_ms, Some(None))
+        .then(|| ("InTime", "spec.deadline passed before the switchover could start".to_owned()));
     Request {
         record: object.name_any(),
         uid: object.uid().unwrap_or_default(),
@@ -196,7 +197,11 @@ fn status_from_record(
     let before = object.status.clone().unwrap_or_default();
     let Some(record) = record_of(&object.uid()?, records) else {
         let early = object.spec.not_before.as_ref().filter(|time| time.0 > now && before.phase.is_none())?;
-        return Some(with_phase(object, SwitchoverPhase::Pending, &format!("it begins at {}", early.0)));
+        return Some(with_phase(
+            object,
+            SwitchoverPhase::Pending,
+            &format!("scheduled to start at {} (spec.notBefore)", early.0),
+        ));
     };
     let recovery = recovery_of(record).ok()?;
     let phase = phase_of(&recovery);
@@ -305,7 +310,7 @@ impl Switchovers {
             max_write_block: MAX_WRITE_BLOCK,
             not_before: None,
             deadline: Some(Time(Timestamp::now() + DELETION_DEADLINE)),
-            reason: Some(format!("the pod of {primary} is being deleted")),
+            reason: Some(format!("the pod of the primary {primary} is being deleted")),
             requested_by: Some(FIELD_MANAGER.to_owned()),
         };
         let mut object = MysqlSwitchover::new(&name, spec);
@@ -313,7 +318,7 @@ impl Switchovers {
         // has a manifest that would recreate it.
         object.metadata.generate_name = Some(format!("{}-deletion-", cluster.name));
         object.metadata.owner_references = Some(vec![owned_by(cluster, uid)]);
-        match call("make a MysqlSwitchover", self.api.create(&PostParams::default(), &object)).await {
+        match call("create the MysqlSwitchover", self.api.create(&PostParams::default(), &object)).await {
             Err(error) if !error.is_already_exists() => Err(error),
             _ => Ok(name),
         }
@@ -369,14 +374,14 @@ impl Switchovers {
             let object = object.filter(|object| object.uid().as_deref() == Some(uid));
             let Some((object, status)) = object.and_then(|object| status(&object).map(|status| (object, status)))
             else {
-                return Err(JournalError::Lost(format!("{name} is over or gone")));
+                return Err(JournalError::Lost(format!("MysqlSwitchover {name} has finished or was deleted")));
             };
             match self.write(&object, status).await {
                 Err(error) if error.is_conflict() => {}
                 written => return written.map_err(|error| unavailable(&error)),
             }
         }
-        Err(JournalError::Unavailable(format!("{name} changes all the time")))
+        Err(JournalError::Unavailable(format!("repeated write conflicts on MysqlSwitchover {name}")))
     }
 
     /// Updates the status of each switchover from its `MysqlFailover` record.
@@ -402,6 +407,6 @@ impl Switchovers {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         let name = object.name_any();
         let put = self.api.replace_status(&name, &params, &object);
-        call("write the MysqlSwitchover", put).await.map(drop)
+        call("write the MysqlSwitchover status", put).await.map(drop)
     }
 }

@@ -1,8 +1,8 @@
 //! Telemetry events, with one struct for each kind.
 //!
 //! [`Event::emit`] writes the log line and updates the metrics. [`Event::kubernetes`] returns the Kubernetes Events for
-//! `kubectl describe`, which the `k8s` module publishes. Each log message is self-contained, and its identifiers are
-//! repeated as the fields `cluster`, `epoch`, `recovery` and `server`.
+//! `kubectl describe`, which the `k8s` module publishes. A log message is fixed text, and its values are in fields
+//! such as `cluster`, `epoch`, `recovery` and `server`. The note of a Kubernetes Event includes its values.
 
 pub mod analysis;
 pub mod api;

@@ -46,7 +46,7 @@ impl Format {
 pub enum LogError {
     /// The string is neither a log level nor a list of filter directives.
     #[error(
-        "{text:?} is not a log level, hint: use error, warn, info, debug, trace, or directives such as \
+        "{text:?} is not a log level; use error, warn, info, debug, trace, or directives such as \
          info,baton::mysql=debug"
     )]
     Level {
@@ -54,10 +54,10 @@ pub enum LogError {
         text: String,
     },
     /// Another logger is installed in this process.
-    #[error("another logger is installed already")]
+    #[error("failed to set up logging: another logger is already installed")]
     Installed,
     /// The logger has been dropped.
-    #[error("the logger has ended")]
+    #[error("the logger has shut down")]
     Ended,
 }
 
@@ -182,6 +182,12 @@ pub(crate) mod tests {
     }
 
     impl Lines {
+        /// Joins the values of the fields `names` of a logged line with `|`. A missing field is empty.
+        pub(crate) fn fields(line: &serde_json::Value, names: &[&str]) -> String {
+            let text = |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            names.iter().map(|name| line.get(name).map(text).unwrap_or_default()).collect::<Vec<_>>().join("|")
+        }
+
         /// Runs `act` and returns each line that it logged as JSON, without the timestamp.
         pub(crate) fn of(level: &str, act: impl FnOnce(&LevelControl)) -> Vec<serde_json::Value> {
             let lines = Self::default();

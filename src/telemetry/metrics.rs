@@ -22,7 +22,7 @@ use per_cluster::PerCluster;
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
     /// A metric name or label is invalid or already registered. This is a bug in Baton.
-    #[error("cannot collect metrics")]
+    #[error("failed to collect metrics")]
     Collect(#[from] prometheus::Error),
 }
 
@@ -133,8 +133,13 @@ impl Metrics {
             probe_duration: per_cluster_histogram(add)?,
             probe_failures: counter(add, "baton_probe_failures_total", "Failed probes.", &["cluster", "kind"])?.into(),
             analyses: gauge(add, "baton_analysis", "Servers with this analysis.", &["cluster", "code"])?.into(),
-            conditions: gauge(add, "baton_cluster_condition", "1: true, 0: false, -1: unknown.", &["cluster", "type"])?
-                .into(),
+            conditions: gauge(
+                add,
+                "baton_cluster_condition",
+                "Condition: 1 true, 0 false, -1 unknown.",
+                &["cluster", "type"],
+            )?
+            .into(),
             servers: gauge(add, "baton_cluster_servers", "Servers of the cluster.", &["cluster"])?.into(),
             epoch: gauge(add, "baton_cluster_epoch", "Current epoch of the cluster.", &["cluster"])?.into(),
             replica_lag: gauge(
@@ -153,8 +158,13 @@ impl Metrics {
             )?
             .into(),
             hooks: counter(add, "baton_hooks_total", "Finished hook runs.", &["cluster", "outcome"])?.into(),
-            recovery_phase: phase_histogram(add, "baton_recovery_phase_seconds", "Time spent in a phase.", "phase")?,
-            recovery_step: phase_histogram(add, "baton_recovery_step_seconds", "Duration of a step.", "step")?,
+            recovery_phase: phase_histogram(
+                add,
+                "baton_recovery_phase_seconds",
+                "Duration of a recovery phase.",
+                "phase",
+            )?,
+            recovery_step: phase_histogram(add, "baton_recovery_step_seconds", "Duration of a recovery step.", "step")?,
             leader: registered(add, IntGauge::new("baton_leader", "1 on the leader, otherwise 0.")?)?,
             leader_transitions: counter(add, "baton_leader_transitions_total", "Leadership gained or lost.", &["to"])?,
             lease_renewal: request_histogram(
@@ -360,7 +370,7 @@ fn gauge(
 }
 
 fn per_cluster_histogram(registry: &Registry) -> Result<PerCluster<HistogramVec>, prometheus::Error> {
-    let opts = HistogramOpts::new("baton_probe_duration_seconds", "Time until a server answered a look.");
+    let opts = HistogramOpts::new("baton_probe_duration_seconds", "Duration of successful server probes.");
     let opts = opts.buckets(PROBE_BUCKETS_S.to_vec());
     Ok(registered(registry, HistogramVec::new(opts, &["cluster"])?)?.into())
 }

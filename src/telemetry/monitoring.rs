@@ -13,10 +13,10 @@ use alerts::Rules;
 #[derive(Debug, thiserror::Error)]
 pub enum RenderError {
     /// A dashboard cannot be serialized as JSON.
-    #[error("cannot express the dashboard as json")]
+    #[error("failed to serialize the dashboard as JSON")]
     Json(#[from] serde_json::Error),
     /// The alerts cannot be serialized as YAML.
-    #[error("cannot express the alerts as yaml: {0}")]
+    #[error("failed to serialize the alerts as YAML: {0}")]
     Yaml(String),
 }
 

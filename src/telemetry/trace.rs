@@ -277,7 +277,7 @@ mod tests {
         assert_eq!(spans[0].start_time_unix_nano, 1_797_760_800_033_456_000, "90 ms before the record");
         let trace = u128::from_str_radix(&UID.replace('-', ""), 16).unwrap();
         assert!(spans.iter().all(|span| span.trace_id == trace.to_be_bytes() && span.span_id.len() == 8));
-        assert_eq!(read(&ended()).1, spans, "whoever tells it");
+        assert_eq!(read(&ended()).1, spans, "the trace is deterministic");
     }
 
     #[test]

@@ -37,7 +37,7 @@ impl io::Write for Counter {
 fn oversize(field: &str, value: &impl Serialize, limit: usize) -> Option<String> {
     let mut size = Counter(0);
     serde_json::to_writer(&mut size, value).ok()?;
-    (size.0 > limit).then(|| format!("the size of {field} is {} bytes as JSON, and the limit is {limit} bytes", size.0))
+    (size.0 > limit).then(|| format!("the size of {field} is {} bytes as JSON, but the limit is {limit} bytes", size.0))
 }
 
 /// An oversized cluster is treated like one that cannot be parsed: its last valid spec stays in force.
@@ -61,7 +61,7 @@ impl Trim for DeserializeGuard<MysqlRegistration> {
         if let Some(error) = oversize("spec.tags and spec.pools", &(&spec.tags, &spec.pools), TAGS_MAX) {
             (spec.tags, spec.pools) = Default::default();
             let (namespace, name) = (registration.namespace().unwrap_or_default(), registration.name_any());
-            tracing::warn!(namespace, name, error, "ignoring the tags and pools of a MysqlRegistration");
+            tracing::warn!(namespace, name, error, "ignoring the oversized tags and pools of a MysqlRegistration");
         }
     }
 }

@@ -21,7 +21,7 @@ pub enum LoadError {
     #[error("the proxy URL is invalid: {0}; check proxy-url in the kubeconfig, HTTPS_PROXY and HTTP_PROXY")]
     Proxy(KubeconfigError),
     /// Neither a kubeconfig nor the ServiceAccount of a pod is usable.
-    #[error("failed to infer config: in-cluster: ({in_cluster}), kubeconfig: ({kubeconfig})")]
+    #[error("failed to load a Kubernetes configuration from the pod ({in_cluster}) or a kubeconfig ({kubeconfig})")]
     NotFound {
         /// The error of the in-cluster configuration.
         in_cluster: Box<InClusterError>,

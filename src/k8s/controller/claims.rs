@@ -42,7 +42,7 @@ pub struct Claimant {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Duplicate {
     /// Another object owns the cluster name.
-    #[error("cluster name {name} already belongs to {owner}: give this cluster another name")]
+    #[error("cluster name {name} is already used by MysqlCluster {owner}; set a different spec.clusterName")]
     Name {
         /// Cluster name.
         name: String,
@@ -50,7 +50,7 @@ pub enum Duplicate {
         owner: ClusterKey,
     },
     /// Another object owns one of the servers.
-    #[error("server {server} already belongs to {owner}: a server can be in one cluster only")]
+    #[error("server {server} already belongs to MysqlCluster {owner}; remove the server from one of the two specs")]
     Server {
         /// Server address.
         server: ServerAddr,
@@ -58,7 +58,7 @@ pub enum Duplicate {
         owner: ClusterKey,
     },
     /// Another object owns one of the routes: a Service, DNS name, proxy target or Consul key.
-    #[error("{route} already belongs to {owner}: choose another one")]
+    #[error("{route} is already used by MysqlCluster {owner}; choose a different one in spec.routing")]
     Route {
         /// Name of the route.
         route: String,
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn claims_do_not_cross_namespaces() {
-        let same = |created| claimant(created, "shop", &["db-1:3306"], Some("the name shop.example"));
+        let same = |created| claimant(created, "shop", &["db-1:3306"], Some("DNS name shop.example"));
         let other = ClusterKey { namespace: "other".to_owned(), name: "b".to_owned() };
         assert_eq!(verdicts(&[(key("a"), same(1)), (other.clone(), same(2))].into()), BTreeMap::new());
         let claims = Claims::default();

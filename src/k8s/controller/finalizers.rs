@@ -170,7 +170,10 @@ impl Correction {
         let (kind, object) = (&resource.kind, &self.object);
         match finalizer::set(&api, &meta, self.add, CALL).await {
             Ok(_) if self.expired => {
-                tracing::warn!(kind, %object, "deleted before its recovery finished; check for stopped receivers");
+                tracing::warn!(
+                    kind, %object,
+                    "allowing deletion during an unfinished recovery; check the replicas for stopped receiver threads"
+                );
             }
             Err(error) if !error.is_conflict() && !error.is_not_found() => {
                 tracing::warn!(kind, %object, %error, "failed to update the recovery finalizer");

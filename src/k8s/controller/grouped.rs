@@ -50,7 +50,7 @@ impl Grouped {
                 Err(invalid) => {
                     let object = ClusterKey { namespace: namespace.to_owned(), name: guard.name_any() };
                     if !self.unreadable.contains(&object) {
-                        tracing::warn!(%object, error = invalid.error, "ignoring an object that cannot be read");
+                        tracing::warn!(%object, error = invalid.error, "ignoring an object that cannot be parsed");
                     }
                     unreadable.insert(object);
                 }

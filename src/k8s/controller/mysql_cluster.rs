@@ -196,7 +196,7 @@ impl Controller {
         let mut switch = state.controller.switch.clone();
         tokio::select! {
             () = stop.cancelled() => return,
-            () = registrations.listed("registrations") => state.update_registrations(registrations.objects()),
+            () = registrations.listed("MysqlRegistration") => state.update_registrations(registrations.objects()),
         }
         tokio::select! {
             () = stop.cancelled() => return,
@@ -205,15 +205,15 @@ impl Controller {
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
-                () = clusters.changed("clusters") => state.update_clusters(clusters.objects()).await,
-                () = records.changed("records") => state.update_records(records.objects()).await,
-                () = switchovers.changed("switchovers") => state.update_switchovers(switchovers.objects()).await,
-                () = operations.changed("operations") => state.update_operations(operations.objects()).await,
-                () = registrations.changed("registrations") => state.update_registrations(registrations.objects()),
+                () = clusters.changed("MysqlCluster") => state.update_clusters(clusters.objects()).await,
+                () = records.changed("MysqlFailover") => state.update_records(records.objects()).await,
+                () = switchovers.changed("MysqlSwitchover") => state.update_switchovers(switchovers.objects()).await,
+                () = operations.changed("MysqlOperation") => state.update_operations(operations.objects()).await,
+                () = registrations.changed("MysqlRegistration") => state.update_registrations(registrations.objects()),
                 () = state.records.due() => state.update_records(records.objects()).await,
                 () = state.switchovers.due() => state.update_switchovers(switchovers.objects()).await,
                 () = state.operations.due() => state.update_operations(operations.objects()).await,
-                () = nodes.changed("nodes") => state.update_nodes(nodes.objects()),
+                () = nodes.changed("Node") => state.update_nodes(nodes.objects()),
             }
             let synced = clusters.complete_with(&records);
             state.controller.synced.send_if_modified(|old| !std::mem::replace(old, *old || synced) && synced);
@@ -227,7 +227,7 @@ impl Controller {
 impl LoopState {
     async fn send(&self, key: ClusterKey, what: Change) {
         if self.controller.changes.send(ClusterChange { key, what }).await.is_err() {
-            tracing::debug!("nobody listens to the controller any more");
+            tracing::debug!("dropping a cluster change because the engine has stopped");
         }
     }
 

@@ -66,8 +66,8 @@ impl Conflict {
     pub fn problem(&self) -> Problem {
         let Self { owner, server, uuid } = self;
         let message = format!(
-            "server {server} ({uuid}) is in the topology that MysqlCluster {owner} owns, so this object takes no \
-             action: delete one of the two objects, or separate them with spec.servers and spec.discovery.ignore"
+            "server {server} ({uuid}) is already managed by MysqlCluster {owner}, so Baton takes no action for this \
+             one; delete one of the two, or separate their servers with spec.servers and spec.discovery.ignore"
         );
         Problem { category: DUPLICATE_SERVER.to_owned(), message }
     }

@@ -172,7 +172,7 @@ impl Reconciler {
             let (due, key) = (self.secrets_due, self.key.clone());
             tokio::select! {
                 changed = self.inputs.object.changed() => if changed.is_err() { break },
-                () = next_pods(&mut self.pods) => {}
+                () = next_pods(&key, &mut self.pods) => {}
                 Ok(()) = self.inputs.places.changed() => {}
                 Ok(()) = self.inputs.registered.changed() => {}
                 Ok(()) = self.inputs.acts.changed() => {}
@@ -214,7 +214,7 @@ impl Reconciler {
         };
         self.secrets = Some(match (read, known) {
             (Err(SecretError::Call(error)), Some(known)) if known.are_of(spec) => {
-                tracing::warn!(cluster = %self.key, "{}: secrets not read again: {error}", self.key);
+                tracing::warn!(cluster = %self.key, %error, "failed to reread the Secrets; using the previous values");
                 // Keep the normal interval: fast retries from all clusters would add load to an API server that is
                 // already slow.
                 self.secrets_due = Instant::now() + SECRETS_EVERY;
@@ -237,7 +237,7 @@ impl Reconciler {
                 Some(match pods.mirror.objects().find_map(|pod| cache::excess(&pod.metadata)) {
                     Some(excess) => Err(Invalid::Selector(excess.to_owned())),
                     None if servers.len() > SERVERS_MAX => {
-                        Err(Invalid::Selector(format!("it selects more than the limit of {SERVERS_MAX} running pods")))
+                        Err(Invalid::Selector(format!("more than the limit of {SERVERS_MAX} running pods match")))
                     }
                     None => Ok(servers),
                 })
@@ -322,7 +322,7 @@ impl Reconciler {
             Some(Err(error)) => Err(Invalid::Unusable { category: error.category(), message: error.to_string() }),
             None => Err(Invalid::Unusable {
                 category: Reason::ApiUnavailable.name(),
-                message: "secrets not read yet".to_owned(),
+                message: "the cluster's Secrets have not been read yet".to_owned(),
             }),
         }
     }
@@ -370,7 +370,7 @@ fn is_known_replica(cluster: &MysqlCluster, server: &ServerAddr) -> bool {
 }
 
 /// Waits until the selected pods may have changed. Never returns if there is no pod watch.
-async fn next_pods(pods: &mut Option<Result<Pods, String>>) {
+async fn next_pods(cluster: &ClusterKey, pods: &mut Option<Result<Pods, String>>) {
     let Some(Ok(pods)) = pods else { return std::future::pending().await };
     loop {
         match pods.stream.next().await {
@@ -382,8 +382,8 @@ async fn next_pods(pods: &mut Option<Result<Pods, String>>) {
             }
             Some(Err(error)) => {
                 match std::mem::replace(&mut pods.failing, true) {
-                    true => tracing::debug!("pods still cannot be watched: {error}"),
-                    false => tracing::warn!("pods cannot be watched now: {error}"),
+                    true => tracing::debug!(%cluster, %error, "pod watch is still failing"),
+                    false => tracing::warn!(%cluster, %error, "failed to watch the selected pods; retrying"),
                 }
                 if let watcher::Error::InitialListFailed(kube::Error::Api(status)) = error
                     && matches!(status.code, 400 | 403)

@@ -86,7 +86,7 @@ impl Stored {
 #[derive(Debug)]
 pub struct Shower {
     api: Api<StoredCluster>,
-    name: String,
+    key: ClusterKey,
     newest: Option<Stored>,
     pace: Duration,
     permits: WritePermits,
@@ -98,7 +98,7 @@ impl Shower {
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
         Self {
             api: clusters(client, &key.namespace),
-            name: key.name.clone(),
+            key: key.clone(),
             newest: None,
             pace: PACE,
             permits: WritePermits::default(),
@@ -163,7 +163,7 @@ impl Shower {
             drop(writing);
             match result {
                 Err(error) if !error.is_not_found() => {
-                    tracing::warn!(cluster = %self.name, "status of {} not written: {error}", self.name);
+                    tracing::warn!(cluster = %self.key, %error, "failed to write the MysqlCluster status; retrying");
                     sleep(RETRY).await;
                 }
                 _ => written = Some(wanted),
@@ -213,7 +213,7 @@ impl Shower {
                 return Ok(false);
             };
             object.status = Some(status);
-            let put = self.api.replace_status(&self.name, &params, &object);
+            let put = self.api.replace_status(&self.key.name, &params, &object);
             match call("write the status of the MysqlCluster", put).await {
                 Ok(written) => {
                     self.newest = Some(Stored::of(&written));
@@ -227,7 +227,7 @@ impl Shower {
     }
 
     async fn read(&self) -> Result<StoredCluster, CallError> {
-        call("read the MysqlCluster", self.api.get(&self.name)).await
+        call("read the MysqlCluster", self.api.get(&self.key.name)).await
     }
 }
 
@@ -280,7 +280,7 @@ mod tests {
             }
             sleep(Duration::from_millis(10)).await;
         }
-        panic!("not within 3 s");
+        panic!("the condition was not met within 3 s");
     }
 
     #[tokio::test]
@@ -313,7 +313,7 @@ mod tests {
         assert!(writer.write(&changed).await.unwrap());
         assert_eq!(status(&server)["epoch"], 7);
         assert_eq!(status(&server)["lastSwitchover"]["record"], "x");
-        assert_eq!(status(&server)["semiSync"]["ackers"], json!(["db-2:3306"]), "the view knows less of the wish");
+        assert_eq!(status(&server)["semiSync"]["ackers"], json!(["db-2:3306"]), "the stored spec enables semi-sync");
         assert_eq!(status(&server)["answering"], "1/1");
     }
 
@@ -328,7 +328,7 @@ mod tests {
         writer(&server).write(&Shown { problem: Some(problem), ..shown() }).await.unwrap();
         let conditions = status(&server)["conditions"].as_array().unwrap().clone();
         assert!(conditions.iter().any(|condition| condition["reason"] == "Unreadable"), "{conditions:?}");
-        assert_eq!(status(&server)["semiSync"]["acks"], 1, "it is served as it was");
+        assert_eq!(status(&server)["semiSync"]["acks"], 1, "the last valid spec stays in force");
     }
 
     #[tokio::test(start_paused = true)]
@@ -408,10 +408,10 @@ mod tests {
         sleep(Duration::from_millis(400)).await;
         let mut silent = shown();
         let view = silent.view.as_mut().unwrap();
-        view.writable = crate::core::status::Answer::new(None, "Unreachable", "db-1:3306 does not answer");
+        view.writable = crate::core::status::Answer::new(None, "Unreachable", "db-1:3306 does not respond");
         sender.send_replace(Some(silent));
         sleep(Duration::from_millis(600)).await;
-        assert_eq!(server.writes().len(), 1, "its failover may begin, and write here");
+        assert_eq!(server.writes().len(), 1, "the write is held back in case a failover starts");
         soon(|| status(&server)["conditions"][4]["reason"] == "Unreachable").await;
         task.abort();
     }
@@ -432,10 +432,10 @@ mod tests {
             sender.send_replace(recovering(message));
         }
         sleep(Duration::from_millis(300)).await;
-        assert_eq!(server.writes().len(), 1, "ordinary changes wait");
+        assert_eq!(server.writes().len(), 1, "ordinary changes are delayed");
         let mut blocked = recovering("third");
         let view = blocked.as_mut().and_then(|shown| shown.view.as_mut()).unwrap();
-        view.writable = crate::core::status::Answer::new(Some(false), "Blocked", "it waits for an acker");
+        view.writable = crate::core::status::Answer::new(Some(false), "Blocked", "waiting for a semi-sync replica");
         sender.send_replace(blocked);
         soon(|| status(&server)["conditions"][4]["reason"] == "Blocked").await;
         assert_eq!(server.writes().len(), 2);

@@ -230,10 +230,10 @@ fn newer<'a>(given: Option<&'a FailoverSummary>, stored: Option<&FailoverSummary
 fn server(view: &ServerView) -> ServerStatus {
     let mut problems = view.problems.clone();
     if view.maintenance {
-        problems.push("it is under maintenance".to_owned());
+        problems.push("under maintenance".to_owned());
     }
     if view.rebuilding {
-        problems.push("it is being rebuilt; see status.quarantined".to_owned());
+        problems.push("being rebuilt from a clone; see status.quarantined".to_owned());
     }
     ServerStatus {
         address: view.addr.to_string(),
@@ -290,7 +290,10 @@ fn warning(input: &Shown) -> Option<Wanted> {
 fn conditions_of_view(view: &ClusterView) -> Vec<Wanted> {
     let readiness = &view.readiness;
     let reconciling = match view.recovering {
-        Some(epoch) => Wanted::new("Reconciling", Truth::True, "Recovering", &format!("failover {epoch} is under way")),
+        Some(epoch) => {
+            let message = format!("a failover, switchover or other recovery is in progress (epoch {epoch})");
+            Wanted::new("Reconciling", Truth::True, "Recovering", &message)
+        }
         None => Wanted::new("Reconciling", Truth::False, "Idle", ""),
     };
     vec![
@@ -313,16 +316,16 @@ fn failover_message(view: &ClusterView) -> String {
     if excluded.is_empty() {
         return view.readiness.message.clone();
     }
-    format!("{}; not candidates: {}", view.readiness.message, excluded.join(", "))
+    format!("{}; cannot be promoted: {}", view.readiness.message, excluded.join(", "))
 }
 
 /// Returns the conditions of a cluster without probe results. `starting` is true if probing is starting, and false if
 /// the object is rejected.
 fn conditions_without_view(starting: bool) -> Vec<Wanted> {
     let (reason, message) = if starting {
-        ("Starting", "the servers are being looked at")
+        ("Starting", "waiting for the first probes of the servers")
     } else {
-        (NOT_SERVED, "see the condition Stalled")
+        (NOT_SERVED, "Baton does not manage this cluster; the Stalled condition gives the reason")
     };
     let unknown = |type_| Wanted::new(type_, Truth::Unknown, reason, message);
     let mut wanted: Vec<_> =

@@ -56,7 +56,7 @@ pub use self::{
 #[derive(Debug, thiserror::Error)]
 pub enum Invalid {
     /// A server address is invalid.
-    #[error("{field}: {error}")]
+    #[error("spec.{field}: {error}")]
     Address {
         /// Spec field that holds the address.
         field: &'static str,
@@ -64,13 +64,13 @@ pub enum Invalid {
         error: AddrError,
     },
     /// The spec lists a server twice.
-    #[error("servers: {0} is there twice: host names are the same in upper and lower case")]
+    #[error("spec.servers: {0} is listed twice (host names are case-insensitive); remove one entry")]
     ServerTwice(ServerAddr),
     /// The spec lists a route twice, so the route would get two targets.
-    #[error("routing: {0} is there twice")]
+    #[error("spec.routing: {0} is listed twice; remove one entry")]
     RouteTwice(String),
     /// A regular expression is invalid.
-    #[error("{field}: {pattern:?} is not a regular expression that Baton can use")]
+    #[error("spec.{field}: {pattern:?} is not a supported regular expression")]
     Pattern {
         /// Spec field that holds the pattern.
         field: &'static str,
@@ -81,13 +81,13 @@ pub enum Invalid {
     #[error("{0}")]
     Limit(String),
     /// An entry of `discovery.networks` is not a network.
-    #[error("discovery.networks: {0}")]
+    #[error("spec.discovery.networks: {0}")]
     Network(#[from] NetworkError),
     /// A hook is invalid.
-    #[error("hooks: {0}")]
+    #[error("spec.hooks: {0}")]
     Hook(String),
     /// `spec.podSelector` is invalid, or its pods cannot be listed or exceed a limit.
-    #[error("podSelector cannot be used: {0}")]
+    #[error("spec.podSelector cannot be used: {0}")]
     Selector(String),
     /// A Secret cannot be used.
     #[error(transparent)]
@@ -314,7 +314,7 @@ pub fn validate(
 fn pattern(compiler: &mut Compiler, field: &'static str, given: &str, pattern: &str) -> Result<Regex, Invalid> {
     compiler.compile(pattern).map_err(|error| match error {
         PatternError::Syntax => Invalid::Pattern { field, pattern: given.to_owned() },
-        limit => Invalid::Limit(format!("{field}: {given:?} {limit}")),
+        limit => Invalid::Limit(format!("spec.{field}: {given:?} {limit}")),
     })
 }
 

@@ -58,21 +58,21 @@ impl<K: Trim> Watches<K> {
         Self { observe, ..self }
     }
 
-    /// Waits until the objects may have changed. `what` names the kind in log messages.
-    pub(super) async fn changed(&mut self, what: &'static str) {
+    /// Waits until the objects may have changed. `kind` is the name for log lines.
+    pub(super) async fn changed(&mut self, kind: &'static str) {
         let (mut batch, mut changed) = (Vec::new(), false);
         while !changed {
             if self.events.recv_many(&mut batch, BACKLOG).await == 0 {
                 std::future::pending::<()>().await;
             }
             for (index, event) in batch.drain(..) {
-                changed |= self.apply(what, index, event);
+                changed |= self.apply(kind, index, event);
             }
         }
     }
 
     /// Applies one event. Returns whether the objects, or the right to list them, may have changed.
-    fn apply(&mut self, what: &'static str, index: usize, event: watcher::Result<Event<K>>) -> bool {
+    fn apply(&mut self, kind: &'static str, index: usize, event: watcher::Result<Event<K>>) -> bool {
         match event {
             Ok(event) => {
                 self.failing = false;
@@ -82,8 +82,8 @@ impl<K: Trim> Watches<K> {
             }
             Err(error) => {
                 match std::mem::replace(&mut self.failing, true) {
-                    true => tracing::debug!("{what} still cannot be watched: {error}"),
-                    false => tracing::warn!("{what} cannot be watched now: {error}"),
+                    true => tracing::debug!(kind, %error, "watch is still failing"),
+                    false => tracing::warn!(kind, %error, "failed to watch resources; retrying"),
                 }
                 let forbidden = |status: &Status| status.code == 403;
                 let refused =
@@ -95,15 +95,15 @@ impl<K: Trim> Watches<K> {
 
     /// Waits for the first list. Returns early if a list fails with a client error, for example because the CRD is not
     /// installed or listing is forbidden. The objects that are not listed then count as absent.
-    pub(super) async fn listed(&mut self, what: &'static str) {
+    pub(super) async fn listed(&mut self, kind: &'static str) {
         while !self.complete() {
             match self.events.recv().await {
                 Some((index, Ok(event))) => drop(self.mirrors.get_mut(index).map(|mirror| mirror.apply(event))),
                 Some((_, Err(watcher::Error::InitialListFailed(kube::Error::Api(status))))) if status.code < 429 => {
-                    tracing::warn!("{what} cannot be read, and none counts until they can: {}", status.message);
+                    tracing::warn!(kind, error = status.message, "failed to list resources; ignoring them for now");
                     return;
                 }
-                Some((_, Err(error))) => tracing::debug!("{what} cannot be read yet: {error}"),
+                Some((_, Err(error))) => tracing::debug!(kind, %error, "failed to list resources; retrying"),
                 None => return,
             }
         }

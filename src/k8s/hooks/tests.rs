@@ -75,7 +75,8 @@ fn variable_reference_in_a_shell_script_is_rejected() {
     let line = |command: &[&str], args: &[&str]| {
         unsafe_line(&hook(&json!({ "job": { "image": "localhost/tools", "command": command, "args": args } })))
     };
-    let wanted = r#"a shell would run what $(BATON_REASON) says: write "$BATON_REASON", in quotes"#;
+    let wanted =
+        r#"the shell script uses $(BATON_REASON), which would run the value as code; write "$BATON_REASON" instead"#;
     let shells = ["sh -c", "/bin/sh -ce", "sh -cx", "bash -cl", "bash -euc", "sh -c -e", "busybox sh -c"];
     for shell in
         shells.into_iter().chain(["bash --login -c", "bash -euo pipefail -c", "timeout 5 /bin/sh -c", "env bash -c"])
@@ -116,7 +117,7 @@ fn retries_do_not_extend_the_deadline_of_a_hook_that_can_abort() {
                 .map(|number| number.as_u64().unwrap())
         };
         assert_eq!(times(Event::PreFailover), [2, 5, 5]);
-        assert_eq!(times(Event::PostFailover), [2, 3 * (5 + 60), 5], "with the pauses between its pods");
+        assert_eq!(times(Event::PostFailover), [2, 3 * (5 + 60), 5], "includes the backoff between pods");
     }
 }
 
@@ -154,7 +155,7 @@ async fn pod_template_is_preserved_and_gets_the_event_variables() {
         { "name": "MODE", "value": "fast" },
     ]);
     assert_eq!(pod["containers"][0]["env"], env);
-    assert_eq!(pod["containers"][0]["terminationMessagePolicy"], "FallbackToLogsOnError", "its end is in the record");
+    assert_eq!(pod["containers"][0]["terminationMessagePolicy"], "FallbackToLogsOnError", "the log tail is reported");
 }
 
 #[tokio::test]

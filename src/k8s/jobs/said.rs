@@ -62,7 +62,7 @@ impl Jobs {
             stream.read_to_end(&mut text).await.ok();
             Ok(text)
         };
-        let text = within(BUDGET, "read the log of the pod", read).await.ok()?;
+        let text = within(BUDGET, "read the pod's log", read).await.ok()?;
         tail(&String::from_utf8_lossy(&text))
     }
 

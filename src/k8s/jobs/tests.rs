@@ -48,7 +48,7 @@ fn task(key: &ClusterKey, token: bool) -> Task<'_> {
 #[test]
 fn job_name_is_deterministic_and_unique_per_owner_record_and_purpose() {
     let first = name("uid", "shop-7", "failover");
-    assert_eq!(first, "shop-7-failover-3af3dc94772dc60d", "it must not change with the version");
+    assert_eq!(first, "shop-7-failover-3af3dc94772dc60d", "the name must be stable across versions");
     for other in [name("uie", "shop-7", "failover"), name("uid", "shop-8", "failover"), name("uid", "shop-7", "export")]
     {
         assert_ne!(first, other);
@@ -91,7 +91,7 @@ async fn a_job_is_created_once() {
     assert_eq!(jobs.ensure(&task(&key, true)).await.unwrap(), Outcome::Pending);
     assert_eq!(jobs.ensure(&task(&key, true)).await.unwrap(), Outcome::Pending);
     assert_eq!(server.writes().len(), 1);
-    assert!(!jobs.create(&task(&key, true)).await.unwrap(), "it was there");
+    assert!(!jobs.create(&task(&key, true)).await.unwrap(), "the Job already exists");
     assert!(server.object("jobs", "prod", &name("uid", "shop-7", "failover")).is_some());
     server.set_faults(|_| Some(Fault::Refuse(403)));
     assert!(jobs.create(&task(&key, true)).await.unwrap_err().is_forbidden());
@@ -109,7 +109,7 @@ async fn job_without_a_pod_reports_its_newest_failed_create_event() {
         event["lastTimestamp"] = json!(format!("2026-01-01T{time}:00Z"));
         server.put("events", &event);
     }
-    assert_eq!(jobs.told("prod", "uid").await, Some(Err("exceeded quota".to_owned())), "the newest");
+    assert_eq!(jobs.told("prod", "uid").await, Some(Err("exceeded quota".to_owned())), "the newest Event is used");
 }
 
 #[tokio::test]
@@ -134,7 +134,7 @@ async fn job_with_the_same_name_but_another_owner_or_spec_counts_as_failed() {
         stored.status = other.status.clone();
         pod_of(&mut stored).containers[0].env.as_mut().unwrap()[1].value = None;
         server.put("jobs", &serde_json::to_value(&stored).unwrap());
-        assert_eq!(jobs.ensure(&same).await.unwrap(), Outcome::Succeeded, "an empty value is left out");
+        assert_eq!(jobs.ensure(&same).await.unwrap(), Outcome::Succeeded, "the API server omits empty values");
         server.put("jobs", &serde_json::to_value(&other).unwrap());
         assert_eq!(jobs.ensure(&task(&key, true)).await.unwrap(), Outcome::Succeeded);
         change(&mut other);

@@ -20,7 +20,8 @@ impl Leader {
             let read = call("read the Lease", self.api.get(&self.name)).await;
             let mut lease = read.map_err(|error| error.to_string())?;
             let record = wire::record(&lease);
-            let holder = record.as_ref().and_then(|record| record.holder()).ok_or("nobody leads")?;
+            let holder =
+                record.as_ref().and_then(|record| record.holder()).ok_or("no operator replica is the leader")?;
             let known = wire::handover_request(&lease).is_some_and(|(from, _)| from == holder);
             if known || !to.is_empty() && pod(holder).contains(to) {
                 return Ok(());
@@ -33,6 +34,6 @@ impl Leader {
                 written => return written.map(drop).map_err(|error| error.to_string()),
             }
         }
-        Err("the Lease changes all the time".to_owned())
+        Err("repeated write conflicts on the leader election Lease; try again".to_owned())
     }
 }

@@ -61,7 +61,7 @@ fn release(event: Result<Event<Lease>, watcher::Error>, me: &str) -> Option<()> 
         }
         Ok(Event::Delete(_) | Event::Init | Event::InitDone) => None,
         Err(error) => {
-            tracing::debug!(%error, "watch on the lease failed, looking at intervals goes on");
+            tracing::debug!(%error, "failed to watch the leader election Lease; polling continues");
             None
         }
     }

@@ -117,7 +117,7 @@ async fn graceful_shutdown_lets_a_standby_take_over_immediately() {
     let released_at = clock.now();
     a.end.cancel();
     let taken_ms = b.leader_at().await - released_at.0;
-    assert!(taken_ms < 100, "{taken_ms} ms; the next look was due in 350 ms");
+    assert!(taken_ms < 100, "{taken_ms} ms; the next poll was due in 350 ms");
     assert_eq!(a.task.await.unwrap(), Ok(Outcome::Released));
     assert_eq!(server.lease()["spec"]["leaseTransitions"], json!(6));
 }
@@ -136,13 +136,13 @@ async fn leader_sees_a_handover_request_and_the_preferred_successor_wins() {
     while !a.leader.standing().unwanted {
         assert!(a.leader.changed().await, "the elector has ended");
     }
-    assert!(a.is_leader() && clock.now() <= Mono(1_600), "nobody else may yet, and it is told with the next renewal");
+    assert!(a.is_leader() && clock.now() <= Mono(1_600), "a still leads, and sees the request at its next renewal");
     a.end.cancel();
     let released_at = clock.now().0;
-    assert!(c.leader_at().await < released_at + 50, "b and c would have looked after 100 ms");
+    assert!(c.leader_at().await < released_at + 50, "the next poll of b and c was due in 100 ms");
     assert_eq!(a.task.await.unwrap(), Ok(Outcome::Released));
     pass(1_000).await;
-    assert!(!b.is_leader() && !c.leader.standing().unwanted, "that is over");
+    assert!(!b.is_leader() && !c.leader.standing().unwanted, "the request is cleared");
     assert_eq!(server.lease()["metadata"]["annotations"], json!({}));
 }
 
@@ -178,7 +178,7 @@ async fn renewals_that_are_applied_but_not_answered_do_not_count() {
     pass(100).await;
     a.connection.set(Some(Fault::Unanswered));
     pass(1_000).await;
-    assert_eq!(a.leader.leader_until(), Some(Mono(2_000)), "no answer yet");
+    assert_eq!(a.leader.leader_until(), Some(Mono(2_000)), "no renewal is confirmed yet");
     a.connection.set(None);
     pass(500).await;
     assert!(a.leader.leader_until() > Some(Mono(3_000)), "{:?}", a.leader);

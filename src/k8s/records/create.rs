@@ -39,7 +39,9 @@ impl Records {
                 let never_started = found.status.is_none() && found.labels().contains_key(LABEL_CLUSTER);
                 let ours = never_started && is_same_failover(&found.spec, &wanted.spec);
                 if found.spec != wanted.spec && !ours {
-                    return Err(JournalError::Lost(format!("{name} is about something else")));
+                    return Err(JournalError::Lost(format!(
+                        "MysqlFailover {name} already exists with a different spec"
+                    )));
                 }
                 Ok(found)
             }

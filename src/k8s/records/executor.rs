@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
 
 use super::{
-    CAS_ATTEMPTS_MAX, Records, WriteAccess, contended, params, record_error, superseded,
+    CAS_ATTEMPTS_MAX, Records, WriteAccess, contended, executed_by, params, record_error, superseded,
     translate::{read_phase, recovery_of},
     unavailable,
 };
@@ -48,20 +48,21 @@ pub enum Found {
 pub fn found(record: &MysqlFailover, identity: &str) -> Found {
     let Some(status) = &record.status else { return Found::Waiting };
     let phase = status.phase.map(read_phase).unwrap_or_default();
-    let executor = status.executor.as_deref().unwrap_or("nobody");
+    let name = record.name_any();
+    let executed = executed_by(&name, status.executor.as_deref());
     if phase.finished() {
-        return Found::Over(format!("it has ended: {phase:?}"));
+        return Found::Over(format!("MysqlFailover {name} has already finished in phase {phase:?}"));
     }
     let Some(job) = &status.job else {
-        return Found::Over("it is left to no Job".to_owned());
+        return Found::Over(format!("MysqlFailover {name} is not delegated to a Job"));
     };
     match (&job.message, &status.executor) {
-        (Some(message), _) => Found::Over(format!("{executor} carries it out: {message}")),
+        (Some(message), _) => Found::Over(format!("{executed}: {message}")),
         (None, None) => Found::Left,
         // This process already acquired the executor lease, but the response was lost or a later step failed. It may
         // acquire the lease again.
         (None, Some(executor)) if status.claim.is_some() && executor == identity => Found::Left,
-        (None, Some(_)) if status.claim.is_some() => Found::Over(format!("{executor} carries it out")),
+        (None, Some(_)) if status.claim.is_some() => Found::Over(executed),
         (None, Some(_)) => Found::Waiting,
     }
 }
@@ -72,11 +73,13 @@ pub(super) fn hold(record: &MysqlFailover) -> Option<Hold> {
     let status = record.status.as_ref()?;
     let job = status.job.as_ref().filter(|job| job.message.is_none())?;
     let (patience_ms, what) = match (&status.claim, &status.executor) {
-        (Some(claim), _) => (u64::from(claim.duration_seconds).saturating_mul(1000), "did not renew its claim"),
-        (None, None) if status.phase.is_some_and(|phase| read_phase(phase).promoted()) => {
-            (COMPLETE_MS, "did not begin")
+        (Some(claim), _) => {
+            (u64::from(claim.duration_seconds).saturating_mul(1000), "did not renew its executor lease")
         }
-        (None, None) => (START_MS, "did not begin"),
+        (None, None) if status.phase.is_some_and(|phase| read_phase(phase).promoted()) => {
+            (COMPLETE_MS, "did not start the recovery")
+        }
+        (None, None) => (START_MS, "did not start the recovery"),
         (None, Some(_)) => return None,
     };
     let patience_ms = patience_ms.min(LEASE_MS_MAX);
@@ -120,10 +123,10 @@ impl Records {
     pub async fn claim(&self, name: &str, executor: &str, expired: Option<&Hold>) -> Result<Recovery, JournalError> {
         let mut record = self.record(name).await?;
         if record.spec.cluster_name != self.key.name {
-            return Err(JournalError::Lost(format!("{name} is about another cluster")));
+            return Err(JournalError::Lost(format!("MysqlFailover {name} belongs to another cluster")));
         }
         if record.status.as_ref().is_none_or(|status| status.phase.is_none()) {
-            return Err(JournalError::Lost(format!("{name} was made anew and has not begun")));
+            return Err(JournalError::Lost(format!("MysqlFailover {name} was recreated and has not started")));
         }
         let ours = record.status.as_ref().and_then(|status| status.executor.as_deref()) == Some(executor);
         if ours && self.lease_s.is_some() {
@@ -133,7 +136,7 @@ impl Records {
             record = self.record(name).await?;
         }
         let read = |record: &MysqlFailover| {
-            recovery_of(record).map_err(|error| JournalError::Unavailable(format!("{name}: {error}")))
+            recovery_of(record).map_err(|error| JournalError::Unavailable(format!("MysqlFailover {name}: {error}")))
         };
         let mut recovery = read(&record)?;
         if recovery.phase.finished() {
@@ -163,8 +166,9 @@ impl Records {
         expired: Option<&Hold>,
     ) -> Result<(), JournalError> {
         let hold = hold(record);
-        let held_elsewhere =
-            |name: String| Err(JournalError::Unavailable(format!("{name} is not this process' to claim")));
+        let held_elsewhere = |name: String| {
+            Err(JournalError::Unavailable(format!("MysqlFailover {name} is reserved for another executor")))
+        };
         if self.lease_s.is_some() {
             let open = recovery.executor.is_empty() || recovery.executor == executor;
             return if open && hold.is_some() { Ok(()) } else { held_elsewhere(record.name_any()) };
@@ -198,15 +202,14 @@ impl Records {
             let mut record = self.record(name).await?;
             let status = record.status.get_or_insert_default();
             if status.executor.as_deref() != Some(executor) {
-                let other = status.executor.as_deref().unwrap_or("nobody");
-                return Err(JournalError::Lost(format!("{name} is carried out by {other}")));
+                return Err(JournalError::Lost(executed_by(name, status.executor.as_deref())));
             }
             let now = MicroTime(Timestamp::now());
             let duration_seconds = self.lease_s.unwrap_or_default();
             status.claim = Some(ClaimStatus { duration_seconds, renew_time: now });
             let params = params();
             let put = self.records.replace_status(name, &params, &record);
-            match within(self.budget, "renew the claim", put).await {
+            match within(self.budget, "renew the executor lease", put).await {
                 Ok(written) => {
                     *self.newest.lock().await = Some(written);
                     return Ok(());
@@ -215,7 +218,7 @@ impl Records {
                 Err(error) => return Err(record_error(name, &error)),
             }
         }
-        Err(contended(name))
+        Err(contended("MysqlFailover", name))
     }
 
     /// Reads the record `name` and returns its state for the Job process with the identity `identity`.
@@ -225,6 +228,9 @@ impl Records {
     pub async fn look(&self, name: &str, identity: &str) -> Result<Found, JournalError> {
         let get = self.records.get_opt(name);
         let record = within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;
-        Ok(record.map_or_else(|| Found::Over(format!("{name} is gone")), |record| found(&record, identity)))
+        Ok(record.map_or_else(
+            || Found::Over(format!("MysqlFailover {name} was deleted")),
+            |record| found(&record, identity),
+        ))
     }
 }

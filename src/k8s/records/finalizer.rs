@@ -118,7 +118,9 @@ impl Records {
         if !self.patches() {
             return None;
         }
-        let failed = |error: &CallError| tracing::debug!(cluster = %self.key, %error, "finalizer update is deferred");
+        let failed = |error: &CallError| {
+            tracing::debug!(cluster = %self.key, %error, "failed to update the recovery finalizer; will retry");
+        };
         set(api, meta, wanted, self.budget).await.inspect_err(failed).ok().flatten()
     }
 }

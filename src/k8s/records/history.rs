@@ -176,7 +176,11 @@ fn request(record: &MysqlFailover) -> Option<Request> {
     let cause = &record.spec.cause;
     let forced = kind(record) == RecoveryKind::Forced && record.spec.role == LostRole::Primary;
     let mut problem = (!forced).then(|| {
-        format!("a failover for {} is made by Baton alone: set spec.cause.analysis to {FORCED}", cause.analysis)
+        format!(
+            "only Baton can start a recovery for {}; to force a failover, set spec.cause.analysis to {FORCED} and \
+             spec.role to Primary",
+            cause.analysis
+        )
     });
     let mut read = |field: &str, text: &Option<String>| {
         let addr = text.as_deref().map(str::parse::<ServerAddr>).transpose();

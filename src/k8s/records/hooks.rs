@@ -93,7 +93,9 @@ impl Records {
             let mut record = self.record(name).await?;
             let status = record.status.get_or_insert_default();
             if status.epoch != i64::try_from(recovery.epoch.0).ok() {
-                return Err(JournalError::Lost(format!("{name} is another record")));
+                return Err(JournalError::Lost(format!(
+                    "MysqlFailover {name} was replaced by another with the same name"
+                )));
             }
             if status.hooks == wanted {
                 return Ok(());
@@ -101,13 +103,13 @@ impl Records {
             status.hooks.clone_from(&wanted);
             let params = params();
             let put = self.records.replace_status(name, &params, &record);
-            match within(self.budget, "write how hooks ended", put).await {
+            match within(self.budget, "write the hook results to the MysqlFailover", put).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_conflict() => {}
                 Err(error) if error.is_refusal() => return Err(record_error(name, &error)),
                 Err(error) => return Err(unavailable(&error)),
             }
         }
-        Err(contended(name))
+        Err(contended("MysqlFailover", name))
     }
 }

@@ -14,13 +14,13 @@ impl Records {
     /// [`JournalError::Lost`] if the stored value is neither `from` nor `to`. [`JournalError::Unavailable`] if it is
     /// unknown whether the write took effect.
     pub async fn members(&self, from: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
-        self.update_status("write the ackers", |_, status| {
+        self.update_status("persist the semi-sync replicas in status.semiSync", |_, status| {
             let found = status.semi_sync.as_ref().and_then(membership);
             if found.as_ref() == Some(to) {
                 return Ok(false);
             }
             if found.as_ref() != from {
-                return Err(JournalError::Lost("other ackers are written down by now".to_owned()));
+                return Err(JournalError::Lost("status.semiSync was changed by another writer".to_owned()));
             }
             status.semi_sync = Some(to_status(to));
             Ok(true)

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Description of the status write, for error messages.
-const WRITE: &str = "write the rebuild";
+const WRITE: &str = "persist the rebuild state in the MysqlCluster status";
 
 /// Preconditions that the stored `MysqlCluster` must still meet when a rebuild starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl Records {
                 return Err(JournalError::Lost(problem));
             }
             let Some(entry) = status.quarantined.iter_mut().find(|entry| entry.address == addr.to_string()) else {
-                let gone = || JournalError::Lost(format!("{addr} is not in quarantine any more"));
+                let gone = || JournalError::Lost(format!("{addr} is no longer quarantined"));
                 return if to.is_none() { Ok(false) } else { Err(gone()) };
             };
             let found = entry.rebuild.as_ref().map(rebuild);
@@ -74,7 +74,7 @@ impl Records {
                 return Ok(false);
             }
             if found.as_ref() != from {
-                return Err(JournalError::Lost(format!("something else is written about rebuilding {addr} by now")));
+                return Err(JournalError::Lost(format!("the rebuild state of {addr} was changed by another writer")));
             }
             entry.rebuild = to.map(to_status);
             Ok(true)
@@ -98,7 +98,7 @@ impl Records {
                     Err(JournalError::Lost(format!("{addr}: {ALREADY_REBUILT}")))
                 }
                 () if found.as_ref() != Some(running) => {
-                    Err(JournalError::Lost(format!("something else is written about rebuilding {addr} by now")))
+                    Err(JournalError::Lost(format!("the rebuild state of {addr} was changed by another writer")))
                 }
                 () => {
                     status.rebuilt = Some(record.to_owned());
@@ -132,7 +132,7 @@ impl Records {
 }
 
 /// Error message for a second rebuild after the same failover.
-const ALREADY_REBUILT: &str = "it was overwritten, or was to be, since that failover already";
+const ALREADY_REBUILT: &str = "a rebuild was already started after this failover, and only one is allowed";
 
 /// Returns the first precondition for rebuilding `addr` that the stored cluster does not meet.
 fn unmet_precondition(
@@ -153,24 +153,24 @@ fn unmet_precondition(
     };
     let enabled = parse_spec(cluster).is_some_and(|spec| spec.failover.rebuild == wire::Rebuild::Clone && !spec.paused);
     let problem = match entry {
-        _ if cluster.metadata.generation != basis.generation => "the MysqlCluster has changed",
-        _ if !enabled => "it is not wished for",
-        _ if epoch != basis.epoch.0 => "another reign has begun",
-        _ if status.primary.as_ref() != Some(&basis.primary.to_string()) => "another primary is written down",
+        _ if cluster.metadata.generation != basis.generation => "the MysqlCluster spec has changed",
+        _ if !enabled => "spec.failover.rebuild is not Clone, or the cluster is paused or its spec is unreadable",
+        _ if epoch != basis.epoch.0 => "status.epoch has changed",
+        _ if status.primary.as_ref() != Some(&basis.primary.to_string()) => "status.primary has changed",
         _ if status.rebuilt.as_ref() == Some(&basis.record) => ALREADY_REBUILT,
         _ if status.quarantined.iter().any(|entry| running(&entry)) => "another server is being rebuilt",
         _ if status.semi_sync.iter().any(|known| known.ackers.contains(&addr.to_string())) => {
-            "it is written down as one that may acknowledge"
+            "still listed as a semi-sync replica in status.semiSync"
         }
-        None => "it is not in quarantine",
-        Some(entry) if entry.record.as_ref() != Some(&basis.record) => "another failover replaced it",
+        None => "not listed in status.quarantined",
+        Some(entry) if entry.record.as_ref() != Some(&basis.record) => "quarantined after a different failover",
         Some(entry) if entry.acknowledged != AcknowledgedStatus::Impossible => {
-            "it is written down that clients may have been told that its transactions are committed"
+            "clients may have seen the errant transactions commit (acknowledged: Possible)"
         }
         Some(entry) if entry.extra.as_ref().and_then(|extra| extra.set.clone()) != Some(basis.extra.to_string()) => {
-            "other transactions are written down, or too many to be written down"
+            "the errant GTID set in status.quarantined differs, or is too long to be stored"
         }
-        Some(entry) if !exported(entry) => "it is not written down that its transactions are saved",
+        Some(entry) if !exported(entry) => "status.quarantined shows no successful export of these errant transactions",
         Some(_) => return None,
     };
     Some(format!("{addr}: {problem}"))

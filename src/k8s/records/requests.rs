@@ -52,13 +52,13 @@ impl Records {
             record.status = Some(refused(&record, reason));
             let params = params();
             let put = self.records.replace_status(name, &params, &record);
-            match within(self.budget, "refuse the MysqlFailover", put).await {
+            match within(self.budget, "mark the MysqlFailover as refused", put).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_conflict() => {}
                 Err(error) => return Err(unavailable(&error)),
             }
         }
-        Err(contended(name))
+        Err(contended("MysqlFailover", name))
     }
 }
 

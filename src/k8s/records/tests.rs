@@ -243,7 +243,7 @@ async fn forbidden_create_returns_forbidden_and_writes_nothing() {
     server.set_faults(|call| (call.verb == Verb::Create).then_some(Fault::Refuse(403)));
     let error = records(&server).begin(&recovery(7, "a")).await.unwrap_err();
     assert!(matches!(error, JournalError::Forbidden(_)), "{error}");
-    assert_eq!((epoch_of(&server), all(&server).await.len()), (6, 0), "nothing is half done");
+    assert_eq!((epoch_of(&server), all(&server).await.len()), (6, 0), "neither write took effect");
 }
 
 #[tokio::test]
@@ -261,7 +261,7 @@ async fn save_preserves_the_acknowledgement_and_fails_after_a_takeover() {
     assert_eq!(taken.executor, "b");
     let next = Recovery { phase: Phase::Fencing, ..recovery(7, "a") };
     let error = old.save(&next).await.unwrap_err();
-    assert!(matches!(&error, JournalError::Lost(reason) if reason.contains("carried out by b")), "{error}");
+    assert!(matches!(&error, JournalError::Lost(reason) if reason.contains("executed by b")), "{error}");
     new.save(&taken).await.unwrap();
 }
 
@@ -327,7 +327,7 @@ async fn an_acknowledgement_is_written_once() {
     let server = server();
     records(&server).begin(&recovery(7, "a")).await.unwrap();
     let api: Api<MysqlFailover> = Api::default_namespaced(server.client());
-    assert!(!acknowledge(&api, &all(&server).await[0]).await.unwrap(), "nobody acknowledged");
+    assert!(!acknowledge(&api, &all(&server).await[0]).await.unwrap(), "the annotation is missing");
     let mut object = server.object("mysqlfailovers", "default", "shop-7").unwrap();
     object["metadata"]["annotations"] = json!({ "mysql.baton.dev/acknowledged-by": "ada" });
     server.put("mysqlfailovers", &object);
@@ -348,13 +348,13 @@ async fn old_finished_records_are_deleted() {
     let found = all(&server).await;
     let now = Timestamp::now();
     let all_block = surplus(&found, "shop", 1, 3_600_000, now).into_iter().map(ResourceExt::name_any);
-    assert_eq!(all_block.collect::<Vec<_>>(), ["shop-9"], "what holds the next failover back stays");
+    assert_eq!(all_block.collect::<Vec<_>>(), ["shop-9"], "records with a running cooldown are kept");
     let surplus = surplus(&found, "shop", 1, 0, now);
     api.delete("shop-8", &DeleteParams::default()).await.unwrap();
     past::remove(&api, &surplus).await.unwrap();
     let mut left: Vec<_> = all(&server).await.iter().map(ResourceExt::name_any).collect();
     left.sort();
-    assert_eq!(left, ["shop-10", "shop-7"], "unfinished ones stay");
+    assert_eq!(left, ["shop-10", "shop-7"], "unfinished records are kept");
 }
 
 #[tokio::test]

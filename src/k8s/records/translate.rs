@@ -35,16 +35,16 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// A field that every started recovery has is missing.
-    #[error("the record has no {0}")]
+    #[error("the MysqlFailover lacks the field {0}")]
     Missing(&'static str),
     /// A server address is invalid.
-    #[error("the record has an unreadable address")]
+    #[error("the MysqlFailover contains an invalid server address")]
     Address(#[from] AddrError),
     /// A GTID set is invalid.
-    #[error("the record has an unreadable set of transactions")]
+    #[error("the MysqlFailover contains an invalid GTID set")]
     Gtid(#[from] GtidError),
     /// A number is out of range.
-    #[error("the record has a number out of range")]
+    #[error("the MysqlFailover contains a number that is out of range")]
     Number(#[from] TryFromIntError),
 }
 

@@ -36,7 +36,7 @@ pub async fn remove(client: &Client, key: &ClusterKey, uid: &str, configs: &[Wis
 
 /// Deletes an EndpointSlice. Succeeds if it is already gone.
 pub(super) async fn remove_one(slices: &Api<EndpointSlice>, slice: &EndpointSlice) -> Result<(), CallError> {
-    match call("remove an EndpointSlice", slices.delete(&slice.name_any(), &DeleteParams::default())).await {
+    match call("delete an EndpointSlice", slices.delete(&slice.name_any(), &DeleteParams::default())).await {
         Err(error) if !error.is_not_found() => Err(error),
         _ => Ok(()),
     }
@@ -65,10 +65,10 @@ mod tests {
         routing.ensure().await.unwrap();
         routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
         let there = |name| server.object("endpointslices", "default", name).is_some();
-        assert!(there("db-baton-3306"), "it would give writers a replica");
+        assert!(there("db-baton-3306"), "the old slice still routes writes to a replica");
 
         let client = server.client();
-        assert_eq!(remove(&client, &key, "uid-2", &[]).await.unwrap(), 0, "another cluster's are its own business");
+        assert_eq!(remove(&client, &key, "uid-2", &[]).await.unwrap(), 0, "slices of another owner are kept");
         assert_eq!(remove(&client, &key, "uid-1", &[config(Part::Primary)]).await.unwrap(), 1);
         assert!(!there("db-baton-3306") && there("db-baton"));
         assert_eq!(remove(&client, &key, "uid-1", &[]).await.unwrap(), 1);

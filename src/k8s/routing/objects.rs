@@ -196,7 +196,7 @@ pub fn owned_by_uid(slice: &EndpointSlice, uid: &str) -> bool {
 pub enum Claim {
     /// The Service does not exist.
     Missing,
-    /// The Service is not this cluster's, for the given reason.
+    /// The Service is not this cluster's, for a reason such as "has a selector".
     Foreign(String),
     /// The cluster owns the Service, but its ports or labels need an update.
     Differs,
@@ -212,11 +212,11 @@ pub fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
     let owner = found.owner_references().iter().find(|owner| owner.controller == Some(true));
     let spec = found.spec.clone().unwrap_or_default();
     if owner.is_none_or(|owner| owner.uid != uid) {
-        let owner = owner.map_or_else(|| "nobody".to_owned(), |owner| format!("{} {}", owner.kind, owner.name));
-        return Claim::Foreign(format!("it belongs to {owner}"));
+        let reason = owner.map(|owner| format!("is owned by {} {} (UID {})", owner.kind, owner.name, owner.uid));
+        return Claim::Foreign(reason.unwrap_or_else(|| "is not owned by this MysqlCluster".to_owned()));
     }
     if spec.selector.is_some_and(|selector| !selector.is_empty()) {
-        return Claim::Foreign("it has a selector".to_owned());
+        return Claim::Foreign("has a selector".to_owned());
     }
     let ports = |spec: &ServiceSpec| {
         let ports = spec.ports.iter().flatten();

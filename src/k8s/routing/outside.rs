@@ -85,13 +85,13 @@ impl Wishes {
     /// Returns a short description of each route that points to the primary, for messages.
     #[must_use]
     pub fn writers(&self) -> Vec<String> {
-        let names = self.dns.iter().map(|dns| format!("the name {}", dns.name));
+        let names = self.dns.iter().map(|dns| format!("DNS name {}", dns.name));
         let proxies = self.proxies.iter().map(|proxy| &proxy.name);
         let proxies =
-            proxies.chain(self.hostgroups.iter().map(|config| &config.name)).map(|name| format!("the proxy {name}"));
+            proxies.chain(self.hostgroups.iter().map(|config| &config.name)).map(|name| format!("proxy {name}"));
         let keys = self.keys.iter().map(|config| match &config.datacenter {
-            Some(datacenter) => format!("the key {} in {datacenter}", config.key),
-            None => format!("the key {}", config.key),
+            Some(datacenter) => format!("Consul key {} in datacenter {datacenter}", config.key),
+            None => format!("Consul key {}", config.key),
         });
         names.chain(proxies).chain(keys).collect()
     }

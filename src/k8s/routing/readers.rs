@@ -146,7 +146,7 @@ mod tests {
 
         let before = server.writes().len();
         assert!(!readers.lead(&config(), &to, &set(&["10.0.0.3:3306"])).await.unwrap());
-        assert_eq!(server.writes().len(), before, "what is there is not written again");
+        assert_eq!(server.writes().len(), before, "unchanged slices are not written again");
         assert!(readers.lead(&config(), &set(&["10.0.0.2:3306"]), &set(&[])).await.unwrap());
         assert_eq!(endpoints_of(&server, "shop-replicas-baton-3306"), other("10.0.0.2", 3306));
         assert_eq!(endpoints_of(&server, "shop-replicas-baton-3307"), None);

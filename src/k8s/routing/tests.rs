@@ -111,7 +111,7 @@ async fn primary_whose_pod_is_being_deleted_is_marked_terminating_and_ready() {
     let before = server.writes().len();
     routing.ensure().await.unwrap();
     assert_eq!(conditions().await, expected(true));
-    assert_eq!(server.writes().len(), before, "that is there already");
+    assert_eq!(server.writes().len(), before, "the slice is already correct");
     routing.set_leaving([addr("10.0.0.2:3306")]);
     assert_eq!(conditions().await, expected(false));
 }
@@ -131,7 +131,7 @@ async fn ipv4_and_ipv6_slices_never_point_to_two_servers() {
     routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
     server.set_faults(|call| (call.verb == Verb::Patch && call.name.ends_with("-baton")).then_some(Fault::Refuse(503)));
     routing.publish(Some(&addr("[2001:db8::1]:3306"))).await.unwrap_err();
-    assert_eq!(endpoints_of(&server), ["10.0.0.1 3306"], "the old one is led away from first");
+    assert_eq!(endpoints_of(&server), ["10.0.0.1 3306"], "the old endpoint must be removed first");
     server.clear_faults();
     routing.publish(Some(&addr("[2001:db8::1]:3306"))).await.unwrap();
     assert_eq!(endpoints_of(&server), ["2001:db8::1 3306"]);
@@ -198,7 +198,7 @@ async fn endpoint_made_obsolete_by_a_failover_is_not_published() {
     routing.ensure().await.unwrap();
     let (old, new) = (addr("10.0.0.1:3306"), addr("10.0.0.2:3306"));
     routing.publish(Some(&new)).await.unwrap();
-    assert!(!routing.publish_if(Some(&old), || false).await.unwrap(), "it says that it was not done");
+    assert!(!routing.publish_if(Some(&old), || false).await.unwrap(), "nothing was published");
     assert_eq!(endpoints_of(&server), ["10.0.0.2 3306"]);
 }
 

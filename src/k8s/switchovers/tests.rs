@@ -48,7 +48,7 @@ fn dry_run_estimates_the_write_block_from_recent_switchovers() {
     let took = |ms: usize| json!({ "writeBlockMs": ms });
     let mut all: Vec<_> = (1..7).map(|minute| requested(minute, "shop", took(700 - 100 * minute))).collect();
     all.extend([requested(9, "crm", took(900)), requested(10, "shop", json!({})), requested(11, "shop", Value::Null)]);
-    assert_eq!(usual_block_ms(all, "a"), Some(500), "the sixth is too long ago");
+    assert_eq!(usual_block_ms(all, "a"), Some(500), "only the last five switchovers count");
     assert_eq!(usual_block_ms(Vec::new(), "a"), None);
 }
 
@@ -104,7 +104,7 @@ async fn status_reports_why_a_switchover_is_pending_and_its_hook_results() {
     switchovers.follow(std::slice::from_ref(&requested), &[]).await.unwrap();
     assert_eq!(
         (&stored()["phase"], &stored()["message"]),
-        (&json!("Pending"), &json!("it begins at 2030-01-01T00:00:00Z"))
+        (&json!("Pending"), &json!("scheduled to start at 2030-01-01T00:00:00Z (spec.notBefore)"))
     );
 
     let wanted = request(&requested, Timestamp::now());

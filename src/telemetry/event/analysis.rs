@@ -46,10 +46,10 @@ impl Event for AnalysisChanged<'_> {
         let Self { cluster, epoch: Epoch(epoch), now, .. } = self;
         metrics.analyses(cluster, now.iter().map(|analysis| analysis.code.as_str()));
         for AnalysisView { code, server, message } in self.detected() {
-            tracing::warn!(%cluster, epoch, code, %server, "{cluster}: {code} of {server}: {message}");
+            tracing::warn!(%cluster, epoch, code, %server, detail = message, "problem detected");
         }
         for AnalysisView { code, server, .. } in self.cleared() {
-            tracing::info!(%cluster, epoch, code, %server, "{cluster}: no longer {code} of {server}");
+            tracing::info!(%cluster, epoch, code, %server, "problem cleared");
         }
     }
 
@@ -59,7 +59,7 @@ impl Event for AnalysisChanged<'_> {
             KubernetesEvent::new(EventType::Warning, &analysis.code, "Analyse", &note)
         };
         let cleared_event = |analysis: &AnalysisView| {
-            let note = format!("{}: no longer {}", analysis.server, analysis.code);
+            let note = format!("{}: problem {} has cleared", analysis.server, analysis.code);
             KubernetesEvent::new(EventType::Normal, &analysis.code, "Clear", &note)
         };
         self.detected().map(event).chain(self.cleared().map(cleared_event)).collect()
@@ -80,17 +80,16 @@ mod tests {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let before =
-            [view("DeadReplica", "db-3:3306", "does not answer"), view("UnreachablePrimary", "db-1:3306", "?")];
-        let now =
-            [view("DeadReplica", "db-3:3306", "other words"), view("DeadPrimary", "db-1:3306", "nobody hears it")];
+            [view("DeadReplica", "db-3:3306", "does not respond"), view("UnreachablePrimary", "db-1:3306", "?")];
+        let now = [view("DeadReplica", "db-3:3306", "other words"), view("DeadPrimary", "db-1:3306", "no heartbeats")];
         let event = AnalysisChanged { cluster: &cluster, epoch: Epoch(4), before: &before, now: &now };
         let lines = Lines::of("info", |_| event.emit(&metrics));
-        let messages: Vec<_> = lines.iter().map(|line| line["message"].as_str().unwrap()).collect();
+        let fields = |line| Lines::fields(line, &["message", "cluster", "code", "server", "detail"]);
         assert_eq!(
-            messages,
+            lines.iter().map(fields).collect::<Vec<_>>(),
             [
-                "prod/shop: DeadPrimary of db-1:3306: nobody hears it",
-                "prod/shop: no longer UnreachablePrimary of db-1:3306",
+                "problem detected|prod/shop|DeadPrimary|db-1:3306|no heartbeats",
+                "problem cleared|prod/shop|UnreachablePrimary|db-1:3306|",
             ]
         );
         assert_eq!(lines[0]["epoch"], 4);
@@ -101,13 +100,13 @@ mod tests {
                     type_: EventType::Warning,
                     reason: "DeadPrimary".to_owned(),
                     action: "Analyse".to_owned(),
-                    note: "db-1:3306: nobody hears it".to_owned(),
+                    note: "db-1:3306: no heartbeats".to_owned(),
                 },
                 KubernetesEvent {
                     type_: EventType::Normal,
                     reason: "UnreachablePrimary".to_owned(),
                     action: "Clear".to_owned(),
-                    note: "db-1:3306: no longer UnreachablePrimary".to_owned(),
+                    note: "db-1:3306: problem UnreachablePrimary has cleared".to_owned(),
                 }
             ]
         );

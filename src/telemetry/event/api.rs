@@ -27,13 +27,20 @@ impl Event for ApiWritten<'_> {
         let label = outcome.label();
         match outcome {
             WriteOutcome::Applied => {
-                tracing::debug!(kind, object, outcome = label, took_ms, "wrote {kind} {object} in {took_ms} ms");
+                tracing::debug!(kind, object, outcome = label, took_ms, "API server write succeeded");
             }
             WriteOutcome::Conflict => {
-                tracing::info!(kind, object, outcome = label, took_ms, "{kind} {object} has changed: {error}");
+                tracing::info!(
+                    kind,
+                    object,
+                    outcome = label,
+                    took_ms,
+                    error,
+                    "API server write conflicted with another change"
+                );
             }
             WriteOutcome::Refused | WriteOutcome::Failed => {
-                tracing::warn!(kind, object, outcome = label, took_ms, error, "cannot write {kind} {object}: {error}");
+                tracing::warn!(kind, object, outcome = label, took_ms, error, "API server write failed");
             }
         }
     }
@@ -53,8 +60,11 @@ mod tests {
             write(WriteOutcome::Applied, "").emit(&metrics);
             write(WriteOutcome::Refused, "forbidden").emit(&metrics);
         });
-        assert_eq!(lines.len(), 1, "what went well is no line at info");
-        assert_eq!(lines[0]["message"], "cannot write MysqlCluster prod/shop: forbidden");
+        assert_eq!(lines.len(), 1, "a successful write is not logged at info");
+        assert_eq!(
+            Lines::fields(&lines[0], &["message", "kind", "object", "error"]),
+            "API server write failed|MysqlCluster|prod/shop|forbidden"
+        );
         let text = metrics.text().unwrap();
         for outcome in ["applied", "refused"] {
             let count = format!(r#"baton_api_write_seconds_count{{kind="MysqlCluster",outcome="{outcome}"}} 1"#);

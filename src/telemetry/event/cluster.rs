@@ -21,7 +21,7 @@ impl Event for ClusterAccepted<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { cluster, servers } = self;
         metrics.serving(cluster);
-        tracing::info!(%cluster, servers, "{cluster}: watching, {servers} servers named");
+        tracing::info!(%cluster, servers, "started monitoring the cluster");
     }
 }
 
@@ -40,7 +40,7 @@ impl Event for InvalidCluster<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { cluster, reason, message } = self;
         metrics.condition(cluster, "Stalled", Some(true));
-        tracing::warn!(%cluster, reason, "{cluster}: cannot be served: {message}");
+        tracing::warn!(%cluster, reason, detail = message, "failed to apply the MysqlCluster spec");
     }
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
@@ -87,7 +87,7 @@ impl Event for ClusterShown<'_> {
         if before.is_some_and(|old| (&old.primary, &old.ready) == (&view.primary, &view.ready)) {
             return;
         }
-        tracing::info!(%cluster, epoch, primary, reason, "{cluster}: primary {primary}: {message}");
+        tracing::info!(%cluster, epoch, primary, reason, detail = message, "primary or Ready condition changed");
     }
 }
 
@@ -112,7 +112,7 @@ impl Event for ClusterRemoved<'_> {
     fn emit(&self, metrics: &Metrics) {
         let cluster = self.cluster;
         metrics.forget(cluster);
-        tracing::info!(%cluster, "{cluster}: no longer watching");
+        tracing::info!(%cluster, "stopped monitoring the cluster");
     }
 }
 
@@ -167,8 +167,11 @@ mod tests {
             ClusterShown { cluster: &cluster, view: &view, before: None }.emit(&metrics);
             ClusterShown { cluster: &cluster, view: &view, before: Some(&view) }.emit(&metrics);
         });
-        assert_eq!(lines.len(), 1, "the same is not said twice");
-        assert_eq!(lines[0]["message"], "prod/shop: primary db-1:3306: as it should be");
+        assert_eq!(lines.len(), 1, "an unchanged view is not logged again");
+        assert_eq!(
+            Lines::fields(&lines[0], &["message", "cluster", "primary", "detail"]),
+            "primary or Ready condition changed|prod/shop|db-1:3306|as it should be"
+        );
         assert_eq!(lines[0]["epoch"], 3);
         let text = metrics.text().unwrap();
         let conditions =

@@ -29,11 +29,11 @@ impl Event for HookEnded<'_> {
         metrics.hook(cluster, self.result.is_ok());
         match self.result {
             Ok(output) => {
-                let output = if output.is_empty() { String::new() } else { format!(": {output}") };
-                tracing::info!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} succeeded{output}")
+                let output = Some(output).filter(|output| !output.is_empty());
+                tracing::info!(%cluster, recovery = record, hook, job, event = ?on, output, "hook succeeded")
             }
             Err(error) => {
-                tracing::warn!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} failed: {error}")
+                tracing::warn!(%cluster, recovery = record, hook, job, event = ?on, error, "hook failed")
             }
         }
     }
@@ -41,7 +41,7 @@ impl Event for HookEnded<'_> {
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
         let Run { hook, on } = self.run;
         let events = |error: &str| {
-            let note = format!("hook {hook} for {on:?} failed: {error}");
+            let note = format!("{on:?} hook {hook} failed: {error}");
             KubernetesEvent::new(EventType::Warning, "HookFailed", &format!("{on:?}"), &note)
         };
         self.result.err().map(events).into_iter().collect()
@@ -63,6 +63,6 @@ mod tests {
             event.kubernetes().into_iter().map(|event| event.note).collect::<Vec<_>>()
         };
         assert_eq!(events(Ok("ticket 42")), Vec::<String>::new());
-        assert_eq!(events(Err("no such host")), ["hook page for PostFailover failed: no such host"]);
+        assert_eq!(events(Err("no such host")), ["PostFailover hook page failed: no such host"]);
     }
 }

@@ -18,7 +18,7 @@ impl Event for LeadershipGained<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { identity, lease } = self;
         metrics.leading(true);
-        tracing::info!(identity, lease, "{identity} leads: it holds the lease {lease}");
+        tracing::info!(identity, lease, "acquired the Lease; this operator replica is now the leader");
     }
 }
 
@@ -37,7 +37,7 @@ impl Event for LeadershipLost<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { identity, lease, reason } = self;
         metrics.leading(false);
-        tracing::warn!(identity, lease, reason, "{identity} no longer leads by the lease {lease}: {reason}");
+        tracing::warn!(identity, lease, reason, "this operator replica is no longer the leader");
     }
 }
 
@@ -61,9 +61,9 @@ impl Event for LeaseWritten<'_> {
         let Self { lease, outcome, took_ms, at_unix_ms, error } = *self;
         metrics.lease_renewal(outcome, took_ms, at_unix_ms);
         if outcome == WriteOutcome::Applied {
-            tracing::trace!(lease, took_ms, "wrote the lease {lease} in {took_ms} ms");
+            tracing::trace!(lease, took_ms, "wrote the leader election Lease");
         } else {
-            tracing::warn!(lease, took_ms, error, "cannot write the lease {lease}: {error}");
+            tracing::warn!(lease, took_ms, error, "failed to write the leader election Lease");
         }
     }
 }
@@ -95,9 +95,12 @@ mod tests {
             |outcome, error| LeaseWritten { lease: "baton/baton", outcome, took_ms: 7, at_unix_ms: 1500, error };
         let lines = Lines::of("info", |_| {
             write(WriteOutcome::Applied, "").emit(&metrics);
-            write(WriteOutcome::Failed, "no answer within 400 ms").emit(&metrics);
+            write(WriteOutcome::Failed, "timed out").emit(&metrics);
         });
         assert_eq!(lines.len(), 1);
-        assert_eq!(lines[0]["message"], "cannot write the lease baton/baton: no answer within 400 ms");
+        assert_eq!(
+            Lines::fields(&lines[0], &["message", "lease", "error"]),
+            "failed to write the leader election Lease|baton/baton|timed out"
+        );
     }
 }

@@ -24,7 +24,7 @@ impl Event for Probed<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { cluster, server, took_ms } = self;
         metrics.probed(cluster, *took_ms);
-        tracing::trace!(%cluster, %server, took_ms, "{cluster}: looked at {server} in {took_ms} ms");
+        tracing::trace!(%cluster, %server, took_ms, "server probe succeeded");
     }
 }
 
@@ -47,9 +47,9 @@ impl Event for ProbeFailed<'_> {
         let (kind, error) = (failure.kind.reason(), failure.message.as_str());
         metrics.probe_failed(cluster, failure.kind);
         if *before == Some(failure.kind) {
-            tracing::debug!(%cluster, %server, kind, error, "{cluster}: still no look at {server}: {error}");
+            tracing::debug!(%cluster, %server, kind, error, "server probe is still failing");
         } else {
-            tracing::warn!(%cluster, %server, kind, error, "{cluster}: cannot look at {server}: {error}");
+            tracing::warn!(%cluster, %server, kind, error, "server probe failed");
         }
     }
 }
@@ -68,7 +68,7 @@ pub struct ServerBack<'a> {
 impl Event for ServerBack<'_> {
     fn emit(&self, _: &Metrics) {
         let Self { cluster, server, down_ms } = self;
-        tracing::info!(%cluster, %server, down_ms, "{cluster}: {server} answers again after {down_ms} ms");
+        tracing::info!(%cluster, %server, down_ms, "server responds to probes again");
     }
 }
 
@@ -90,13 +90,14 @@ mod tests {
             }
             ServerBack { cluster: &cluster, server: &server, down_ms: 812 }.emit(&metrics);
         });
-        let messages: Vec<_> = lines.iter().map(|line| line["message"].as_str().unwrap()).collect();
+        let messages: Vec<_> =
+            lines.iter().map(|line| Lines::fields(line, &["message", "server", "error", "down_ms"])).collect();
         assert_eq!(
             messages,
             [
-                "prod/shop: cannot look at 10.0.0.7:3306: connection refused",
-                "prod/shop: cannot look at 10.0.0.7:3306: connection refused",
-                "prod/shop: 10.0.0.7:3306 answers again after 812 ms",
+                "server probe failed|10.0.0.7:3306|connection refused|",
+                "server probe failed|10.0.0.7:3306|connection refused|",
+                "server responds to probes again|10.0.0.7:3306||812",
             ]
         );
         assert_eq!(lines[0]["cluster"], "prod/shop");

@@ -18,7 +18,7 @@ pub struct Started<'a> {
 impl Event for Started<'_> {
     fn emit(&self, _: &Metrics) {
         let Self { version, identity, namespaces } = self;
-        tracing::info!(version, identity, namespaces, "baton {version} starts as {identity}, serving {namespaces}");
+        tracing::info!(version, identity, namespaces, "starting the operator");
     }
 }
 
@@ -34,7 +34,7 @@ pub struct Listening {
 impl Event for Listening {
     fn emit(&self, _: &Metrics) {
         let Self { what, address } = self;
-        tracing::info!(what, %address, "{what} is served on {address}");
+        tracing::info!(what, %address, "HTTP server is listening");
     }
 }
 
@@ -53,9 +53,9 @@ impl Event for StageStopped {
     fn emit(&self, _: &Metrics) {
         let Self { stage, took_ms, in_time } = self;
         if *in_time {
-            tracing::info!(stage, took_ms, "{stage} stopped after {took_ms} ms");
+            tracing::info!(stage, took_ms, "shutdown stage finished");
         } else {
-            tracing::warn!(stage, took_ms, "{stage} did not stop within {took_ms} ms and is left behind");
+            tracing::warn!(stage, took_ms, "shutdown stage timed out; continuing the shutdown");
         }
     }
 }

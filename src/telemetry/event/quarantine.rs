@@ -2,6 +2,7 @@
 
 use crate::{
     core::{
+        gtid::GtidSet,
         id::ClusterKey,
         status::{Acknowledged, Quarantined},
     },
@@ -36,13 +37,17 @@ impl QuarantineChanged<'_> {
 
 /// Describes a quarantined server in one sentence. Omits the GTID set, which can be long.
 fn describe(entry: &Quarantined) -> String {
-    let count = entry.extra.as_ref().map_or(String::new(), |extra| format!("{} ", extra.count()));
-    let notes = match entry.acknowledged {
-        Acknowledged::Impossible => "not acknowledged",
-        Acknowledged::Possible => "possibly acknowledged",
+    let errant = match entry.extra.as_ref().map(GtidSet::count) {
+        None => "errant transactions".to_owned(),
+        Some(1) => "1 errant transaction".to_owned(),
+        Some(count) => format!("{count} errant transactions"),
+    };
+    let confirmed = match entry.acknowledged {
+        Acknowledged::Impossible => "no client saw commit",
+        Acknowledged::Possible => "clients may have seen commit",
     };
     let Quarantined { server, reason, .. } = entry;
-    format!("{server} has {count}transactions that the primary lacks, {notes}: {reason}")
+    format!("{server} is quarantined with {errant} that {confirmed}: {reason}")
 }
 
 impl Event for QuarantineChanged<'_> {
@@ -50,10 +55,14 @@ impl Event for QuarantineChanged<'_> {
         let cluster = self.cluster;
         for entry in self.changed() {
             let (server, extra) = (&entry.server, entry.extra.as_ref().map(ToString::to_string));
-            tracing::warn!(%cluster, %server, extra, "{cluster}: {}", describe(entry));
+            let Quarantined { acknowledged, reason, .. } = entry;
+            tracing::warn!(
+                %cluster, %server, extra, ?acknowledged, reason,
+                "server is quarantined with errant transactions"
+            );
         }
         for entry in self.released() {
-            tracing::info!(%cluster, server = %entry.server, "{cluster}: {} is no longer quarantined", entry.server);
+            tracing::info!(%cluster, server = %entry.server, "server is no longer quarantined");
         }
     }
 
@@ -84,7 +93,7 @@ mod tests {
             record: None,
             extra: None,
             acknowledged: Acknowledged::Possible,
-            reason: "somebody wrote there".to_owned(),
+            reason: "local writes".to_owned(),
         };
         let known = Quarantined {
             extra: Some("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-3".parse().unwrap()),
@@ -96,9 +105,9 @@ mod tests {
             events.into_iter().map(|event| event.note).collect::<Vec<_>>()
         };
         let (open, known) = (std::slice::from_ref(&open), std::slice::from_ref(&known));
-        let first = "db-1:3306 has transactions that the primary lacks, possibly acknowledged: somebody wrote there";
+        let first = "db-1:3306 is quarantined with errant transactions that clients may have seen commit: local writes";
         assert_eq!(notes(&[], open), [first]);
-        let second = "db-1:3306 has 3 transactions that the primary lacks, not acknowledged: somebody wrote there";
+        let second = "db-1:3306 is quarantined with 3 errant transactions that no client saw commit: local writes";
         assert_eq!(notes(open, known), [second]);
         assert_eq!(notes(known, known), Vec::<String>::new());
         assert_eq!(notes(known, &[]), ["db-1:3306 is no longer quarantined"]);

@@ -4,7 +4,7 @@
 use crate::{
     core::{
         id::{ClusterKey, ServerAddr},
-        recovery::{Outcome, Part, Phase, Recovery},
+        recovery::{Cause, Outcome, Part, Phase, Recovery, RecoveryKind},
     },
     telemetry::{
         event::{Event, EventType, KubernetesEvent},
@@ -28,51 +28,83 @@ pub struct RecoveryPhase<'a> {
 }
 
 impl RecoveryPhase<'_> {
-    /// Describes the phase for users. The text contains no timings, because it is also the note of a Kubernetes Event.
+    /// Returns the name of this kind of recovery in messages.
+    fn noun(&self) -> &'static str {
+        match (self.recovery.part, self.recovery.cause.kind()) {
+            (Part::IntermediatePrimary, _) => "replica relocation",
+            (_, RecoveryKind::Dead | RecoveryKind::Stalled) => "failover",
+            (_, RecoveryKind::Forced) => "forced failover",
+            (_, RecoveryKind::Switchover) => "switchover",
+            (_, RecoveryKind::Reopen) => "recovery of the read-only primary",
+        }
+    }
+
+    /// Returns the fixed text that follows [`Self::noun`] in the log message.
+    fn progress(&self) -> &'static str {
+        match self.recovery.phase {
+            Phase::Pending => "started",
+            Phase::Succeeded => "succeeded",
+            Phase::Failed => "failed",
+            Phase::Refused => "was refused",
+            _ if self.recovery.part == Part::IntermediatePrimary || self.recovery.cause.reopens() => "is in progress",
+            Phase::Fencing => "is fencing the old primary",
+            Phase::Choosing => "is choosing the new primary",
+            Phase::Promoting => "is promoting the new primary",
+            Phase::Writable => "made the new primary writable",
+            Phase::Completing => "is repointing the other servers to the new primary",
+        }
+    }
+
+    /// Returns the note of the Kubernetes Event. It contains no timings, because Events are aggregated.
     fn note(&self) -> String {
         match self.recovery.part {
-            Part::Primary if self.recovery.cause.reopens() => self.of_reopening(),
-            Part::Primary => self.of_primary(),
-            Part::IntermediatePrimary => self.of_intermediate(),
+            Part::Primary if self.recovery.cause.reopens() => self.reopening_note(),
+            Part::Primary => self.promotion_note(),
+            Part::IntermediatePrimary => self.relocation_note(),
         }
     }
 
-    fn of_intermediate(&self) -> String {
-        let record = self.recovery;
-        let (old, cause) = (&record.old_primary, &record.cause.analysis);
-        let but = if record.message.is_empty() { String::new() } else { format!("; {}", record.message) };
-        match (record.phase, &record.new_primary) {
-            (Phase::Pending, _) => format!("the replicas of {old} are given another source: {cause} of {old}"),
-            (Phase::Succeeded, Some(new)) => format!("replicas of {old} follow {new}{but}"),
-            (Phase::Succeeded, None) => format!("no replica follows {old} any more{but}"),
-            (Phase::Failed | Phase::Refused, _) => format!("no replica of {old} could be moved{but}"),
-            _ => format!("moving the replicas of {old}"),
+    fn relocation_note(&self) -> String {
+        let Recovery { phase, old_primary: old, new_primary, cause, message, .. } = self.recovery;
+        let detail = if message.is_empty() { String::new() } else { format!("; {message}") };
+        match (phase, new_primary) {
+            (Phase::Pending, _) => {
+                format!("moving the replicas of {old} to another source because of {}", cause.analysis)
+            }
+            (Phase::Succeeded, Some(new)) => format!("replicas of {old} now replicate from {new}{detail}"),
+            (Phase::Succeeded, None) => format!("no replica replicates from {old} anymore{detail}"),
+            (Phase::Failed | Phase::Refused, _) => {
+                format!("failed to move any replica of {old} to another source{detail}")
+            }
+            _ => format!("moving the replicas of {old} to another source"),
         }
     }
 
-    fn of_reopening(&self) -> String {
+    fn reopening_note(&self) -> String {
         let Recovery { phase, old_primary: primary, message, .. } = self.recovery;
         match phase {
-            Phase::Succeeded => format!("{primary} accepts writes again"),
-            Phase::Failed | Phase::Refused => format!("{primary} could not be made writable: {message}"),
-            _ => format!("{primary} refuses writes and nobody has more: it is made writable"),
+            Phase::Succeeded => format!("primary {primary} is writable again"),
+            Phase::Failed | Phase::Refused => {
+                format!("failed to make the read-only primary {primary} writable: {message}")
+            }
+            _ => format!("making the read-only primary {primary} writable, because no replica is ahead of it"),
         }
     }
 
-    fn of_primary(&self) -> String {
-        let record = self.recovery;
-        let (old, cause) = (&record.old_primary, &record.cause.analysis);
-        let new = record.new_primary.as_ref().map_or_else(|| "the new primary".to_owned(), ToString::to_string);
-        match record.phase {
-            Phase::Pending => format!("failover of {old} begins: {cause} of {}", record.cause.server),
-            Phase::Fencing => format!("stopping receivers so that {old} can acknowledge nothing"),
-            Phase::Choosing => format!("{old} can acknowledge nothing any more; choosing a new primary"),
-            Phase::Promoting => format!("promoting {new}"),
-            Phase::Writable => format!("{new} is writable"),
-            Phase::Completing => format!("bringing the other servers in line with {new}"),
-            Phase::Succeeded => format!("failover from {old} to {new} is complete"),
-            Phase::Failed => format!("failover of {old} failed: {}", record.message),
-            Phase::Refused => format!("failover of {old} refused: {}", record.message),
+    fn promotion_note(&self) -> String {
+        let Recovery { phase, old_primary: old, new_primary, cause, message, .. } = self.recovery;
+        let (noun, progress) = (self.noun(), self.progress());
+        let new = new_primary.as_ref().map_or_else(|| "the new primary".to_owned(), ToString::to_string);
+        match phase {
+            Phase::Pending if cause.kind().is_requested() => format!("{noun} from {old} started on request"),
+            Phase::Pending => format!("{noun} from {old} started because of {} on {}", cause.analysis, cause.server),
+            Phase::Fencing => format!("{noun} is fencing the old primary {old}, so that it cannot confirm writes"),
+            Phase::Choosing => format!("{noun} has fenced the old primary {old} and is choosing the new primary"),
+            Phase::Promoting => format!("{noun} is promoting {new}"),
+            Phase::Writable => format!("{noun} made {new} writable"),
+            Phase::Completing => format!("{noun} is repointing the other servers to {new}"),
+            Phase::Succeeded => format!("{noun} from {old} to {new} succeeded"),
+            Phase::Failed | Phase::Refused => format!("{noun} from {old} {progress}: {message}"),
         }
     }
 }
@@ -84,12 +116,19 @@ impl Event for RecoveryPhase<'_> {
         if let Some((phase, took_ms)) = left {
             metrics.recovery_phase(*phase, *took_ms);
         }
-        let (name, note) = (phase_name(phase), self.note());
+        let Recovery { old_primary, new_primary, cause: Cause { analysis, server, .. }, message, .. } = self.recovery;
+        let new_primary = new_primary.as_ref().map(ToString::to_string);
+        let detail = Some(message).filter(|message| !message.is_empty());
+        let (name, noun, progress) = (phase_name(phase), self.noun(), self.progress());
         match phase {
-            Phase::Failed | Phase::Refused => {
-                tracing::error!(%cluster, epoch, recovery, phase = name, at_ms, "{cluster}: {note}");
-            }
-            _ => tracing::info!(%cluster, epoch, recovery, phase = name, at_ms, "{cluster}: {note}"),
+            Phase::Failed | Phase::Refused => tracing::error!(
+                %cluster, epoch, recovery, phase = name, at_ms, analysis, %server, %old_primary, new_primary, detail,
+                "{noun} {progress}"
+            ),
+            _ => tracing::info!(
+                %cluster, epoch, recovery, phase = name, at_ms, analysis, %server, %old_primary, new_primary, detail,
+                "{noun} {progress}"
+            ),
         }
     }
 
@@ -133,10 +172,10 @@ impl Event for StepTaken<'_> {
         metrics.recovery_step(step, *took_ms);
         match self.outcome {
             Outcome::Done => {
-                tracing::info!(%cluster, epoch, recovery, step, %server, took_ms, "{cluster}: {step} on {server} done in {took_ms} ms");
+                tracing::info!(%cluster, epoch, recovery, step, %server, took_ms, "recovery step succeeded");
             }
             Outcome::Failed(error) => {
-                tracing::warn!(%cluster, epoch, recovery, step, %server, took_ms, error, "{cluster}: {step} on {server} failed: {error}");
+                tracing::warn!(%cluster, epoch, recovery, step, %server, took_ms, error, "recovery step failed");
             }
         }
     }
@@ -158,11 +197,11 @@ pub struct TakenBack<'a> {
 impl Event for TakenBack<'_> {
     fn emit(&self, _: &Metrics) {
         let Self { cluster, record: recovery, epoch, reason } = self;
-        tracing::warn!(%cluster, epoch, recovery, "{cluster}: the operator goes on with {recovery} by itself: {reason}");
+        tracing::warn!(%cluster, epoch, recovery, reason, "the operator took over the recovery from its Job");
     }
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
-        let note = format!("the operator goes on by itself: {}", self.reason);
+        let note = format!("the operator took over the recovery from its Job: {}", self.reason);
         vec![KubernetesEvent::new(EventType::Warning, "JobReplaced", "Failover", &note)]
     }
 }
@@ -198,17 +237,22 @@ mod tests {
                 RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, left, at_ms }.emit(&metrics);
             }
         });
-        let messages: Vec<_> = lines.iter().map(|line| line["message"].as_str().unwrap()).collect();
+        let messages: Vec<_> = lines
+            .iter()
+            .map(|line| Lines::fields(line, &["message", "analysis", "old_primary", "new_primary"]))
+            .collect();
         assert_eq!(
             messages,
             [
-                "prod/shop: failover of db-1:3306 begins: DeadPrimary of db-1:3306",
-                "prod/shop: stopping receivers so that db-1:3306 can acknowledge nothing",
-                "prod/shop: db-2:3306 is writable",
-                "prod/shop: failover from db-1:3306 to db-2:3306 is complete",
+                "failover started|DeadPrimary|db-1:3306|db-2:3306",
+                "failover is fencing the old primary|DeadPrimary|db-1:3306|db-2:3306",
+                "failover made the new primary writable|DeadPrimary|db-1:3306|db-2:3306",
+                "failover succeeded|DeadPrimary|db-1:3306|db-2:3306",
             ]
         );
-        assert!(lines.iter().all(|line| line["recovery"] == "shop-5" && line["epoch"] == 5));
+        assert!(
+            lines.iter().all(|line| Lines::fields(line, &["cluster", "recovery", "epoch"]) == "prod/shop|shop-5|5")
+        );
         let text = metrics.text().unwrap();
         assert!(text.contains(r#"baton_recovery_phase_seconds_sum{phase="Promoting"} 0.06"#), "{text}");
     }
@@ -224,8 +268,31 @@ mod tests {
         };
         let failed = published(Phase::Failed);
         assert_eq!((failed.type_, failed.reason.as_str()), (EventType::Warning, "FailoverFailed"));
-        assert_eq!(failed.note, "failover of db-1:3306 failed: no candidate");
+        assert_eq!(failed.note, "failover from db-1:3306 failed: no candidate");
         assert_eq!(published(Phase::Writable).type_, EventType::Normal);
+    }
+
+    #[test]
+    fn each_kind_of_recovery_is_reported_by_its_own_name() {
+        let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
+        for (analysis, message, note) in [
+            ("DeadPrimary", "failover started", "failover from db-1:3306 started because of DeadPrimary on db-1:3306"),
+            ("Forced", "forced failover started", "forced failover from db-1:3306 started on request"),
+            ("Switchover", "switchover started", "switchover from db-1:3306 started on request"),
+            (
+                "NoWritablePrimary",
+                "recovery of the read-only primary started",
+                "making the read-only primary db-1:3306 writable, because no replica is ahead of it",
+            ),
+        ] {
+            let mut recovery = recovery(Phase::Pending);
+            analysis.clone_into(&mut recovery.cause.analysis);
+            let event =
+                RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, left: None, at_ms: 1 };
+            let lines = Lines::of("info", |_| event.emit(&Metrics::new("1").unwrap()));
+            assert_eq!(lines[0]["message"], message);
+            assert_eq!(event.kubernetes()[0].note, note);
+        }
     }
 
     #[test]
@@ -233,12 +300,15 @@ mod tests {
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let mut recovery = recovery(Phase::Succeeded);
         (recovery.part, recovery.message) =
-            (Part::IntermediatePrimary, "not moved: db-4:3306 (it does not answer)".to_owned());
+            (Part::IntermediatePrimary, "not moved: db-4:3306 (unreachable)".to_owned());
         let record = "shop-relocation-1";
         let event = RecoveryPhase { cluster: &cluster, record, recovery: &recovery, left: None, at_ms: 1 };
         let event = event.kubernetes().remove(0);
         assert_eq!(event.reason, "RelocationSucceeded");
-        assert_eq!(event.note, "replicas of db-1:3306 follow db-2:3306; not moved: db-4:3306 (it does not answer)");
+        assert_eq!(
+            event.note,
+            "replicas of db-1:3306 now replicate from db-2:3306; not moved: db-4:3306 (unreachable)"
+        );
     }
 
     #[test]
@@ -246,7 +316,7 @@ mod tests {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let server = "db-2:3306".parse().unwrap();
-        let outcome = Outcome::Failed("no answer within 200 ms".to_owned());
+        let outcome = Outcome::Failed("timed out".to_owned());
         let step = StepTaken {
             cluster: &cluster,
             record: "shop-5",
@@ -257,7 +327,10 @@ mod tests {
             outcome: &outcome,
         };
         let lines = Lines::of("info", |_| step.emit(&metrics));
-        assert_eq!(lines[0]["message"], "prod/shop: StopReceiver on db-2:3306 failed: no answer within 200 ms");
+        assert_eq!(
+            Lines::fields(&lines[0], &["message", "cluster", "step", "server", "error"]),
+            "recovery step failed|prod/shop|StopReceiver|db-2:3306|timed out"
+        );
         assert!(metrics.text().unwrap().contains(r#"baton_recovery_step_seconds_count{step="StopReceiver"} 1"#));
     }
 }

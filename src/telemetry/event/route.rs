@@ -31,14 +31,15 @@ impl Event for RouteChanged<'_> {
         metrics.route(cluster, self.result.is_ok());
         let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         match self.result {
-            Ok(()) if to.is_empty() => tracing::info!(%cluster, route, took_ms, "{cluster}: {route} leads to nobody"),
-            Ok(()) => tracing::info!(%cluster, route, took_ms, "{cluster}: {route} leads to {to}"),
-            Err(error) => tracing::warn!(%cluster, route, took_ms, "{cluster}: {route} is not led to {to}: {error}"),
+            Ok(()) if to.is_empty() => tracing::info!(%cluster, route, took_ms, "route now points to no server"),
+            Ok(()) => tracing::info!(%cluster, route, took_ms, to, "route updated"),
+            Err(error) => tracing::warn!(%cluster, route, took_ms, to, error, "failed to update the route"),
         }
     }
 
     fn kubernetes(&self) -> Vec<KubernetesEvent> {
-        let note = |error: &str| format!("{} is not led to the right server: {error}", self.route);
+        let note =
+            |error: &str| format!("failed to update {}, so clients may reach the wrong server: {error}", self.route);
         let event = |error: &str| KubernetesEvent::new(EventType::Warning, "NotRouted", self.route, &note(error));
         self.result.err().map(event).into_iter().collect()
     }
@@ -57,6 +58,9 @@ mod tests {
             event.kubernetes().into_iter().map(|event| event.note).collect::<Vec<_>>()
         };
         assert_eq!(events(Ok(())), Vec::<String>::new());
-        assert_eq!(events(Err("no answer")), ["proxy edge is not led to the right server: no answer"]);
+        assert_eq!(
+            events(Err("timed out")),
+            ["failed to update proxy edge, so clients may reach the wrong server: timed out"]
+        );
     }
 }

@@ -20,6 +20,6 @@ impl Event for TraceLost<'_> {
     fn emit(&self, metrics: &Metrics) {
         let Self { cluster, record: recovery, reason } = self;
         metrics.trace_lost();
-        tracing::warn!(%cluster, recovery, "{cluster}: the trace of {recovery} is lost: {reason}");
+        tracing::warn!(%cluster, recovery, reason, "failed to export the recovery's trace; dropping it");
     }
 }

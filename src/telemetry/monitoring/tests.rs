@@ -79,7 +79,7 @@ fn alerts_and_panels_query_only_existing_metrics() {
         let queried = queried(&expr);
         assert!(!queried.is_empty(), "{expr}");
         for (name, labels) in queried {
-            let has = exported.get(&name).unwrap_or_else(|| panic!("there is no {name}: {expr}"));
+            let has = exported.get(&name).unwrap_or_else(|| panic!("unknown metric {name}: {expr}"));
             assert!(labels.iter().all(|label| has.contains(label)), "{name} has {has:?}: {expr}");
         }
     }
@@ -101,7 +101,7 @@ fn every_analysis_has_an_alert_and_its_text_on_both_dashboards() {
     let alerts: Vec<_> =
         Rules::new("https://example.org/baton/").groups.into_iter().flat_map(|group| group.rules).collect();
     let names: BTreeSet<_> = alerts.iter().map(|rule| &rule.alert).collect();
-    assert_eq!(names.len(), alerts.len(), "a name is given twice");
+    assert_eq!(names.len(), alerts.len(), "duplicate alert name");
     let all = dashboards::all();
     for code in Code::ALL {
         let row = code.row();
@@ -130,7 +130,7 @@ fn panels_fit_the_grid_and_do_not_overlap() {
             let [x, y, wide, high] = ["x", "y", "w", "h"].map(|key| panel["gridPos"][key].as_u64().unwrap());
             assert!(x + wide <= 24, "{name}: {}", panel["title"]);
             for place in (x..x + wide).flat_map(|x| (y..y + high).map(move |y| (x, y))) {
-                assert!(taken.insert(place), "{name}: {} covers another", panel["title"]);
+                assert!(taken.insert(place), "{name}: {} overlaps another panel", panel["title"]);
             }
         }
     }

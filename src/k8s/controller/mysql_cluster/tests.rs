@@ -34,7 +34,7 @@ impl Fixture {
     }
 
     async fn next(&mut self) -> ClusterChange {
-        timeout(Duration::from_secs(5), self.changes.recv()).await.expect("within 5 s").unwrap()
+        timeout(Duration::from_secs(5), self.changes.recv()).await.expect("no change within 5 s").unwrap()
     }
 
     /// Returns the next change, which must be a desired state for the cluster `name`.
@@ -106,7 +106,7 @@ async fn cluster_creation_update_and_deletion_are_each_reported_once() {
     put_cluster(&server, "shop", 1, &servers("db-2"));
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-2:3306"]);
     let hosts = |known: &Known| known.values().map(|object| object.spec.servers[0].host.clone()).collect::<Vec<_>>();
-    assert_eq!(hosts(&fixture.controller.known().borrow()), ["db-2"], "for those who want to see them all");
+    assert_eq!(hosts(&fixture.controller.known().borrow()), ["db-2"], "`known` has the latest version");
     server.remove("mysqlclusters", "default", "shop");
     assert!(matches!(fixture.next().await.what, Change::Gone));
     assert!(fixture.controller.known().borrow().is_empty());
@@ -323,7 +323,7 @@ async fn nodes_are_watched_only_if_enabled() {
         let stop = CancellationToken::new();
         let controller = Controller::new(&server.client(), Scope::All, sender).with_nodes(nodes);
         tokio::spawn(controller.run(stop.clone()));
-        timeout(Duration::from_secs(5), changes.recv()).await.expect("within 5 s").unwrap();
+        timeout(Duration::from_secs(5), changes.recv()).await.expect("no change within 5 s").unwrap();
         assert_eq!(server.calls().iter().any(|call| call.resource == "nodes"), nodes);
         stop.cancel();
     }
@@ -376,7 +376,7 @@ async fn rejected_cluster_still_reports_its_audit_entries() {
     put_registration(&server, "shop", &json!({ "changes": [pause] }));
     put_cluster(&server, "shop", 1, &servers("db-1"));
     let sent = Fixture::start(&server).next().await.what;
-    assert!(matches!(&sent, Change::Invalid(refusal) if refusal.changes.len() == 1), "it has no Secret: {sent:?}");
+    assert!(matches!(&sent, Change::Invalid(refusal) if refusal.changes.len() == 1), "the Secret is missing: {sent:?}");
 }
 
 #[tokio::test]

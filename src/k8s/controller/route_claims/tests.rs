@@ -73,7 +73,7 @@ async fn holder_keeps_the_route_through_a_failover_and_a_restart_of_the_proxy() 
         assert_eq!(claims.holder(&key("b"), &b, current), None, "{current:?}");
     }
     tokio::time::advance(GRACE).await;
-    assert_eq!(claims.holder(&key("a"), &a, &[]), None, "the holder did not restore it");
+    assert_eq!(claims.holder(&key("a"), &a, &[]), None, "the holder did not restore the route in time");
 }
 
 #[test]

@@ -76,8 +76,8 @@ pub(super) fn render(
     all
 }
 
-const GREW_REASON: &str = "it has transactions that it did not have when it was first looked at after it was replaced: clients \
-                    may have been told that they are committed";
+const GREW_REASON: &str = "this old primary has gained errant transactions since the first probe after it was \
+             replaced, so clients may have seen them commit";
 
 /// Checks whether an old primary has gained errant transactions since its entry was written.
 fn grew(old: &QuarantineStatus, now: &Quarantined) -> bool {
@@ -144,15 +144,19 @@ mod tests {
         let first = render(&everything(), &with(growing.clone()), &[]);
         growing[0].extra = Some("3e11fa47-71ca-11e1-9e33-c80aa9429562:102".parse().unwrap());
         let fewer = render(&everything(), &with(growing.clone()), &first);
-        assert_eq!(fewer[0].acknowledged, AcknowledgedStatus::Impossible, "the primary got some");
+        assert_eq!(fewer[0].acknowledged, AcknowledgedStatus::Impossible, "a smaller errant set changes nothing");
         growing[0].extra = Some(MORE.parse().unwrap());
         let more = render(&everything(), &with(growing.clone()), &first);
         assert_eq!((more[0].acknowledged, more[0].reason.as_str()), (AcknowledgedStatus::Possible, GREW_REASON));
-        assert_eq!(render(&everything(), &with(growing), &more)[0].reason, GREW_REASON, "and it stays");
+        assert_eq!(render(&everything(), &with(growing), &more)[0].reason, GREW_REASON, "the reason is kept");
         let found = with(vec![one(Acknowledged::Impossible, SET)]);
         let again = super::render(&everything(), &found, &[], Some("shop-7")).remove(0);
-        assert_eq!(again.acknowledged, AcknowledgedStatus::Possible, "it was overwritten since");
-        assert_eq!(super::render(&everything(), &found, &first, Some("shop-7")), first, "it is about to be");
+        assert_eq!(again.acknowledged, AcknowledgedStatus::Possible, "the server was rebuilt after that failover");
+        assert_eq!(
+            super::render(&everything(), &found, &first, Some("shop-7")),
+            first,
+            "the rebuild has not overwritten the server yet"
+        );
         assert_eq!(super::render(&everything(), &found, &[], Some("shop-6")), first);
         let other = QuarantineStatus { record: Some("shop-8".to_owned()), ..already_possible };
         assert_eq!(shown(Acknowledged::Impossible, &[other]).acknowledged, AcknowledgedStatus::Impossible);
@@ -180,7 +184,7 @@ mod tests {
         let mut view = with(Vec::new());
         view.unjudged.insert(addr);
         assert_eq!(render(&everything(), &view, &before), before);
-        assert_eq!(render(&everything(), &with(Vec::new()), &before), Vec::new(), "it is known: all is well again");
+        assert_eq!(render(&everything(), &with(Vec::new()), &before), Vec::new(), "the server was evaluated as clean");
     }
 
     #[test]
@@ -204,7 +208,7 @@ mod tests {
             let before = [began(state, begun)];
             assert_eq!(render(&everything(), &found(), &before), before, "{state:?}");
             let gone = render(&everything(), &with(Vec::new()), &before);
-            assert_eq!(gone.len(), usize::from(stays), "{state:?}: a server whose data is gone has nothing of its own");
+            assert_eq!(gone.len(), usize::from(stays), "{state:?}: only a started rebuild keeps the entry");
         }
         let many = |server: u16| Quarantined {
             server: format!("db-{server}:3306").parse().unwrap(),
@@ -212,7 +216,7 @@ mod tests {
         };
         let view = with((10..40).map(many).collect());
         let before = [began(RebuildState::Running, true)];
-        assert!(render(&everything(), &view, &before).contains(&before[0]), "however many others there are");
+        assert!(render(&everything(), &view, &before).contains(&before[0]), "truncation keeps a running rebuild");
     }
 
     #[test]

@@ -109,7 +109,11 @@ fn queried_name_and_domain_are_rendered_and_the_spec_domain_takes_precedence() {
     let given = Shown { domain: Some("given.example".to_owned()), ..queried.clone() };
     assert_eq!(render(&given, &status, at(1)).domain.as_deref(), Some("given.example"));
     let without_view = Shown { view: None, ..queried };
-    assert_eq!(render(&without_view, &status, at(1)).domain.as_deref(), Some("told.example"), "what was known stays");
+    assert_eq!(
+        render(&without_view, &status, at(1)).domain.as_deref(),
+        Some("told.example"),
+        "the stored domain is kept"
+    );
 }
 
 #[test]

@@ -84,21 +84,21 @@ fn route_names(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Vec<String> {
     let services = wish(spec).into_iter().chain(readers);
     services
         .map(|route| format!("Service {}/{}", cluster.namespace, route.service))
-        .chain(dns.map(|dns| format!("the name {}", dns.name.trim_end_matches('.').to_ascii_lowercase())))
+        .chain(dns.map(|dns| format!("DNS name {}", dns.name.trim_end_matches('.').to_ascii_lowercase())))
         .chain(
             proxies
                 .iter()
-                .map(|proxy| format!("server {} of the haproxy {}", proxy.server, proxy.address.to_ascii_lowercase())),
+                .map(|proxy| format!("server {} of HAProxy {}", proxy.server, proxy.address.to_ascii_lowercase())),
         )
         .chain(hostgroups.iter().flat_map(|route| {
             let groups = iter::once(route.writer).chain(route.reader);
-            groups.map(|group| format!("hostgroup {group} of the proxysql {}", route.address.to_ascii_lowercase()))
+            groups.map(|group| format!("hostgroup {group} of ProxySQL {}", route.address.to_ascii_lowercase()))
         }))
         .chain(keys.iter().flat_map(|route| {
             let (url, datacenter) =
-                (route.url.to_ascii_lowercase(), route.datacenter.as_deref().unwrap_or("its datacenter"));
+                (route.url.to_ascii_lowercase(), route.datacenter.as_deref().unwrap_or("the local datacenter"));
             let parts = ["", "/hostname", "/port", "/ipv4", "/ipv6"];
-            parts.map(|part| format!("the key {}{part} in {datacenter} of {url}", route.key))
+            parts.map(|part| format!("Consul key {}{part} in {datacenter} at {url}", route.key))
         }))
         .collect()
 }

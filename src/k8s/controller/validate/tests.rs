@@ -163,21 +163,21 @@ async fn explicit_name_and_domain_disable_their_queries() {
     let queries = desired(spec.clone()).await.unwrap().connect.queries;
     assert_eq!((queries.cluster_name.as_deref(), queries.domain.as_deref()), (Some("SELECT 'x'"), Some("SELECT 'd'")));
     let mut object = cluster(&spec);
-    object.status.as_mut().unwrap().cluster_name = Some("told".to_owned());
-    assert_eq!(cluster_name(&object), "told", "two clusters cannot be told the same name");
+    object.status.as_mut().unwrap().cluster_name = Some("queried".to_owned());
+    assert_eq!(cluster_name(&object), "queried", "the queried name is used for ownership");
     spec["clusterName"] = json!("Given");
     spec["domain"] = json!("given.example");
     let queries = desired(spec.clone()).await.unwrap().connect.queries;
     assert_eq!((queries.cluster_name, queries.domain, queries.zone.as_deref()), (None, None, Some("SELECT 'z'")));
     let mut object = cluster(&spec);
-    object.status.as_mut().unwrap().cluster_name = Some("told".to_owned());
+    object.status.as_mut().unwrap().cluster_name = Some("queried".to_owned());
     assert_eq!(cluster_name(&object), "Given");
 }
 
 #[tokio::test]
 async fn spec_errors_that_the_crd_cannot_detect_are_rejected() {
     for (spec, category, expected) in [
-        (json!({ "servers": [{ "host": "db-1" }, { "host": "DB-1" }] }), "InvalidSpec", "there twice"),
+        (json!({ "servers": [{ "host": "db-1" }, { "host": "DB-1" }] }), "InvalidSpec", "is listed twice"),
         (json!({ "servers": [{ "host": "a'b" }] }), "InvalidSpec", "servers: host is not"),
         (
             json!({ "servers": [{ "host": "db-1" }], "routing": { "proxies": [
@@ -185,12 +185,12 @@ async fn spec_errors_that_the_crd_cannot_detect_are_rejected() {
                 { "name": "b", "proxysql": { "address": "Proxy:6032", "secretName": "p", "writerHostgroup": 9, "readerHostgroup": 10 } },
             ] } }),
             "InvalidSpec",
-            "hostgroup 10 of the proxysql proxy:6032 is there twice",
+            "hostgroup 10 of ProxySQL proxy:6032 is listed twice",
         ),
         (
             json!({ "servers": [{ "host": "a" }], "discovery": { "ignore": ["("] } }),
             "InvalidSpec",
-            "discovery.ignore: \"(\" is not a regular expression",
+            "discovery.ignore: \"(\" is not a supported regular expression",
         ),
         (
             json!({ "servers": [{ "host": "a" }], "discovery": { "ignore": ["a{9000}", "b{9000}"] } }),
@@ -227,7 +227,7 @@ async fn secret_with_a_missing_key_is_rejected() {
     let cluster = cluster(&json!({ "servers": [{ "host": "db-1" }] }));
     let check = |secrets: Secrets| validate(&cluster, &secrets, &BTreeMap::new(), now());
     let without = Secrets { credentials: secret(&json!({ "username": "baton" })).await, ..secrets().await };
-    assert_eq!(check(without).unwrap_err().to_string(), "secret s has no key password");
+    assert_eq!(check(without).unwrap_err().to_string(), "Secret s lacks the required key password");
     let ca = Secrets { ca: Some(secret(&json!({ "other": "x" })).await), ..secrets().await };
     assert_eq!(check(ca).unwrap_err().category(), "SecretIncomplete");
     let data = json!({ "username": "b", "password": "p", "replication-username": "r", "replication-password": "q\n" });

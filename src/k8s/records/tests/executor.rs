@@ -29,7 +29,7 @@ fn lost<T>(result: Result<T, JournalError>) -> bool {
 }
 
 fn kept<T>(result: Result<T, JournalError>) -> bool {
-    matches!(result, Err(JournalError::Unavailable(reason)) if reason.contains("is not this process' to claim"))
+    matches!(result, Err(JournalError::Unavailable(reason)) if reason.contains("is reserved for another executor"))
 }
 
 /// An executor that takes over continues to count the timings from `status.startedAt`.
@@ -47,19 +47,19 @@ async fn job_acquires_only_a_record_handed_to_it_and_then_holds_it_exclusively()
     let (leader, job) = (records(&server), job(&server));
     leader.begin(&with_job()).await.unwrap();
     assert_eq!((hold(&server).await, found(&stored(&server).await, "job")), (None, Found::Waiting));
-    assert!(kept(job.claim("shop-7", "job", None).await), "the operator executes it");
+    assert!(kept(job.claim("shop-7", "job", None).await), "the operator is the executor");
     leader.leave(&with_job()).await.unwrap();
-    let nobody = hold(&server).await.unwrap();
-    assert_eq!((nobody.patience_ms, found(&stored(&server).await, "job")), (10_000, Found::Left));
-    assert!(lost(leader.save(&with_job()).await), "it was left");
-    assert!(kept(leader.claim("shop-7", "b", None).await), "the Job may come yet");
+    let unclaimed = hold(&server).await.unwrap();
+    assert_eq!((unclaimed.patience_ms, found(&stored(&server).await, "job")), (10_000, Found::Left));
+    assert!(lost(leader.save(&with_job()).await), "the record is delegated");
+    assert!(kept(leader.claim("shop-7", "b", None).await), "the Job may still start");
 
     let taken = job.claim("shop-7", "job", None).await.unwrap();
     assert_eq!((taken.executor.as_str(), taken.job), ("job", with_job().job));
     assert!(matches!(found(&stored(&server).await, "another"), Found::Over(_)));
     assert_eq!(hold(&server).await.unwrap().patience_ms, 3000);
-    assert!(kept(job.claim("shop-7", "another", None).await), "one Job");
-    assert!(kept(leader.claim("shop-7", "b", Some(&nobody)).await), "it is not as it was");
+    assert!(kept(job.claim("shop-7", "another", None).await), "only one Job holds the lease");
+    assert!(kept(leader.claim("shop-7", "b", Some(&unclaimed)).await), "the record has changed");
     let next = Recovery { phase: Phase::Fencing, ..with_job() };
     let next = Recovery { executor: "job".to_owned(), ..next };
     job.save(&next).await.unwrap();
@@ -75,9 +75,9 @@ async fn leader_takes_over_an_expired_executor_lease_but_not_a_renewed_one() {
     job.claim("shop-7", "job", None).await.unwrap();
     let before = hold(&server).await.unwrap();
     job.renew("shop-7", "job").await.unwrap();
-    assert!(kept(leader.claim("shop-7", "b", Some(&before)).await), "it was renewed meanwhile");
+    assert!(kept(leader.claim("shop-7", "b", Some(&before)).await), "the lease was renewed");
     let dead = hold(&server).await.unwrap();
-    assert_eq!(dead.reason, "Job shop-7-failover did not renew its claim within 3000 ms");
+    assert_eq!(dead.reason, "Job shop-7-failover did not renew its executor lease within 3000 ms");
     let taken = leader.claim("shop-7", "b", Some(&dead)).await.unwrap();
     assert_eq!((taken.executor.as_str(), taken.job.unwrap().problem), ("b", dead.reason.clone()));
     assert_eq!((hold(&server).await, stored(&server).await.status.unwrap().claim), (None, None));
@@ -86,7 +86,7 @@ async fn leader_takes_over_an_expired_executor_lease_but_not_a_renewed_one() {
     // Another operator saw the same expired executor lease, and takes over later. The previous leader then loses the
     // record.
     let other = records(&server);
-    assert!(other.claim("shop-7", "c", Some(&dead)).await.is_ok(), "as from any leader that was replaced");
+    assert!(other.claim("shop-7", "c", Some(&dead)).await.is_ok(), "a later leader can take over");
     assert!(lost(leader.save(&Recovery { executor: "b".to_owned(), ..with_job() }).await));
 }
 
@@ -124,7 +124,7 @@ async fn handing_a_record_to_its_job_is_idempotent() {
     job(&server).claim("shop-7", "job", None).await.unwrap();
     records(&server).leave(&with_job()).await.unwrap();
     let executor = stored(&server).await.status.unwrap().executor;
-    assert_eq!(executor.as_deref(), Some("job"), "whoever has it keeps it");
+    assert_eq!(executor.as_deref(), Some("job"), "the Job remains the executor");
 }
 
 #[tokio::test]
@@ -170,7 +170,7 @@ async fn job_reacquires_its_executor_lease_after_an_ambiguous_failure() {
     assert!(kept(job.claim("shop-7", "another", None).await));
     let held = hold(&server).await.unwrap();
     assert_eq!(job.claim("shop-7", "job", None).await.unwrap().executor, "job");
-    assert_ne!(hold(&server).await.unwrap().version, held.version, "whoever waits sees that it lives");
+    assert_ne!(hold(&server).await.unwrap().version, held.version, "a waiting leader sees the renewal");
     assert!(kept(leader.claim("shop-7", "b", Some(&held)).await));
 }
 

@@ -41,10 +41,10 @@ async fn semi_sync_replicas_are_persisted_by_idempotent_compare_and_swap() {
     let uuids = json!({ "db-2:3306": "uuid of db-2:3306" });
     let expected = json!({ "source": "db-1:3306", "acks": 1, "ackers": ["db-2:3306"], "uuids": uuids });
     assert_eq!(written(&server)["semiSync"], expected);
-    assert_eq!(written(&server)["epoch"], 4, "the rest stays");
+    assert_eq!(written(&server)["epoch"], 4, "other status fields are kept");
     let writes = server.writes().len();
     records.members(None, &first).await.unwrap();
-    assert_eq!(server.writes().len(), writes, "it is there");
+    assert_eq!(server.writes().len(), writes, "an equal value is not written again");
     let late = records.members(None, &second).await;
     assert!(matches!(late, Err(JournalError::Lost(_))), "{late:?}");
     records.members(Some(&first), &second).await.unwrap();

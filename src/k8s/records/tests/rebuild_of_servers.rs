@@ -5,6 +5,8 @@ use crate::core::rebuild::{Rebuild, State};
 
 const EXTRA: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562:101-103";
 
+const DISABLED: &str = "spec.failover.rebuild is not Clone, or the cluster is paused or its spec is unreadable";
+
 type Change = fn(&mut serde_json::Value);
 
 fn server_with_cluster(change: impl FnOnce(&mut serde_json::Value)) -> ApiServer {
@@ -85,14 +87,14 @@ async fn at_most_one_rebuild_runs_per_failover() {
     let server = server_with_cluster(|_| {});
     let records = Records::new(&server.client(), key());
     let early = records.rebuilt(&addr("db-1:3306"), "shop-4", &running()).await;
-    assert!(matches!(early, Err(JournalError::Lost(_))), "nothing is written about it: {early:?}");
+    assert!(matches!(early, Err(JournalError::Lost(_))), "no rebuild is persisted yet: {early:?}");
     begin(&server).await.unwrap();
     records.rebuilt(&addr("db-1:3306"), "shop-4", &running()).await.unwrap();
     let again = records.rebuilt(&addr("db-1:3306"), "shop-4", &running()).await;
-    assert!(again.unwrap_err().to_string().ends_with("since that failover already"));
+    assert!(again.unwrap_err().to_string().ends_with("after this failover, and only one is allowed"));
     records.rebuild(&addr("db-1:3306"), Some(&running()), None, None).await.unwrap();
     let again = begin(&server).await;
-    assert!(again.unwrap_err().to_string().ends_with("since that failover already"));
+    assert!(again.unwrap_err().to_string().ends_with("after this failover, and only one is allowed"));
 }
 
 #[tokio::test]
@@ -104,7 +106,7 @@ async fn possible_confirmed_commits_are_persisted_only_for_the_matching_failover
     records.doubt(&addr("db-1:3306"), "shop-4", "why").await.unwrap();
     let found = server.object("mysqlclusters", "default", "shop").unwrap()["status"]["quarantined"][0].clone();
     assert_eq!((&found["acknowledged"], &found["reason"]), (&json!("Possible"), &json!("why")));
-    assert!(begin(&server).await.unwrap_err().to_string().contains("clients may have been told"));
+    assert!(begin(&server).await.unwrap_err().to_string().contains("clients may have seen"));
 }
 
 #[tokio::test]
@@ -118,43 +120,45 @@ async fn write_that_took_effect_despite_an_error_succeeds() {
 #[tokio::test]
 async fn rebuild_does_not_start_if_a_precondition_no_longer_holds() {
     let cases: [(&str, Change); 16] = [
-        ("the MysqlCluster has changed", |object| object["metadata"]["generation"] = json!(4)),
-        ("it is not wished for", |object| object["spec"]["failover"]["rebuild"] = json!("Never")),
-        ("it is not wished for", |object| object["spec"]["paused"] = json!(true)),
-        ("it is not wished for", |object| object["spec"]["failover"]["mode"] = json!("OfANewerVersion")),
-        ("another reign has begun", |object| object["status"]["epoch"] = json!(5)),
-        ("another primary is written down", |object| object["status"]["primary"] = json!("db-1:3306")),
+        ("the MysqlCluster spec has changed", |object| object["metadata"]["generation"] = json!(4)),
+        (DISABLED, |object| object["spec"]["failover"]["rebuild"] = json!("Never")),
+        (DISABLED, |object| object["spec"]["paused"] = json!(true)),
+        (DISABLED, |object| object["spec"]["failover"]["mode"] = json!("OfANewerVersion")),
+        ("status.epoch has changed", |object| object["status"]["epoch"] = json!(5)),
+        ("status.primary has changed", |object| object["status"]["primary"] = json!("db-1:3306")),
         ("another server is being rebuilt", |object| {
             object["status"]["quarantined"][1]["rebuild"] = json!({ "state": "Running" });
         }),
-        ("it is written down as one that may acknowledge", |object| {
+        ("still listed as a semi-sync replica in status.semiSync", |object| {
             object["status"]["semiSync"] = json!({ "source": "db-2:3306", "acks": 1, "ackers": ["db-1:3306"] });
         }),
-        ("it was overwritten, or was to be, since that failover already", |object| {
+        ("a rebuild was already started after this failover, and only one is allowed", |object| {
             object["status"]["rebuilt"] = json!("shop-4");
         }),
-        ("other transactions are written down, or too many to be written down", |object| {
+        ("the errant GTID set in status.quarantined differs, or is too long to be stored", |object| {
             object["status"]["quarantined"][0]["extra"]["set"] = json!("3e11fa47-71ca-11e1-9e33-c80aa9429562:101-104");
         }),
-        ("other transactions are written down, or too many to be written down", |object| {
+        ("the errant GTID set in status.quarantined differs, or is too long to be stored", |object| {
             object["status"]["quarantined"][0]["extra"] = json!({ "count": 3 });
         }),
-        ("it is not in quarantine", |object| object["status"]["quarantined"] = json!([])),
-        ("another failover replaced it", |object| object["status"]["quarantined"][0]["record"] = json!("shop-3")),
-        ("it is written down that clients may have been told that its transactions are committed", |object| {
+        ("not listed in status.quarantined", |object| object["status"]["quarantined"] = json!([])),
+        ("quarantined after a different failover", |object| {
+            object["status"]["quarantined"][0]["record"] = json!("shop-3")
+        }),
+        ("clients may have seen the errant transactions commit (acknowledged: Possible)", |object| {
             object["status"]["quarantined"][0]["acknowledged"] = json!("Possible");
         }),
-        ("it is not written down that its transactions are saved", |object| {
+        ("status.quarantined shows no successful export of these errant transactions", |object| {
             object["status"]["quarantined"][0]["export"]["state"] = json!("Running");
         }),
-        ("it is not written down that its transactions are saved", |object| {
+        ("status.quarantined shows no successful export of these errant transactions", |object| {
             object["status"]["quarantined"][0]["export"]["job"] = json!("baton-export-2");
         }),
     ];
     for (reason, change) in cases {
         let server = server_with_cluster(change);
         let error = begin(&server).await.unwrap_err().to_string();
-        assert!(error.ends_with(&format!("db-1:3306: {reason}")), "{error}, not {reason}");
+        assert!(error.ends_with(&format!("db-1:3306: {reason}")), "expected {reason}, got {error}");
         assert_eq!(server.writes().len(), 0, "{reason}");
     }
 }

@@ -29,17 +29,17 @@ async fn relocation_raises_no_epoch_and_starts_no_failover_cooldown() {
     let brief = summary(&all_records, "shop", false).unwrap();
     assert_eq!(brief.record, "shop-7");
     let stored: FailoverSummary = serde_json::from_value(serde_json::json!(brief)).unwrap();
-    assert_eq!(stored, brief, "else it would be written all the time");
+    assert_eq!(stored, brief, "a lossy round trip would cause constant status writes");
     // The next leader takes over the record and finishes it.
     let mut claimed = records(&server).claim("shop-relocation-1", "b", None).await.unwrap();
     assert_eq!((claimed.executor.as_str(), claimed.part), ("b", Part::IntermediatePrimary));
-    assert!(matches!(records(&server).save(&wanted).await, Err(JournalError::Lost(_))), "a leads no more");
+    assert!(matches!(records(&server).save(&wanted).await, Err(JournalError::Lost(_))), "a was replaced");
     let before = all(&server).await;
     claimed.phase = Phase::Succeeded;
     records(&server).save(&claimed).await.unwrap();
     let now = all(&server).await;
     let news: Vec<_> = ended(&before, &now).into_iter().map(|(phase, record)| (phase, record.name_any())).collect();
-    assert_eq!(news, [(Phase::Succeeded, "shop-relocation-1".to_owned())], "of the two that are over");
+    assert_eq!(news, [(Phase::Succeeded, "shop-relocation-1".to_owned())], "only the newly finished record");
     assert_eq!(history(&all(&server).await, "shop", Timestamp::now()).relocating, None);
     // The two kinds of record have separate retention limits.
     for number in 2..4 {

@@ -95,7 +95,7 @@ async fn invalid_failover_requests_report_their_problem() {
     let requests = history(&all(&server).await, "shop", Timestamp::now()).requests;
     let problems: Vec<_> = requests.iter().map(|request| request.problem.clone().unwrap_or_default().1).collect();
     assert!(problems[0].contains("spec.cause.server: port"), "{problems:?}");
-    assert!(problems[1].contains("made by Baton alone"), "{problems:?}");
+    assert!(problems[1].contains("only Baton can start"), "{problems:?}");
 }
 
 #[tokio::test]

@@ -61,7 +61,7 @@ async fn cluster_is_rejected_until_its_pods_can_be_listed() {
         put_cluster(&server, "shop", 1, &json!({ "podSelector": { "matchLabels": { "app": "shop" } } }));
         let mut fixture = Fixture::start(&server);
         let Problem { category, message } = fixture.refused("shop").await;
-        assert_eq!((&*category, &*message), ("InvalidSpec", "podSelector cannot be used: injected fault"));
+        assert_eq!((&*category, &*message), ("InvalidSpec", "spec.podSelector cannot be used: injected fault"));
         fixture.assert_no_change().await;
         server.clear_faults();
         assert_eq!(addresses(&fixture.desired("shop").await), ["10.0.0.1:3306"]);
@@ -78,7 +78,7 @@ async fn selector_past_the_limit_of_pods_is_refused_until_one_is_removed() {
     put_cluster(&server, "shop", 1, &json!({ "podSelector": { "matchLabels": { "app": "shop" } } }));
     let mut fixture = Fixture::start(&server);
     let Problem { message, .. } = fixture.refused("shop").await;
-    assert!(message.ends_with("more than the limit of 1000 running pods"), "{message}");
+    assert!(message.ends_with("more than the limit of 1000 running pods match"), "{message}");
     server.remove("pods", "default", "db-0");
     assert_eq!(addresses(&fixture.desired("shop").await).len(), 1000);
 }
