@@ -93,15 +93,19 @@ impl<K: Trim> Watches<K> {
         }
     }
 
-    /// Waits for the first list. Returns early if a list fails with a client error, for example because the CRD is not
-    /// installed or listing is forbidden. The objects that are not listed then count as absent.
+    /// Waits for the first list of every namespace. Skips a namespace whose list fails with a client error, for example
+    /// because the CRD is not installed or listing is forbidden. The objects of that namespace then count as absent.
     pub(super) async fn listed(&mut self, kind: &'static str) {
-        while !self.complete() {
+        let mut skipped = BTreeSet::new();
+        while self.mirrors.iter().enumerate().any(|(index, mirror)| !mirror.complete() && !skipped.contains(&index)) {
             match self.events.recv().await {
                 Some((index, Ok(event))) => drop(self.mirrors.get_mut(index).map(|mirror| mirror.apply(event))),
-                Some((_, Err(watcher::Error::InitialListFailed(kube::Error::Api(status))))) if status.code < 429 => {
-                    tracing::warn!(kind, error = status.message, "failed to list resources; ignoring them for now");
-                    return;
+                Some((index, Err(watcher::Error::InitialListFailed(kube::Error::Api(status)))))
+                    if status.code < 429 =>
+                {
+                    if skipped.insert(index) {
+                        tracing::warn!(kind, error = status.message, "failed to list resources; ignoring them for now");
+                    }
                 }
                 Some((_, Err(error))) => tracing::debug!(kind, %error, "failed to list resources; retrying"),
                 None => return,
@@ -125,10 +129,5 @@ impl<K: Trim> Watches<K> {
         let listed = |(_, (one, other)): &(usize, (&Mirror<K>, &Mirror<O>))| one.complete() && other.complete();
         let gone = |index: &usize| self.refused.contains(index) && others.refused.contains(index);
         each.clone().any(|it| listed(&it)) && each.clone().all(|it| listed(&it) || gone(&it.0))
-    }
-
-    /// Checks whether every namespace of the scope has been listed.
-    fn complete(&self) -> bool {
-        self.mirrors.iter().all(Mirror::complete)
     }
 }

@@ -370,6 +370,25 @@ async fn registration_applies_from_the_first_desired_state() {
 }
 
 #[tokio::test]
+async fn forbidden_namespace_does_not_end_the_wait_for_other_registrations() {
+    let server = ApiServer::new();
+    put_secret(&server, "YQ==");
+    put_registration(&server, "shop", &json!({ "alias": "web" }));
+    put_cluster(&server, "shop", 1, &servers("db-1"));
+    server.set_faults(|call| match call.resource.as_str() {
+        _ if call.namespace == "away" => Some(Fault::Refuse(403)),
+        "mysqlregistrations" if call.verb == Verb::List => Some(Fault::Delay(300)),
+        _ => None,
+    });
+    let (sender, changes) = mpsc::channel(16);
+    let scope = Scope::Namespaces(vec!["default".to_owned(), "away".to_owned()]);
+    let (controller, stop) = (Controller::new(&server.client(), scope, sender), CancellationToken::new());
+    tokio::spawn(controller.clone().run(stop.clone()));
+    let mut fixture = Fixture { server, controller, changes, stop };
+    assert_eq!(fixture.desired("shop").await.registered.alias.as_deref(), Some("web"));
+}
+
+#[tokio::test]
 async fn rejected_cluster_still_reports_its_audit_entries() {
     let server = ApiServer::new();
     let pause = json!({ "at": "2026-01-01T00:00:00Z", "what": "pause", "by": "ann" });
