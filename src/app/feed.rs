@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::{
     api::{MysqlFailover, MysqlOperation, MysqlRegistrationSpec, MysqlSwitchover, mysql_cluster as wire},
-    core::id::ClusterKey,
+    core::{id::ClusterKey, reason::Reason},
     engine::facts::{Desired, History},
     k8s::{
         controller::{
@@ -48,7 +48,7 @@ impl Wanted {
     /// Checks whether the cluster will stay unmanaged until a user corrects its resources.
     pub(super) fn refused(&self) -> bool {
         // An unavailable API server is a temporary problem that needs no user action.
-        let lasts = |refusal: &Refusal| refusal.problem.category != "ApiUnavailable";
+        let lasts = |refusal: &Refusal| !Reason::ApiUnavailable.is(&refusal.problem.category);
         self.desired.is_none() && self.refusal.as_ref().is_some_and(lasts)
     }
 

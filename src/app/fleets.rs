@@ -18,6 +18,7 @@ use super::{AbortOnDrop, Shared};
 use crate::{
     core::{
         fleet::{Inventory, Problems, farewell},
+        reason::Reason,
         time::Mono,
     },
     engine::ports::Clock,
@@ -159,12 +160,13 @@ impl Keeper {
         let inventory = match read {
             Ok(inventory) => inventory,
             Err(error) => {
-                return failed("SourceFailed", format!("the inventory cannot be read: {error}")).redacted(&secrets);
+                return failed(Reason::SourceFailed.name(), format!("the inventory cannot be read: {error}"))
+                    .redacted(&secrets);
             }
         };
         match self.members.all().await {
             Ok(there) => self.settle(fleet, &inventory, &there, &missing).await.redacted(&secrets),
-            Err(error) => failed("ApiUnavailable", error.to_string()),
+            Err(error) => failed(Reason::ApiUnavailable.name(), error.to_string()),
         }
     }
 

@@ -21,6 +21,7 @@ use super::{AbortOnDrop, Shared};
 use crate::{
     core::{
         id::{ClusterKey, Epoch, ServerAddr},
+        reason::Reason,
         status::{ClusterView, Writer},
     },
     k8s::{
@@ -331,7 +332,7 @@ impl Keeper {
             Route::Readers { wish, to, leaving } => {
                 match timeout(self.within(SERVICE), self.readers.lead(wish, to, leaving)).await {
                     Ok(led) => led.map_err(|error| problem(error.category(), &error)),
-                    Err(_) => Err(problem("ApiUnavailable", &"the api server did not answer in time")),
+                    Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the api server did not answer in time")),
                 }
             }
         }

@@ -25,6 +25,7 @@ use crate::{
     core::{
         fleet::{PROBLEMS_MAX, Prune, Row},
         id::ClusterKey,
+        reason::Reason,
         redact::{header_secrets, redact, unlike_user},
     },
 };
@@ -34,7 +35,7 @@ const INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// Longest problem in the status, in bytes. An error of the API server can quote the whole template.
 const PROBLEM_LEN_MAX: usize = 2048;
 /// Condition reasons of transient failures, which can clear without user action.
-const PASSING: [&str; 2] = ["SourceFailed", "ApiUnavailable"];
+const PASSING: [Reason; 2] = [Reason::SourceFailed, Reason::ApiUnavailable];
 /// The CA certificate's key in a source's Secret. For an HTTP source, all other keys are sent as headers.
 const CA: &str = "ca.crt";
 
@@ -319,7 +320,7 @@ fn status(found: Option<&Found>, before: &MysqlFleetStatus, generation: Option<i
     let short = |text: &String| conditions::cut(text, PROBLEM_LEN_MAX).to_owned();
     let message = found.problems.first().or(found.warnings.first()).map(short).unwrap_or_default();
     let condition = |type_, holds: bool| Wanted::new(type_, Truth::from(holds), found.reason, &message);
-    let (well, passes) = (found.problems.is_empty(), PASSING.contains(&found.reason));
+    let (well, passes) = (found.problems.is_empty(), PASSING.iter().any(|reason| reason.is(found.reason)));
     let stalled = !well && !passes;
     let read = found.clusters.is_some();
     MysqlFleetStatus {

@@ -9,10 +9,9 @@ use super::Hooks;
 use crate::{
     app::feed::Objects,
     core::{
-        analysis::Code,
         hook::{self, Event},
         id::ServerAddr,
-        recovery::{Cause, Part, Phase, Recovery, SWITCHOVER, Switchover},
+        recovery::{Cause, Part, Phase, Recovery, RecoveryKind, SWITCHOVER, Switchover},
         request::Request,
         status::AnalysisView,
         switchover::{Check, Checked},
@@ -119,7 +118,7 @@ pub(super) fn mark(recovery: &Recovery) -> String {
         // Omit the analysis code, so that all the codes for a dead server count as one failure. Only `StalledPrimary`
         // is a separate failure.
         None => {
-            let stalled = recovery.cause.analysis == Code::StalledPrimary.name();
+            let stalled = recovery.cause.kind() == RecoveryKind::Stalled;
             format!("{}/{}/{stalled}", recovery.epoch, recovery.cause.server)
         }
     }

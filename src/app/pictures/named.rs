@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use super::Served;
 use crate::{
-    core::id::{ClusterKey, ServerAddr},
+    core::{
+        id::{ClusterKey, ServerAddr},
+        reason::Reason,
+    },
     http::orchestrator::{
         Clusters,
         cluster::{By, Cluster, ambiguous},
@@ -40,7 +43,7 @@ impl Served {
     /// cluster has that name.
     fn yields(&self, unserved: &ClusterKey, by: By, name: &str, served: &[ClusterKey]) -> bool {
         let refusal = self.pictures.refused(unserved).and_then(|wanted| wanted.refusal);
-        let duplicate = refusal.is_some_and(|refusal| refusal.problem.category == "DuplicateClusterName");
+        let duplicate = refusal.is_some_and(|refusal| Reason::DuplicateClusterName.is(&refusal.problem.category));
         let known = self.known.borrow();
         let created = |key| known.get(key).and_then(|object| object.metadata.creation_timestamp.as_ref());
         let is_called = |key| known.get(key).is_some_and(|object| cluster_name(object) == name);
