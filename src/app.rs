@@ -21,8 +21,10 @@ mod pictures;
 pub mod reload;
 mod reviews;
 mod routes;
+mod shared;
 mod strike;
 mod supervisor;
+mod tasks;
 mod tell;
 pub mod traces;
 mod world;
@@ -44,19 +46,14 @@ use self::{
     pictures::{Pictures, Served},
     reviews::Reviewer,
     routes::RouteAccess,
+    shared::Shared,
+    tasks::spawn,
     traces::Traces,
     world::Ending,
 };
 use crate::{
-    core::{
-        election::{Lost, Outcome, Timing},
-        time::Mono,
-    },
-    engine::{
-        clock::SystemClock,
-        ports::{Clock, Leadership},
-        turns::Turns,
-    },
+    core::election::{Lost, Outcome, Timing},
+    engine::{clock::SystemClock, turns::Turns},
     http::{
         access::{self, Access, server::Server},
         orchestrator, page,
@@ -65,13 +62,12 @@ use crate::{
         client::{lease_config, load},
         controller::{
             mysql_cluster::{Controller, Scope},
-            ownership::{Owners, Ownership},
             show::WritePermits,
         },
         deadline,
         events::Events,
         jobs::pod::Setup,
-        lease::{self, Elector, Leader},
+        lease::{self, Elector},
         switch::Switch,
     },
     telemetry::{
@@ -156,49 +152,6 @@ pub enum AppError {
     Metrics(#[from] MetricsError),
 }
 
-/// State and clients shared by the supervisors of all clusters.
-#[derive(Clone)]
-struct Shared {
-    client: Client,
-    /// Low-priority API client, for requests that no failover waits for, such as status updates.
-    showing: Client,
-    status_writes: WritePermits,
-    clock: SystemClock,
-    leader: Leader,
-    identity: String,
-    metrics: Arc<Metrics>,
-    events: Events,
-    jobs: Option<JobSettings>,
-    ending: Ending,
-    turns: Turns,
-    pictures: Pictures,
-    traces: Traces,
-    owners: Owners,
-    routes: RouteAccess,
-    /// Set for the tasks that act on the servers of one cluster. They lead only while that cluster owns its topology.
-    ownership: Option<watch::Receiver<Ownership>>,
-}
-
-impl Leadership for Shared {
-    fn leader_until(&self) -> Option<Mono> {
-        let owns = self.ownership.as_ref().is_none_or(|ownership| *ownership.borrow() == Ownership::Owner);
-        self.leader.leader_until().filter(|_| owns)
-    }
-}
-
-impl Shared {
-    /// Checks whether this process is the leader now.
-    fn leads(&self) -> bool {
-        !self.leads_for().is_zero()
-    }
-
-    /// Returns how much longer this process is guaranteed to be the leader. Zero on a standby.
-    fn leads_for(&self) -> Duration {
-        let until = self.leader_until();
-        Duration::from_millis(until.map_or(0, |until| until.since_ms(self.clock.now())))
-    }
-}
-
 /// Runs until `stop` is cancelled or leadership is lost.
 ///
 /// # Errors
@@ -244,11 +197,11 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     let identity = lease::identity(&settings.pod_name);
     let (elector, leader) = Elector::new(lease_client, lease_settings(&settings, &identity), Arc::new(clock.clone()));
     let telling = leading::tell(leader.clone(), identity.clone(), lease_name(&settings), Arc::clone(&metrics));
-    let telling = AbortOnDrop(tokio::spawn(telling));
+    let telling = spawn(telling);
     let ((ready, is_ready), pictures, level) = (watch::channel(false), Pictures::default(), settings.level.clone());
     let switch = Switch::new(&client, &settings.lease_namespace, &settings.lease_name);
     let (told, acts) = watch::channel(None);
-    let _switch = AbortOnDrop(tokio::spawn(switch.clone().follow(told)));
+    let _switch = spawn(switch.clone().follow(told));
     let (sender, changes) = mpsc::channel(CHANGES);
     let controller =
         Controller::new(&client, scope(&settings), sender).with_nodes(settings.nodes).with_switch(acts.clone());
@@ -270,7 +223,7 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
 
     let (events, publishing) = Events::new(&client, &identity);
     let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
-    let mut publishing = AbortOnDrop(tokio::spawn(join(publishing, sending).map(|((), ())| ())));
+    let mut publishing = spawn(join(publishing, sending).map(|((), ())| ()));
     let shared = Shared {
         showing: order::showing(&client),
         status_writes: WritePermits::default(),
@@ -289,7 +242,7 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
         routes: RouteAccess::new(controller.route_claims(), settings.allowed_routes.clone()),
         ownership: None,
     };
-    let fleets = AbortOnDrop(tokio::spawn(fleets::run(shared.clone(), settings.namespaces.clone())));
+    let fleets = spawn(fleets::run(shared.clone(), settings.namespaces.clone()));
     let release = CancellationToken::new();
     let mut election = tokio::spawn(elect(elector, controller.synced(), release.clone()));
     let ended = tokio::select! {
@@ -302,7 +255,7 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     if result.is_ok() {
         // Drop the senders first. The publishers exit once they have sent the last queued Event and trace.
         drop((shared, fleets));
-        let _told = timeout(STOP, &mut publishing.0).await;
+        let _told = timeout(STOP, &mut publishing).await;
     }
     let _served = timeout(STOP, http.join_all()).await;
     drop(telling);
@@ -395,13 +348,4 @@ async fn serve(
         page::router(served.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(served)));
     tasks.spawn(async move { server.run(access, &prefix, pages, stop).await });
     Ok(tasks)
-}
-
-/// Task handle that aborts the task when dropped.
-pub(crate) struct AbortOnDrop(JoinHandle<()>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }

@@ -16,12 +16,13 @@ use kube::Client;
 use tokio::sync::{mpsc, watch};
 
 use super::{
-    AbortOnDrop, JobSettings, Shared, evictions,
+    JobSettings, Shared, evictions,
     feed::{self, Wanted},
     hooks::{self, Hooks},
     jobs::FailoverJobs,
     pictures::Door,
     routes::{self, Routes},
+    tasks::{Task, next_round, send_if_changed, spawn},
     tell::Teller,
     world::ClusterWorld,
 };
@@ -65,7 +66,7 @@ pub(super) const LOOKS: usize = 1024;
 pub(super) async fn run(shared: Shared, key: ClusterKey, mut wanted: watch::Receiver<Wanted>) {
     let mut report = report::Report::new(shared.clone(), key.clone());
     let measuring = lag::measure(shared.pictures.clone(), Arc::clone(&shared.metrics), key.clone());
-    let _measuring = AbortOnDrop(tokio::spawn(measuring));
+    let _measuring = spawn(measuring);
     let mut engine: Option<Engine> = None;
     let mut ownership = shared.owners.subscribe(&key);
     let shared = Shared { ownership: Some(ownership.clone()), ..shared };
@@ -125,7 +126,7 @@ struct Engine {
     published: watch::Receiver<Option<Arc<Picture>>>,
     /// Whether the cluster is registered with the HTTP API.
     listed: bool,
-    _tasks: Vec<AbortOnDrop>,
+    _tasks: Vec<Task>,
 }
 
 impl Engine {
@@ -182,16 +183,15 @@ impl Engine {
         let (newest, reigned) = watch::channel(Epoch(0));
         let watches = watches(watching, options_receiver, seen, timer, servers, newest);
         ClusterAccepted { cluster: key, servers: wanted.policy.servers.len() }.emit(&shared.metrics);
-        let tasks = [
-            tokio::spawn(task),
-            tokio::spawn(watches),
-            tokio::spawn(relay),
-            tokio::spawn(owning),
-            tokio::spawn(rebuilds),
-            tokio::spawn(evictions),
-            tokio::spawn(hooks.clone().detections()),
+        let _tasks = vec![
+            spawn(task),
+            spawn(watches),
+            spawn(relay),
+            spawn(owning),
+            spawn(rebuilds),
+            spawn(evictions),
+            spawn(hooks.clone().detections()),
         ];
-        let _tasks = tasks.map(AbortOnDrop).into();
         let listed = false;
         Self { desired, options, history, routing, reigned, hooks, routes, told, view, asks, published, listed, _tasks }
     }
@@ -290,10 +290,10 @@ pub(super) async fn watches(
     servers: Arc<MysqlServers>,
     newest: watch::Sender<Epoch>,
 ) {
-    let mut running: BTreeMap<ServerAddr, (watch::Sender<Pace>, Vec<AbortOnDrop>)> = BTreeMap::new();
-    let mut canary: Option<(ServerAddr, AbortOnDrop)> = None;
-    let mut prepared: Option<(ServerAddr, AbortOnDrop)> = None;
-    let mut reigned: Option<(ServerAddr, AbortOnDrop)> = None;
+    let mut running: BTreeMap<ServerAddr, (watch::Sender<Pace>, Vec<Task>)> = BTreeMap::new();
+    let mut canary: Option<(ServerAddr, Task)> = None;
+    let mut prepared: Option<(ServerAddr, Task)> = None;
+    let mut reigned: Option<(ServerAddr, Task)> = None;
     while !looks.is_closed() {
         let wanted = watching.borrow_and_update().clone();
         keep_at(&mut canary, wanted.canary.as_ref(), |addr| Canary { addr, options: options.clone() }.run());
@@ -311,12 +311,8 @@ pub(super) async fn watches(
                 lag: wanted.lag,
             };
             match running.get(addr) {
-                Some((sender, tasks)) if !tasks.iter().any(|task| task.0.is_finished()) => {
-                    sender.send_if_modified(|old| {
-                        let changed = *old != pace;
-                        old.clone_from(&pace);
-                        changed
-                    });
+                Some((sender, tasks)) if !tasks.iter().any(|task| task.is_finished()) => {
+                    send_if_changed(sender, pace);
                     continue;
                 }
                 Some(_) => tracing::error!(server = %addr, "the watch of {addr} has failed, and begins anew"),
@@ -331,28 +327,24 @@ pub(super) async fn watches(
                 servers: Some(Arc::clone(&servers)),
                 now: Arc::clone(&now),
             };
-            let tasks = vec![
-                AbortOnDrop(tokio::spawn(task.run())),
-                AbortOnDrop(tokio::spawn(warm(Arc::clone(&servers), addr.clone()))),
-            ];
+            let tasks = vec![spawn(task.run()), spawn(warm(Arc::clone(&servers), addr.clone()))];
             running.insert(addr.clone(), (sender, tasks));
         }
-        tokio::select! {
-            changed = watching.changed() => if changed.is_err() { return },
-            // Wake up periodically to restart probe tasks that have died.
-            () = tokio::time::sleep(ROUND) => {}
+        // Wake up periodically to restart probe tasks that have died.
+        if !next_round(&mut watching, ROUND).await {
+            return;
         }
     }
 }
 
 /// Keeps one task running for the `wanted` server, and aborts the task of the previous server.
 fn keep_at<F: Future<Output = ()> + Send + 'static>(
-    running: &mut Option<(ServerAddr, AbortOnDrop)>,
+    running: &mut Option<(ServerAddr, Task)>,
     wanted: Option<&ServerAddr>,
     task: impl FnOnce(ServerAddr) -> F,
 ) {
     if running.as_ref().map(|(addr, _)| addr) != wanted {
-        *running = wanted.map(|addr| (addr.clone(), AbortOnDrop(tokio::spawn(task(addr.clone())))));
+        *running = wanted.map(|addr| (addr.clone(), spawn(task(addr.clone()))));
     }
 }
 

@@ -1,223 +1,173 @@
-//! Synchronizes the MysqlCluster objects of each `MysqlFleet` with its inventory while this process is the leader. Each
-//! fleet has its own task, so a slow inventory does not delay other fleets.
+//! Runs the `MysqlFleet` controller while this process is the leader. A fleet is reconciled when its spec changes, and
+//! then at its `spec.interval`. Each reconciliation has its own task, so a slow inventory does not delay other fleets.
+//!
+//! The loop is kube-runtime's [`applier`], on which its `Controller` is built. `Controller` itself accepts a custom watch
+//! only with an unstable feature, and its own watch would cache objects of unbounded size.
 
 pub mod answer;
 mod json;
 mod paging;
+mod reconcile;
 mod source;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    collections::BTreeMap,
+    convert::Infallible,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use tokio::{sync::watch, time::sleep};
-
-use super::{AbortOnDrop, Shared};
-use crate::{
-    core::{
-        fleet::{Inventory, Problems, farewell},
-        reason::Reason,
-        time::Mono,
-    },
-    engine::ports::Clock,
-    k8s::fleets::{
-        Fleet, Fleets, Found,
-        members::{Member, Members, misread, twice},
+use futures::{
+    StreamExt,
+    future::{join_all, ready},
+    stream::{self, BoxStream},
+};
+use kube::{
+    ResourceExt,
+    runtime::{
+        applier,
+        controller::{Action, Config},
+        reflector::{ObjectRef, Store, reflector, store},
+        watcher::Event,
     },
 };
+use tokio::task::JoinError;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Interval at which the MysqlFleet objects are listed.
-const LOOK: Duration = Duration::from_secs(5);
-/// Listing interval when the operator was installed without the MysqlFleet CRD or the permission to read it.
-const SELDOM: Duration = Duration::from_secs(60);
+use self::reconcile::FleetController;
+use super::{Shared, tasks::spawn};
+use crate::k8s::fleets::{Fleet, FleetObject, Fleets};
 
-/// Keeps one task running for each fleet.
+/// Pause before a fleet is reconciled again after it could not be parsed, or after its reconciliation panicked.
+const ERROR_RETRY: Duration = Duration::from_secs(60);
+
+/// Runs one control loop per watch. All state is dropped when leadership ends, because another leader may change the
+/// clusters.
 pub(super) async fn run(shared: Shared, namespaces: Vec<String>) {
     let fleets = Fleets::new(&shared.client, &namespaces);
-    let mut keepers: BTreeMap<String, (watch::Sender<Arc<Fleet>>, AbortOnDrop)> = BTreeMap::new();
-    let mut failing = false;
     loop {
-        if !shared.leads() {
-            keepers.clear();
-            sleep(LOOK).await;
-            continue;
+        shared.wait_until_leads(true).await;
+        let loops: Vec<_> = fleets.watches().into_iter().map(|events| control(&shared, &fleets, events)).collect();
+        tokio::select! {
+            _ = join_all(loops) => return,
+            () = shared.wait_until_leads(false) => {}
         }
-        let pause = match fleets.all().await {
-            Ok(found) => {
-                failing = false;
-                let uids: BTreeSet<_> = found.iter().map(Fleet::uid).collect();
-                keepers.retain(|uid, _| uids.contains(uid));
-                for fleet in found {
-                    keep(&shared, &fleets, &mut keepers, fleet);
-                }
-                LOOK
-            }
-            // The CRD or the permission to list it is missing, so this installation does not use fleets.
-            Err(error) if error.is_forbidden() || error.is_not_found() => {
-                keepers.clear();
-                SELDOM
-            }
-            Err(error) => {
-                if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!("{error}");
-                }
-                LOOK
-            }
-        };
-        sleep(pause).await;
     }
 }
 
-fn keep(
-    shared: &Shared,
-    fleets: &Fleets,
-    keepers: &mut BTreeMap<String, (watch::Sender<Arc<Fleet>>, AbortOnDrop)>,
-    fleet: Fleet,
-) {
-    if let Some((sender, _)) = keepers.get(&fleet.uid()) {
-        sender.send_if_modified(|old| {
-            let changed = !old.wishes_as(&fleet);
-            *old = Arc::new(fleet);
-            changed
-        });
-        return;
-    }
-    let (uid, members) = (fleet.uid(), Members::new(&shared.client, &fleet.key()));
-    let (sender, wanted) = watch::channel(Arc::new(fleet));
-    let keeper =
-        Keeper { shared: shared.clone(), fleets: fleets.clone(), members, missing: BTreeMap::new(), told: None };
-    keepers.insert(uid, (sender, AbortOnDrop(tokio::spawn(keeper.run(wanted)))));
+async fn control(shared: &Shared, fleets: &Fleets, events: BoxStream<'static, Event<FleetObject>>) {
+    let (store, writer) = store();
+    let (shared, fleets) = (shared.clone(), fleets.clone());
+    let context = Arc::new(Context { shared, fleets, store: store.clone(), tracked: Mutex::default() });
+    let tracker = Arc::clone(&context);
+    let queue = reflector(writer, events.map(Ok).boxed()).flat_map(move |event| {
+        // The store does not change until a list is complete.
+        let listing = matches!(event, Ok(Event::Init | Event::InitApply(_)));
+        stream::iter(if listing { Vec::new() } else { tracker.track_changes() }).map(Ok::<_, Infallible>)
+    });
+    let spawned = |object, context| spawn(reconcile(object, context));
+    let results = applier(spawned, error_policy, context, store, queue.boxed(), Config::default()).boxed();
+    // The only errors are panics, which `error_policy` logs, and requeues of fleets that have been deleted.
+    results.for_each(|_| ready(())).await;
 }
 
-/// Task that synchronizes one fleet.
-struct Keeper {
+/// Context of the reconciliations of one watch.
+struct Context {
     shared: Shared,
     fleets: Fleets,
-    members: Members,
-    /// MysqlCluster objects that are missing from the inventory, each with the time since which this process has
-    /// continuously seen it missing.
-    missing: BTreeMap<String, Mono>,
-    /// Result that was last written to the fleet's status, with the generation it applies to.
-    told: Option<(Option<i64>, Found)>,
+    store: Store<FleetObject>,
+    /// The fleets in `store`, by UID.
+    tracked: Mutex<BTreeMap<String, Tracked>>,
 }
 
-impl Keeper {
-    async fn run(mut self, mut wanted: watch::Receiver<Arc<Fleet>>) {
-        loop {
-            let fleet = Arc::clone(&wanted.borrow_and_update());
-            let new = fleet.is_new() && self.told.as_ref().is_none_or(|(told, _)| *told != fleet.generation());
-            if new && let Err(error) = self.fleets.show(&fleet, None).await {
-                tracing::warn!(fleet = %fleet.key(), "{}: {error}", fleet.key());
-            }
-            let missing = std::mem::take(&mut self.missing);
-            let found = (fleet.generation(), self.pass(&fleet, missing).await);
-            if self.told.as_ref() != Some(&found) {
-                self.tell(&fleet, &found.1);
-                match self.fleets.show(&fleet, Some(&found.1)).await {
-                    Ok(()) => self.told = Some(found),
-                    Err(error) => tracing::warn!(fleet = %fleet.key(), "{}: {error}", fleet.key()),
-                }
-            }
-            tokio::select! {
-                changed = wanted.changed() => if changed.is_err() { return },
-                () = sleep(fleet.interval()) => {}
-            }
-        }
+/// State of one fleet between its reconciliations.
+struct Tracked {
+    generation: Option<i64>,
+    /// `None` until the first reconciliation, and while the fleet cannot be parsed.
+    controller: Arc<tokio::sync::Mutex<Option<FleetController>>>,
+    /// Cancels a running reconciliation when the fleet is deleted.
+    deleted: DropGuard,
+}
+
+impl Context {
+    fn tracked(&self) -> MutexGuard<'_, BTreeMap<String, Tracked>> {
+        self.tracked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn tell(&self, fleet: &Fleet, found: &Found) {
-        let (key, clusters) = (fleet.key(), found.clusters.unwrap_or_default());
-        for warning in &found.warnings {
-            tracing::warn!(fleet = %key, warning, "the inventory was read with a warning");
-        }
-        match found.problems.first() {
-            None => {
-                tracing::info!(fleet = %key, clusters, "{key}: {clusters} clusters are as the inventory lists them")
+    /// Forgets deleted fleets, and returns those that are new or have a new spec. A status write triggers nothing,
+    /// because it would read the inventory before its interval has passed.
+    fn track_changes(&self) -> Vec<ObjectRef<FleetObject>> {
+        let (mut tracked, mut changed) = (self.tracked(), Vec::new());
+        let mut before = std::mem::take(&mut *tracked);
+        for object in self.store.state() {
+            let (uid, generation) = (object.uid().unwrap_or_default(), kube::Resource::meta(&*object).generation);
+            let known = before.remove(&uid);
+            if known.as_ref().is_none_or(|known| known.generation != generation) {
+                changed.push(ObjectRef::from_obj(&*object));
             }
-            Some(problem) => tracing::warn!(fleet = %key, clusters, reason = found.reason, "{key}: {problem}"),
+            let (controller, deleted) = known.map_or_else(
+                || (Arc::default(), CancellationToken::new().drop_guard()),
+                |known| (known.controller, known.deleted),
+            );
+            tracked.insert(uid, Tracked { generation, controller, deleted });
         }
+        changed
     }
+}
 
-    /// Reads the inventory and reconciles the MysqlCluster objects with it once. `missing` comes from the previous
-    /// comparison. It is discarded if this one fails, which restarts the pruning delay.
-    async fn pass(&mut self, fleet: &Fleet, missing: BTreeMap<String, Mono>) -> Found {
-        let failed = |reason, problem: String| Found { problems: vec![problem], reason, ..Found::default() };
-        if let Some(excess) = fleet.excess() {
-            return failed("InvalidTemplate", excess.to_owned());
-        }
-        if let Some(field) = twice(fleet.template()) {
-            return failed("InvalidTemplate", format!("template.{field}: the inventory tells it"));
-        }
-        if let Some(problem) = misread(fleet.template()) {
-            return failed("InvalidTemplate", problem.to_owned());
-        }
-        let (secrets, read) = match fleet.source(&self.shared.client).await {
-            Ok(source) => (source.secrets(), source::read(source, fleet.single_page()).await),
-            Err(error) => return failed(error.category(), error.to_string()),
+async fn reconcile(object: Arc<FleetObject>, context: Arc<Context>) -> Action {
+    let uid = object.uid().unwrap_or_default();
+    let state = context.tracked().get(&uid).map(|one| (Arc::clone(&one.controller), one.deleted.token().clone()));
+    let Some((controller, deleted)) = state else { return Action::await_change() };
+    let mut controller = controller.lock().await;
+    let Some(fleet) = Fleet::parsed(Arc::unwrap_or_clone(object)) else {
+        *controller = None;
+        return Action::requeue(ERROR_RETRY);
+    };
+    let controller = controller.get_or_insert_with(|| FleetController::new(&context.shared, &context.fleets, &fleet));
+    deleted.run_until_cancelled(Box::pin(controller.reconcile(&fleet))).await;
+    Action::requeue(fleet.interval())
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "kube-runtime requires this signature")]
+fn error_policy(object: Arc<FleetObject>, error: &JoinError, _: Arc<Context>) -> Action {
+    let fleet = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
+    tracing::error!(%fleet, %error, "the reconciliation of a MysqlFleet panicked; retrying");
+    Action::requeue(ERROR_RETRY)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::testing::api_server::{ApiServer, Verb};
+
+    /// Each reconciliation lists the clusters once. The fixture is a standby, so it applies none of them.
+    #[tokio::test(start_paused = true)]
+    async fn fleet_is_reconciled_at_its_interval_and_after_a_spec_change_until_it_is_deleted() {
+        let server = ApiServer::new();
+        let put = |name: &str, spec: serde_json::Value| {
+            let metadata = json!({ "name": name, "namespace": "prod" });
+            let fleet = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFleet", "metadata": metadata, "spec": spec });
+            server.put("mysqlfleets", &fleet);
         };
-        let inventory = match read {
-            Ok(inventory) => inventory,
-            Err(error) => {
-                return failed(Reason::SourceFailed.name(), format!("the inventory cannot be read: {error}"))
-                    .redacted(&secrets);
-            }
+        let spec = |interval: &str| json!({ "source": { "seeds": [] }, "template": {}, "interval": interval });
+        let reconciled_after = async |seconds| {
+            sleep(Duration::from_secs(seconds)).await;
+            server.calls().iter().filter(|call| call.resource == "mysqlclusters" && call.verb == Verb::List).count()
         };
-        match self.members.all().await {
-            Ok(there) => self.settle(fleet, &inventory, &there, &missing).await.redacted(&secrets),
-            Err(error) => failed(Reason::ApiUnavailable.name(), error.to_string()),
-        }
-    }
-
-    async fn settle(
-        &mut self,
-        fleet: &Fleet,
-        inventory: &Inventory,
-        there: &BTreeMap<String, Member>,
-        missing: &BTreeMap<String, Mono>,
-    ) -> Found {
-        let mut problems = Problems::of(inventory);
-        for (name, listed) in &inventory.clusters {
-            let member = there.get(name);
-            if member.is_some_and(|member| !member.ours) {
-                problems.push(format!("{name}: there is a MysqlCluster of this name that is not of this fleet"));
-            } else if member.is_some() && inventory.partial.is_some() {
-                // Some of its servers may be in the missing rows.
-                continue;
-            } else if !self.shared.leads() {
-                problems.push("another operator goes on".to_owned());
-                break;
-            } else if let Err(error) = self.members.apply(name, listed, fleet.template(), member).await {
-                problems.push(format!("{name}: {error}"));
-            }
-        }
-        let ours = there.iter().filter(|(_, member)| member.ours);
-        let present = ours.map(|(name, member)| (name.clone(), member.ready)).collect();
-        let now = self.shared.clock.now();
-        let farewell = farewell(inventory, &present, missing, problems.count(), &fleet.prune(), now);
-        self.missing = farewell.missing;
-        let left = present.keys().filter(|name| !inventory.clusters.contains_key(*name)).count();
-        let mut removed = 0;
-        for (name, member) in farewell.remove.iter().filter_map(|name| Some((name, there.get(name)?))) {
-            if member.recovering || !self.shared.leads() {
-                continue;
-            }
-            tracing::warn!(fleet = %fleet.key(), "{}: {name} is removed: its cluster is not listed", fleet.key());
-            match self.members.remove(name, member).await {
-                Ok(()) => removed += 1,
-                Err(error) => problems.push(format!("{name}: {error}")),
-            }
-        }
-        if let Some(held) = farewell.held {
-            problems.push(held);
-        }
-        Found {
-            clusters: Some(inventory.clusters.len()),
-            missing: left.saturating_sub(removed),
-            reason: if problems.count() == 0 { "InStep" } else { "Incomplete" },
-            problems: problems.into_lines(),
-            warnings: inventory.warnings.clone(),
-        }
+        put("unparsable", json!({ "source": 1 }));
+        put("all", spec("20s"));
+        let (shared, fleets) = (Shared::standby(&server.client()).0, Fleets::new(&server.client(), &[]));
+        let _control = spawn(async move { control(&shared, &fleets, fleets.watches().remove(0)).await });
+        assert_eq!(reconciled_after(1).await, 1, "a status write must not trigger a reconciliation");
+        let writes = server.writes().len();
+        assert_eq!((reconciled_after(40).await, server.writes().len()), (3, writes), "an idle fleet must not write");
+        put("all", spec("30s"));
+        assert_eq!(reconciled_after(1).await, 4);
+        server.remove("mysqlfleets", "prod", "all");
+        assert_eq!(reconciled_after(100).await, 4);
     }
 }

@@ -17,7 +17,11 @@ use tokio::{
 };
 
 use self::course::Course;
-use super::{AbortOnDrop, Shared, feed::Objects};
+use super::{
+    Shared,
+    feed::Objects,
+    tasks::{Task, spawn},
+};
 use crate::{
     core::{
         hook::{self, Event, Run},
@@ -57,7 +61,7 @@ struct Occasion {
     outcomes: watch::Receiver<Vec<Outcome>>,
     /// Whether the record has appeared in the watch cache.
     listed: bool,
-    task: AbortOnDrop,
+    task: Task,
 }
 
 /// Hook runner of one cluster.
@@ -95,7 +99,7 @@ impl Hooks {
         let mut occasions = self.lock();
         occasions.retain(|record, occasion| {
             let open = open.iter().any(|(recovery, _)| recovery.record == *record);
-            let over = occasion.listed || occasion.task.0.is_finished() && !refused.contains(record);
+            let over = occasion.listed || occasion.task.is_finished() && !refused.contains(record);
             occasion.listed |= open;
             open || !over
         });
@@ -122,7 +126,7 @@ impl Hooks {
         let runs = recorded.map_or_else(fresh, <[_]>::to_vec);
         let (sender, outcomes) = watch::channel(runs.iter().map(|ran| ran.outcome.clone()).collect());
         let task = Course::new(Arc::clone(&self.means), told, sender, runs).run();
-        let task = AbortOnDrop(tokio::spawn(task));
+        let task = spawn(task);
         let occasion = Occasion { news, outcomes: outcomes.clone(), listed: recorded.is_some(), task };
         occasions.insert(name.to_owned(), occasion);
         outcomes

@@ -3,6 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use backon::{ConstantBuilder, Retryable};
 use kube::Client;
 use tokio::{
     sync::{mpsc, watch},
@@ -10,9 +11,9 @@ use tokio::{
 };
 
 use super::{
-    AbortOnDrop,
     cluster::{LOOKS, routing, watches},
     feed,
+    tasks::spawn,
     tell::Teller,
     world::{ClusterWorld, Ending},
 };
@@ -56,7 +57,7 @@ const ASK_SELDOM: Duration = Duration::from_secs(1);
 /// Duration of the fast polling, in milliseconds.
 const SOON_MS: u64 = 10_000;
 /// Maximum number of failed attempts to read the Job's resources, and again to acquire the executor lease.
-const TRIES: u32 = 50;
+const TRIES: usize = 50;
 /// Timeout for flushing the remaining Events on exit.
 const EVENTS: Duration = Duration::from_secs(2);
 
@@ -132,14 +133,10 @@ pub async fn run(settings: Settings) -> Result<Ended, JobError> {
 
 /// Reads the record's cluster and its Secrets. Retries while the API server is unavailable.
 async fn read(client: &Client, settings: &Settings) -> Result<Desired, JobError> {
-    for _ in 1..TRIES {
-        match Box::pin(of_record(client, &settings.namespace, &settings.record)).await {
-            Err(ReadError::Call(error)) if !error.is_refusal() => tracing::warn!("{error}"),
-            read => return Ok(read?),
-        }
-        sleep(ASK).await;
-    }
-    Ok(Box::pin(of_record(client, &settings.namespace, &settings.record)).await?)
+    let backoff = ConstantBuilder::new().with_delay(ASK).with_max_times(TRIES - 1);
+    let attempt = || Box::pin(of_record(client, &settings.namespace, &settings.record));
+    let transient = |error: &ReadError| matches!(error, ReadError::Call(error) if !error.is_refusal());
+    Ok(attempt.retry(backoff).when(transient).notify(|error, _| tracing::warn!("{error}")).await?)
 }
 
 async fn work(
@@ -178,7 +175,7 @@ async fn work(
     let (watching_sender, watching) = watch::channel(Watching::default());
     let (seen, looks) = mpsc::channel(LOOKS);
     let newest = watch::Sender::new(Epoch(0));
-    let _watches = AbortOnDrop(tokio::spawn(watches(watching, options, seen, now, servers, newest)));
+    let _watches = spawn(watches(watching, options, seen, now, servers, newest));
     let policy = desired.policy.clone();
     let mut carrier = Carrier::new(Arc::clone(&world), policy, &claim.identity, looks, watching_sender);
     carrier.restore_workload(desired.workload.as_ref());
@@ -188,7 +185,7 @@ async fn work(
         Err(reason) => return Ok(Ended::Idle(reason)),
     };
     claim.told(&key, &recovery);
-    let _keeping = AbortOnDrop(tokio::spawn(claim.keep(right, until_sender)));
+    let _keeping = spawn(claim.keep(right, until_sender));
     Ok(Ended::Carried(Box::new(carrier.carry(recovery).await?)))
 }
 

@@ -17,8 +17,9 @@ use tokio::{
 };
 
 use super::{
-    AbortOnDrop, Shared,
+    Shared,
     feed::{self, Objects},
+    tasks::{Task, spawn},
 };
 use crate::{
     api::MysqlCluster,
@@ -35,8 +36,6 @@ use crate::{
 /// Grace period before a request for a missing cluster is refused. A cluster and its requests may be applied together
 /// and observed in either order.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Pause before a retry, and between checks whether this process leads.
-const RETRY: Duration = Duration::from_secs(1);
 /// Concurrent refusals for one cluster.
 const CONCURRENT_REFUSALS: usize = 8;
 /// Missing clusters of one namespace that are handled at the same time.
@@ -48,7 +47,7 @@ pub(super) struct Orphans(BTreeMap<String, Namespace>);
 
 struct Namespace {
     permits: Arc<Semaphore>,
-    clusters: BTreeMap<String, (watch::Sender<Objects>, AbortOnDrop)>,
+    clusters: BTreeMap<String, (watch::Sender<Objects>, Task)>,
 }
 
 impl Orphans {
@@ -62,8 +61,8 @@ impl Orphans {
             return;
         }
         let (sender, objects) = watch::channel(objects);
-        let task = tokio::spawn(run(shared.clone(), key.clone(), objects, Arc::clone(&namespace.permits)));
-        namespace.clusters.insert(key.name.clone(), (sender, AbortOnDrop(task)));
+        let task = spawn(run(shared.clone(), key.clone(), objects, Arc::clone(&namespace.permits)));
+        namespace.clusters.insert(key.name.clone(), (sender, task));
     }
 
     /// Stops the task of a cluster that exists now, or that no object names any more.
@@ -91,9 +90,7 @@ async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objec
             continue;
         }
         sleep(PATIENCE).await;
-        while !shared.leads() {
-            sleep(RETRY).await;
-        }
+        shared.wait_until_leads(true).await;
         let _permit = permits.acquire().await;
         match call("read the MysqlCluster", clusters.get_metadata_opt(&key.name)).await {
             // The supervisor stops this task when the cluster reaches it.

@@ -13,11 +13,14 @@ use futures::TryFutureExt;
 use secrecy::ExposeSecret;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
 
 pub(super) use self::access::RouteAccess;
-use super::{AbortOnDrop, Shared};
+use super::{
+    Shared,
+    tasks::{Task, next_round, send_if_changed, spawn},
+};
 use crate::{
     core::{
         id::{ClusterKey, Epoch, ServerAddr},
@@ -90,14 +93,14 @@ type Problems = BTreeMap<String, Problem>;
 /// Route tasks of one cluster.
 pub(super) struct Routes {
     problems: watch::Receiver<Problems>,
-    _tasks: [AbortOnDrop; 2],
+    _tasks: [Task; 2],
 }
 
 impl Routes {
     pub(super) fn keep(means: Means) -> Self {
         let (sender, problems) = watch::channel(Problems::new());
-        let tidying = AbortOnDrop(tokio::spawn(tidy(means.clone())));
-        Self { problems, _tasks: [tidying, AbortOnDrop(tokio::spawn(run(means, Arc::new(sender))))] }
+        let tidying = spawn(tidy(means.clone()));
+        Self { problems, _tasks: [tidying, spawn(run(means, Arc::new(sender)))] }
     }
 
     /// Returns the first problem, in order of route name.
@@ -122,21 +125,20 @@ async fn tidy(mut means: Means) {
                 Err(_) => {}
             }
         }
-        tokio::select! {
-            changed = means.desired.changed() => if changed.is_err() { return },
-            () = sleep(RETRY) => {}
+        if !next_round(&mut means.desired, RETRY).await {
+            return;
         }
     }
 }
 
 /// Keeps one task running for each route in the spec, and passes it the current target servers.
 async fn run(mut means: Means, problems: Arc<watch::Sender<Problems>>) {
-    let mut keepers: BTreeMap<String, (watch::Sender<Route>, AbortOnDrop)> = BTreeMap::new();
+    let mut controllers: BTreeMap<String, (watch::Sender<Route>, Task)> = BTreeMap::new();
     loop {
         let desired = Arc::clone(&means.desired.borrow_and_update());
         let view = means.view.borrow_and_update().clone();
         let wished = names(&desired);
-        keepers.retain(|name, _| wished.contains(name));
+        controllers.retain(|name, _| wished.contains(name));
         problems.send_if_modified(|problems| {
             let before = problems.len();
             problems.retain(|name, _| wished.contains(name));
@@ -146,20 +148,16 @@ async fn run(mut means: Means, problems: Arc<watch::Sender<Problems>>) {
         if !means.shared.leads() {
             // On a standby, drop the tasks of routes that have no current target. The leader may move those routes, so
             // their last target could be stale by the time this process becomes the leader.
-            keepers.retain(|name, _| given.iter().any(|(given, _)| given == name));
+            controllers.retain(|name, _| given.iter().any(|(given, _)| given == name));
         }
         for (name, route) in given {
-            if let Some((sender, _)) = keepers.get(&name) {
-                sender.send_if_modified(|old| {
-                    let changed = *old != route;
-                    *old = route;
-                    changed
-                });
+            if let Some((sender, _)) = controllers.get(&name) {
+                send_if_changed(sender, route);
                 continue;
             }
             let (sender, route) = watch::channel(route);
-            let keeper = Keeper::new(means.clone(), name.clone(), Arc::clone(&problems));
-            keepers.insert(name, (sender, AbortOnDrop(tokio::spawn(keeper.run(route)))));
+            let controller = RouteController::new(means.clone(), name.clone(), Arc::clone(&problems));
+            controllers.insert(name, (sender, spawn(controller.run(route))));
         }
         tokio::select! {
             changed = means.desired.changed() => if changed.is_err() { return },
@@ -226,7 +224,7 @@ fn groups(wish: &HostgroupsWish, view: &ClusterView) -> Vec<proxysql::Group> {
 }
 
 /// Task that maintains one route.
-struct Keeper {
+struct RouteController {
     means: Means,
     name: String,
     problems: Arc<watch::Sender<Problems>>,
@@ -234,7 +232,7 @@ struct Keeper {
     secret: RouteSecret,
 }
 
-impl Keeper {
+impl RouteController {
     fn new(means: Means, name: String, problems: Arc<watch::Sender<Problems>>) -> Self {
         let uid = means.desired.borrow().uid.clone();
         let readers = Readers::new(&means.shared.client, means.key.clone(), &uid);
@@ -255,9 +253,8 @@ impl Keeper {
                 self.note(None);
                 STANDBY
             };
-            tokio::select! {
-                changed = route.changed() => if changed.is_err() { return },
-                () = sleep(pause) => {}
+            if !next_round(&mut route, pause).await {
+                return;
             }
         }
     }

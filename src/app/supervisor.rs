@@ -6,10 +6,11 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    AbortOnDrop, Shared, cluster,
+    Shared, cluster,
     feed::{Objects, Wanted},
     leading,
     orphans::Orphans,
+    tasks::{Task, spawn},
 };
 use crate::{
     core::id::ClusterKey,
@@ -33,7 +34,7 @@ use crate::{
 struct Known {
     uid: Option<String>,
     wanted: watch::Sender<Wanted>,
-    task: Option<AbortOnDrop>,
+    task: Option<Task>,
 }
 
 /// Dispatches changes from the controller to the supervisors of all clusters.
@@ -63,7 +64,7 @@ pub(super) async fn supervise(
     let leading = shared.clone();
     // Only the holder of the Lease writes, and it has listed all objects and records before it took the Lease.
     let finalizers = controller.finalizers().run(shared.showing.clone(), move || leading.leads());
-    let _finalizers = AbortOnDrop(tokio::spawn(finalizers));
+    let _finalizers = spawn(finalizers);
     tokio::spawn(controller.run(over));
     follow(shared, changes, synced, ready, stop).await;
 }
@@ -212,6 +213,6 @@ impl Supervisor<'_> {
 impl Known {
     fn start(&mut self, shared: &Shared, key: &ClusterKey) {
         let task = cluster::run(shared.clone(), key.clone(), self.wanted.subscribe());
-        self.task = Some(AbortOnDrop(tokio::spawn(task)));
+        self.task = Some(spawn(task));
     }
 }

@@ -4,10 +4,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use backon::{ExponentialBuilder, Retryable};
 use kube::ResourceExt;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
-use tokio::{sync::mpsc, time::sleep};
+use tokio::sync::mpsc;
 
 use crate::{
     api::MysqlFailover,
@@ -24,7 +25,7 @@ use crate::{
 /// Capacity of the trace queue. A zone failure can cause this many failovers at once.
 const QUEUE: usize = 256;
 /// Maximum number of delivery attempts per trace.
-const ATTEMPTS: u32 = 5;
+const ATTEMPTS: usize = 5;
 /// Maximum size of a response, in bytes.
 const ANSWER_MAX: usize = 1 << 16;
 /// HTTP status codes that OTLP defines as retryable.
@@ -95,28 +96,25 @@ impl Settings {
             ca: None,
             timeout: self.timeout,
         };
-        let (mut attempts, mut pause) = (0, self.timeout / 10);
-        loop {
-            attempts += 1;
-            let problem = match exchange(&request, ANSWER_MAX).await {
-                Ok((status, _)) if status.is_success() => return Ok(()),
-                Ok((status, said)) => {
-                    let said: String = String::from_utf8_lossy(&said).trim().chars().take(200).collect();
-                    let problem = format!("answered with {status}: {said}");
-                    if !PASSING.contains(&status.as_u16()) {
-                        return Err(problem);
-                    }
-                    problem
-                }
-                Err(error) => error,
-            };
-            if attempts == ATTEMPTS {
-                return Err(problem);
-            }
-            sleep(pause).await;
-            pause *= 2;
-        }
+        let backoff = ExponentialBuilder::new().with_min_delay(self.timeout / 10).without_max_delay();
+        let attempts = (|| post(&request)).retry(backoff.with_max_times(ATTEMPTS - 1));
+        attempts.when(|failure| failure.retryable).await.map_err(|failure| failure.message)
     }
+}
+
+/// Failed attempt to deliver a trace.
+struct Failure {
+    message: String,
+    retryable: bool,
+}
+
+async fn post(request: &Request) -> Result<(), Failure> {
+    let (status, body) = exchange(request, ANSWER_MAX).await.map_err(|message| Failure { message, retryable: true })?;
+    if status.is_success() {
+        return Ok(());
+    }
+    let body: String = String::from_utf8_lossy(&body).trim().chars().take(200).collect();
+    Err(Failure { message: format!("answered with {status}: {body}"), retryable: PASSING.contains(&status.as_u16()) })
 }
 
 #[cfg(test)]

@@ -1,14 +1,24 @@
-//! Reads `MysqlFleet` objects and the Secrets of their inventory sources, and writes their status.
+//! Watches `MysqlFleet` objects, reads the Secrets of their inventory sources, and writes their status.
 
 pub mod members;
 
 use std::{collections::BTreeMap, time::Duration};
 
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
+use kube::{
+    Api, Client, ResourceExt,
+    api::PostParams,
+    core::DeserializeGuard,
+    runtime::watcher::{self, Event},
+};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Map, Value};
+use tokio::time::sleep;
 
 use super::{
     cache,
@@ -32,12 +42,19 @@ use crate::{
 
 /// Minimum time between two reads of an inventory.
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
+/// Pause before the next list when the `MysqlFleet` CRD or the permission to list it is missing.
+const UNAVAILABLE_RETRY: Duration = Duration::from_secs(60);
+/// Interval between lists when the operator may list fleets but not watch them.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest problem in the status, in bytes. An error of the API server can quote the whole template.
 const PROBLEM_LEN_MAX: usize = 2048;
 /// Condition reasons of transient failures, which can clear without user action.
 const PASSING: [Reason; 2] = [Reason::SourceFailed, Reason::ApiUnavailable];
 /// The CA certificate's key in a source's Secret. For an HTTP source, all other keys are sent as headers.
 const CA: &str = "ca.crt";
+
+/// A `MysqlFleet` from the API server, which may have failed to parse.
+pub(crate) type FleetObject = DeserializeGuard<MysqlFleet>;
 
 /// The source of a fleet's inventory, with the credentials to read it. `Debug` prints none of it, because it contains
 /// secrets.
@@ -103,6 +120,15 @@ pub struct Fleet {
 }
 
 impl Fleet {
+    /// Logs and skips a fleet that cannot be parsed, so that it does not stop other fleets.
+    pub(crate) fn parsed(guard: FleetObject) -> Option<Self> {
+        let object = guard.0.inspect_err(|invalid| {
+            let (namespace, name) = (invalid.metadata.namespace.as_deref(), invalid.metadata.name.as_deref());
+            tracing::warn!(namespace, name, error = invalid.error, "ignoring a MysqlFleet that cannot be parsed");
+        });
+        object.ok().map(|object| Self { object })
+    }
+
     /// Returns the namespace and name.
     #[must_use]
     pub fn key(&self) -> ClusterKey {
@@ -250,7 +276,7 @@ impl Found {
 /// API access to the `MysqlFleet` objects of the watched namespaces.
 #[derive(Clone)]
 pub struct Fleets {
-    apis: Vec<Api<DeserializeGuard<MysqlFleet>>>,
+    apis: Vec<Api<FleetObject>>,
     client: Client,
 }
 
@@ -279,13 +305,18 @@ impl Fleets {
         let (mut all, mut closed) = (Vec::new(), Vec::new());
         for api in &self.apis {
             match within(LIST, "list the MysqlFleets", cache::list(api)).await {
-                Ok(found) => all.extend(found.into_iter().filter_map(readable)),
+                Ok(found) => all.extend(found.into_iter().filter_map(Fleet::parsed)),
                 Err(error) if error.is_forbidden() || error.is_not_found() => closed.push(error),
                 Err(error) => return Err(error),
             }
         }
         let all_closed = closed.len() == self.apis.len();
         closed.pop().filter(|_| all_closed).map_or(Ok(all), Err)
+    }
+
+    /// Starts one endless watch for each namespace, or a single one for all namespaces.
+    pub(crate) fn watches(&self) -> Vec<BoxStream<'static, Event<FleetObject>>> {
+        self.apis.iter().cloned().map(watch).collect()
     }
 
     /// Writes the status of a fleet if it has changed. `found` is `None` while the inventory has not been read for the
@@ -333,13 +364,46 @@ fn status(found: Option<&Found>, before: &MysqlFleetStatus, generation: Option<i
     }
 }
 
-/// Skips a fleet that cannot be parsed, so that it does not stop the fleets of other namespaces.
-fn readable(guard: DeserializeGuard<MysqlFleet>) -> Option<Fleet> {
-    let object = guard.0.inspect_err(|invalid| {
-        let (namespace, name) = (invalid.metadata.namespace.as_deref(), invalid.metadata.name.as_deref());
-        tracing::warn!(namespace, name, error = invalid.error, "ignoring a MysqlFleet that cannot be parsed");
+/// Watches fleets and handles all errors. If the CRD or the permission to list it is missing, the installation does not
+/// use fleets, and the list is reported as empty. If only the permission to watch is missing, the fleets are polled.
+fn watch(api: Api<FleetObject>) -> BoxStream<'static, Event<FleetObject>> {
+    let start = |api: Api<FleetObject>, pause| {
+        stream::once(sleep(pause)).flat_map(move |()| cache::watch(api.clone(), watcher::Config::default())).boxed()
+    };
+    let initial = (start(api.clone(), Duration::ZERO), api, false);
+    let events = stream::unfold(initial, move |(mut events, api, mut failing)| async move {
+        let event = loop {
+            match events.next().await? {
+                Ok(event) => break event,
+                Err(error @ watcher::Error::InitialListFailed(_)) if matches!(code(&error), Some(403 | 404)) => {
+                    events = start(api.clone(), UNAVAILABLE_RETRY);
+                    break Event::InitDone;
+                }
+                Err(error) if matches!(code(&error), Some(403 | 404)) => events = start(api.clone(), POLL_INTERVAL),
+                // An expired resource version is routine. The watch lists again.
+                Err(error) if failing || code(&error) == Some(410) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "failed to watch the MysqlFleets; retrying");
+                    failing = true;
+                }
+            }
+        };
+        failing &= matches!(event, Event::Init | Event::InitApply(_));
+        Some((event, (events, api, failing)))
     });
-    object.ok().map(|object| Fleet { object })
+    events.boxed()
+}
+
+/// Returns the HTTP status of a failed list or watch, if the API server responded.
+fn code(error: &watcher::Error) -> Option<u16> {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status))
+        | WatchError(status) => Some(status.code),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -348,7 +412,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::api_server::{ApiServer, Fault};
+    use crate::testing::api_server::{ApiServer, Fault, Verb};
 
     /// Returns `type status reason` for each condition.
     fn told(status: &MysqlFleetStatus) -> Vec<String> {
@@ -389,8 +453,7 @@ mod tests {
         assert_eq!(found.redacted(&source.secrets()).problems, ["line 1: \"[redacted]\" is no port"]);
     }
 
-    #[tokio::test]
-    async fn deleted_namespace_does_not_stop_fleets_in_other_namespaces() {
+    fn with_fleet() -> ApiServer {
         let server = ApiServer::new();
         let spec = json!({ "source": { "seeds": [] }, "template": {} });
         server.put(
@@ -398,6 +461,24 @@ mod tests {
             &json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFleet",
                 "metadata": { "name": "all", "namespace": "here" }, "spec": spec }),
         );
+        server
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn watch_polls_if_watching_is_forbidden_and_reports_no_fleets_if_listing_is() {
+        for (forbidden, listed, pause) in [(Verb::Watch, 1, POLL_INTERVAL), (Verb::List, 0, UNAVAILABLE_RETRY)] {
+            let server = with_fleet();
+            server.set_faults(move |call| (call.verb == forbidden).then_some(Fault::Refuse(403)));
+            let started = tokio::time::Instant::now();
+            let events: Vec<_> = watch(Api::all(server.client())).take(2 * (2 + listed)).collect().await;
+            assert_eq!(events.iter().filter(|event| matches!(event, Event::InitDone)).count(), 2, "{events:?}");
+            assert!((pause..pause * 2).contains(&started.elapsed()), "{forbidden:?}: {:?}", started.elapsed());
+        }
+    }
+
+    #[tokio::test]
+    async fn deleted_namespace_does_not_stop_fleets_in_other_namespaces() {
+        let server = with_fleet();
         server.set_faults(|call| (call.namespace == "gone").then_some(Fault::Refuse(403)));
         let found = |namespaces: &[&str]| {
             let namespaces: Vec<_> = namespaces.iter().map(|name| (*name).to_owned()).collect();

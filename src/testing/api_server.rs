@@ -5,7 +5,6 @@
 //! Admission, schemas, field manager conflicts, JSON patch, finalizers and pagination are not implemented.
 //! `tests/operator/api` checks the important behavior against a real API server.
 
-mod merge;
 pub(super) mod request;
 mod store;
 

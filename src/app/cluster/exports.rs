@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tokio::{sync::watch, time::Instant};
 
-use super::super::{AbortOnDrop, Shared};
+use super::super::{
+    Shared,
+    tasks::{Task, next_round, send_if_changed, spawn},
+};
 use crate::{
     core::{
         id::{ClusterKey, ServerAddr},
@@ -32,15 +35,15 @@ type Work = Option<(Arc<Desired>, Vec<Quarantined>)>;
 pub(super) struct Exports {
     work: watch::Sender<Work>,
     shown: watch::Receiver<BTreeMap<ServerAddr, Exported>>,
-    _task: AbortOnDrop,
+    _task: Task,
 }
 
 impl Exports {
     pub(super) fn new(shared: Shared, key: ClusterKey) -> Self {
         let (work, todo) = watch::channel(None);
         let (sender, shown) = watch::channel(BTreeMap::new());
-        let task = Keeper { shared, key, known: BTreeMap::new(), shown: sender }.run(todo);
-        Self { work, shown, _task: AbortOnDrop(tokio::spawn(task)) }
+        let task = ExportController { shared, key, known: BTreeMap::new(), shown: sender }.run(todo);
+        Self { work, shown, _task: spawn(task) }
     }
 
     /// Passes the current spec and list of quarantined servers to the export task.
@@ -81,14 +84,14 @@ impl Exports {
 }
 
 /// Task that creates and polls the export Jobs.
-struct Keeper {
+struct ExportController {
     shared: Shared,
     key: ClusterKey,
     known: BTreeMap<ServerAddr, (Export, Progress, Instant)>,
     shown: watch::Sender<BTreeMap<ServerAddr, Exported>>,
 }
 
-impl Keeper {
+impl ExportController {
     async fn run(mut self, mut todo: watch::Receiver<Work>) {
         loop {
             let work = todo.borrow_and_update().clone();
@@ -96,22 +99,10 @@ impl Keeper {
                 Some((desired, quarantined)) => Box::pin(self.round(desired, quarantined)).await,
                 None => self.known.clear(),
             }
-            let shown = self.known.iter().map(shown).collect();
-            self.shown.send_if_modified(|old| {
-                let changed = *old != shown;
-                *old = shown;
-                changed
-            });
+            send_if_changed(&self.shown, self.known.iter().map(shown).collect());
             let done = self.known.values().all(|(_, progress, _)| *progress == Progress::Succeeded);
-            let again = async {
-                if done {
-                    std::future::pending::<()>().await;
-                }
-                tokio::time::sleep(AGAIN).await;
-            };
-            tokio::select! {
-                changed = todo.changed() => if changed.is_err() { return },
-                () = again => {}
+            if !next_round(&mut todo, if done { Duration::MAX } else { AGAIN }).await {
+                return;
             }
         }
     }

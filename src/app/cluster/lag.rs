@@ -34,7 +34,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        app::{AbortOnDrop, feed::Wanted, pictures::Door},
+        app::{feed::Wanted, pictures::Door, tasks::spawn},
         engine::{
             facts::History,
             picture::{Ask, Picture},
@@ -57,7 +57,7 @@ mod tests {
                 drop(ask.send(picture.clone()));
             }
         });
-        let _measuring = AbortOnDrop(tokio::spawn(measure(pictures, Arc::clone(&metrics), key)));
+        let _measuring = spawn(measure(pictures, Arc::clone(&metrics), key));
         let told = || {
             let text = metrics.text().unwrap();
             text.lines().find(|line| line.starts_with("baton_cluster_replica_lag_seconds{")).map(str::to_owned)

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use tokio::{sync::watch, time::timeout};
+use tokio::sync::watch;
 
 use super::{ROUND, Wanted};
 use crate::{
+    app::tasks::next_round,
     core::{id::ClusterKey, status::ClusterView},
     engine::{facts::History, picture::Picture},
     k8s::controller::{
@@ -26,7 +27,7 @@ pub(super) async fn report(
     mut published: watch::Receiver<Option<Arc<Picture>>>,
     history: watch::Receiver<History>,
 ) {
-    while !matches!(timeout(ROUND, published.changed()).await, Ok(Err(_))) {
+    while next_round(&mut published, ROUND).await {
         let Some(picture) = published.borrow_and_update().clone() else { continue };
         let running = picture.view.as_ref().is_some_and(|view| view.recovering.is_some());
         let (unfinished, has_work) = {

@@ -7,9 +7,10 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     super::{
-        AbortOnDrop, Shared,
+        Shared,
         feed::{self, Objects},
         orphans,
+        tasks::{Task, send_if_changed, spawn},
     },
     Engine, Wanted,
     exports::Exports,
@@ -70,7 +71,7 @@ pub(super) struct Report {
     refused: Vec<String>,
     exports: Exports,
     conflict: ConflictLog,
-    _shower: AbortOnDrop,
+    _shower: Task,
 }
 
 impl Report {
@@ -96,7 +97,7 @@ impl Report {
             unserved: None,
             refused: Vec::new(),
             conflict: ConflictLog::default(),
-            _shower: AbortOnDrop(tokio::spawn(shower)),
+            _shower: spawn(shower),
         }
     }
 
@@ -196,11 +197,7 @@ impl Report {
             routing: self.failed.as_ref().map(|(problem, _)| problem.clone()),
             routes,
         };
-        self.shown.send_if_modified(|old| {
-            let changed = old.as_ref() != Some(&shown);
-            *old = Some(shown);
-            changed
-        });
+        send_if_changed(&self.shown, Some(shown));
     }
 
     /// Keeps the primary Service pointing to the writable primary while no recovery is running. If the primary is not

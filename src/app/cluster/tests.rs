@@ -13,10 +13,7 @@ use crate::{
         supervisor::{follow, supervise},
     },
     core::{election::Timing, recovery::SWITCHOVER, step::Action, time::Mono},
-    engine::{
-        clock::SystemClock,
-        ports::{Journal, JournalError, Servers},
-    },
+    engine::ports::{Journal, JournalError, Servers},
     k8s::{
         controller::{
             change::{Change, ClusterChange, Refusal},
@@ -24,11 +21,9 @@ use crate::{
             status::{self, Problem},
             validate::tests::desired,
         },
-        events::Events,
         lease::{Elector, Settings},
     },
     mysql::{look::Beside, options::Account},
-    telemetry::metrics::Metrics,
     testing::{api_server::ApiServer, record::recovery, snapshot::addr},
 };
 
@@ -38,27 +33,7 @@ async fn wanted() -> Arc<validate::Desired> {
 }
 
 fn shared() -> Shared {
-    let (client, clock, identity) = (ApiServer::new().client(), SystemClock::start(), "baton-0".to_owned());
-    let (namespace, name) = ("default".to_owned(), "baton".to_owned());
-    let lease = Settings { namespace, name, identity: identity.clone(), timing: Timing::FAST };
-    Shared {
-        leader: Elector::new(client.clone(), lease, Arc::new(clock.clone())).1,
-        events: Events::new(&client, &identity).0,
-        metrics: Arc::new(Metrics::new("0").unwrap()),
-        showing: client.clone(),
-        status_writes: Default::default(),
-        client,
-        clock,
-        identity,
-        jobs: None,
-        ending: Default::default(),
-        turns: Default::default(),
-        pictures: Default::default(),
-        traces: Default::default(),
-        owners: Default::default(),
-        routes: Default::default(),
-        ownership: None,
-    }
+    Shared::standby(&ApiServer::new().client()).0
 }
 
 #[tokio::test]
@@ -108,7 +83,7 @@ async fn probe_task_is_restarted_after_a_panic() {
     let (_watching, watching) = watch::channel(watching);
     let (looks, mut seen) = mpsc::channel(LOOKS);
     let newest = watch::Sender::new(Epoch(0));
-    let _watches = AbortOnDrop(tokio::spawn(watches(watching, options, looks, now, servers, newest)));
+    let _watches = spawn(watches(watching, options, looks, now, servers, newest));
     assert!(timeout(ROUND, seen.recv()).await.is_err(), "its watch fails");
     defect.store(false, Ordering::Relaxed);
     let (server, _) = timeout(Duration::from_secs(5), seen.recv()).await.unwrap().unwrap();

@@ -8,18 +8,15 @@ use super::*;
 use crate::{
     app::JobSettings,
     core::{
-        election::Timing,
         recovery::{Phase, Recovery},
         status::{AnalysisView, ClusterView},
     },
     engine::{clock::SystemClock, ports::Clock},
     k8s::{
         controller::{status::tests as status, validate::tests::desired},
-        events::Events,
         jobs::pod::Setup,
-        lease::{Elector, Settings},
+        lease::Elector,
     },
-    telemetry::metrics::Metrics,
     testing::{
         api_server::{ApiServer, Fault, Verb},
         record::recovery,
@@ -46,11 +43,9 @@ impl Stage {
 
     /// Creates the fixture with the given timeout for the hook.
     async fn patient(timeout: &str) -> Self {
-        let (server, clock) = (ApiServer::new(), SystemClock::start());
+        let server = ApiServer::new();
         let client = server.client();
-        let (namespace, name, identity) = ("default".to_owned(), "baton".to_owned(), "baton-0".to_owned());
-        let lease = Settings { namespace, name, identity: identity.clone(), timing: Timing::FAST };
-        let (elector, leader) = Elector::new(client.clone(), lease, Arc::new(clock.clone()));
+        let (shared, elector) = Shared::standby(&client);
         let setup = Setup {
             image: "localhost/baton".to_owned(),
             pull_policy: None,
@@ -61,24 +56,7 @@ impl Stage {
             memory_limit: "256Mi".to_owned(),
             options: None,
         };
-        let shared = Shared {
-            showing: client.clone(),
-            status_writes: Default::default(),
-            client: client.clone(),
-            clock,
-            leader,
-            events: Events::new(&client, &identity).0,
-            identity,
-            metrics: Arc::new(Metrics::new("0").unwrap()),
-            jobs: Some(JobSettings { setup, tier: "Fast".to_owned() }),
-            ending: Default::default(),
-            turns: Default::default(),
-            pictures: Default::default(),
-            traces: Default::default(),
-            owners: Default::default(),
-            routes: Default::default(),
-            ownership: None,
-        };
+        let shared = Shared { jobs: Some(JobSettings { setup, tier: "Fast".to_owned() }), ..shared };
         let on = ["OnFailureDetection", "PreFailover", "PostPrimaryFailover", "PostUnsuccessfulFailover"];
         let ask = json!({ "name": "ask", "on": on, "failurePolicy": "Abort", "timeout": timeout,
             "job": { "image": "localhost/tools" } });

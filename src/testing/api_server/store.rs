@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{
-    merge::{merge_patch, prune},
-    request::{Key, Parsed},
-};
+use super::request::{Key, Parsed};
 
 /// Error response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,6 +113,18 @@ fn set_or_remove(object: &mut Value, field: &str, value: Option<Value>) {
     match value {
         Some(value) => drop(object.insert(field.to_owned(), value)),
         None => drop(object.remove(field)),
+    }
+}
+
+/// Removes from `target` the fields that the previous apply (`before`) set and the current one (`now`) omits.
+fn prune(target: &mut Value, before: &Value, now: &Value) {
+    let (Some(target), Some(before)) = (target.as_object_mut(), before.as_object()) else { return };
+    for (key, old) in before {
+        match (now.get(key), target.get_mut(key)) {
+            (None, Some(_)) => drop(target.remove(key)),
+            (Some(new), Some(found)) if old.is_object() => prune(found, old, new),
+            _ => {}
+        }
     }
 }
 
@@ -252,7 +261,7 @@ impl Store {
             return Err(Failure::conflict(key));
         }
         let mut new = old.clone();
-        merge_patch(&mut new, patch);
+        json_patch::merge(&mut new, patch);
         let new = Self::side(&old, &new, status_only);
         self.update(key, &old, new)
     }
@@ -265,7 +274,7 @@ impl Store {
         };
         let mut new = old.clone();
         prune(&mut new, &before, wanted);
-        merge_patch(&mut new, wanted);
+        json_patch::merge(&mut new, wanted);
         let new = Self::side(&old, &new, status_only);
         self.update(key, &old, new)
     }

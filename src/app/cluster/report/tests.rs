@@ -2,15 +2,11 @@
 
 use super::*;
 use crate::{
-    core::{election::Timing, id::Epoch, status::AnalysisView},
-    engine::clock::SystemClock,
+    core::{id::Epoch, status::AnalysisView},
     k8s::{
         controller::status::tests::view,
-        events::Events,
-        lease::{Elector, Settings},
         routing::{Part, Wish},
     },
-    telemetry::metrics::Metrics,
     testing::api_server::ApiServer,
 };
 
@@ -19,34 +15,7 @@ fn key() -> ClusterKey {
 }
 
 fn report(server: &ApiServer) -> Report {
-    let clock = SystemClock::start();
-    let (namespace, name, identity) = ("default".to_owned(), "baton".to_owned(), "baton-0".to_owned());
-    let lease = Settings { namespace, name, identity: identity.clone(), timing: Timing::FAST };
-    let (_, leader) = Elector::new(server.client(), lease, Arc::new(clock.clone()));
-    let (events, _) = Events::new(&server.client(), &identity);
-    let metrics = Arc::new(Metrics::new("0").unwrap());
-    let client = server.client();
-    Report::new(
-        Shared {
-            showing: client.clone(),
-            status_writes: Default::default(),
-            client,
-            clock,
-            leader,
-            identity,
-            metrics,
-            events,
-            jobs: None,
-            ending: Default::default(),
-            turns: Default::default(),
-            pictures: Default::default(),
-            traces: Default::default(),
-            owners: Default::default(),
-            routes: Default::default(),
-            ownership: None,
-        },
-        key(),
-    )
+    Report::new(Shared::standby(&server.client()).0, key())
 }
 
 fn routing(server: &ApiServer) -> Arc<Routing> {

@@ -1,23 +1,20 @@
-//! Simulates the loss of a zone: 40 clusters lose their primaries at once, and the API server handles 50 writes per
+//! Tests of request prioritization.
+//!
+//! The last test simulates the loss of a zone: 40 clusters lose their primaries at once, and the API server handles 50 writes per
 //! second, one at a time (F54). The engine and the code for records, routing and status are the production code.
 
 use std::{
     convert::Infallible,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::atomic::{AtomicUsize, Ordering},
 };
 
-use kube::{Client, client::Body};
 use serde_json::json;
 use tokio::{
-    sync::{Semaphore, mpsc, watch},
-    time::{Duration, Instant, sleep},
+    sync::{mpsc, watch},
+    time::sleep,
 };
-use tower::{Layer, service_fn};
 
-use super::{Order, showing};
+use super::*;
 use crate::{
     core::{
         id::{ClusterKey, Epoch, ServerAddr},
@@ -45,6 +42,111 @@ use crate::{
         snapshot::{self, addr, policy},
     },
 };
+
+const RECORD: &str = "/apis/mysql.baton.dev/v1alpha1/namespaces/prod/mysqlfailovers/shop-1/status";
+const CLUSTER: &str = "/apis/mysql.baton.dev/v1alpha1/namespaces/prod/mysqlclusters/shop/status";
+const JOB: &str = "/apis/batch/v1/namespaces/prod/jobs";
+const EVENT: &str = "/apis/events.k8s.io/v1/namespaces/prod/events";
+const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/baton/leases/baton";
+
+fn request(method: Method, path: &str) -> Request<()> {
+    Request::builder().method(method).uri(path).body(()).unwrap()
+}
+
+#[test]
+fn failover_writes_are_classified_as_urgent() {
+    for (method, path, class) in [
+        (Method::GET, RECORD, Class::Free),
+        (Method::GET, "/api/v1/namespaces/prod/secrets/shop", Class::Background),
+        (Method::PUT, LEASE, Class::Free),
+        (Method::PUT, RECORD, Class::Urgent),
+        (Method::POST, JOB, Class::Urgent),
+        (Method::PUT, CLUSTER, Class::Urgent),
+        (Method::POST, EVENT, Class::Calm),
+    ] {
+        let mut asked = request(method.clone(), path);
+        assert_eq!(Class::of(&asked), class, "{method} {path}");
+        asked.extensions_mut().insert(Shows);
+        let shown = if class == Class::Urgent { Class::Calm } else { class };
+        assert_eq!(Class::of(&asked), shown, "{method} {path}");
+    }
+}
+
+/// 1,000 clusters lose their primaries at once, and the API server handles 50 writes per second, one at a time
+/// (F54). Record writes must not queue behind Events, and must complete in arrival order.
+#[tokio::test(start_paused = true)]
+async fn events_do_not_delay_the_records_of_1000_failovers() {
+    let server = Arc::new(Semaphore::new(1));
+    let answer = move |_: Request<()>| {
+        let server = Arc::clone(&server);
+        async move {
+            let _turn = server.acquire().await.unwrap();
+            sleep(Duration::from_millis(20)).await;
+            Ok::<_, Infallible>(Response::new(()))
+        }
+    };
+    let service = Order::default().layer(service_fn(answer));
+    let started = Instant::now();
+    let send = |method, path| {
+        let service = service.clone();
+        tokio::spawn(async move {
+            service.oneshot(request(method, path)).await.unwrap();
+            started.elapsed().as_millis()
+        })
+    };
+    let events: Vec<_> = (0..2000).map(|_| send(Method::POST, EVENT)).collect();
+    tokio::task::yield_now().await;
+    let records: Vec<_> = (0..1000).map(|_| send(Method::PUT, RECORD)).collect();
+    let lease = send(Method::PUT, LEASE);
+    assert!(lease.await.unwrap() < 1000, "the Lease waits for what is under way and no more");
+    let mut ended = Vec::new();
+    for record in records {
+        ended.push(record.await.unwrap());
+    }
+    assert!(ended.is_sorted(), "in the order in which they came");
+    let last = ended.last().copied().unwrap();
+    // The records alone take 20 s. The Events that are interleaved with them add about a quarter.
+    assert!(last < 30_000, "{last} ms");
+    for event in events {
+        assert!(event.await.unwrap() <= 61_000, "events come in the end");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_of_one_namespace_do_not_queue_behind_those_of_another() {
+    const SECRET: &str = "/api/v1/namespaces/prod/secrets/shop";
+    // Each request takes 100 ms. The last column is the time until the other namespace has its answer.
+    for (method, path, limit_ms) in [(Method::PUT, RECORD, 100), (Method::POST, EVENT, 200), (Method::GET, SECRET, 200)]
+    {
+        let answer = |_: Request<()>| async {
+            sleep(Duration::from_millis(100)).await;
+            Ok::<_, Infallible>(Response::new(()))
+        };
+        let service = Order::default().layer(service_fn(answer));
+        let send = |path: &str| tokio::spawn(service.clone().oneshot(request(method.clone(), path)));
+        let flood: Vec<_> = (0..2000).map(|_| send(path)).collect();
+        sleep(Duration::from_millis(10)).await;
+        let started = Instant::now();
+        send(&path.replace("/prod/", "/other/")).await.unwrap().unwrap();
+        assert!(started.elapsed().as_millis() <= limit_ms, "{path}: {:?}", started.elapsed());
+        assert!(flood.iter().filter(|task| task.is_finished()).count() <= 2 * PER_NAMESPACE, "{path}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn low_priority_writes_pause_after_a_429_response() {
+    let answer = |request: Request<()>| async move {
+        let full = request.uri().path() == RECORD;
+        let response = Response::builder().status(if full { 429 } else { 200 }).header(RETRY_AFTER, "3");
+        Ok::<_, Infallible>(response.body(()).unwrap())
+    };
+    let service = Order::default().layer(service_fn(answer));
+    let started = Instant::now();
+    for (path, waited) in [(EVENT, 0), (RECORD, 0), (RECORD, 0), (EVENT, 3), (EVENT, 3)] {
+        service.clone().oneshot(request(Method::POST, path)).await.unwrap();
+        assert_eq!(started.elapsed().as_secs(), waited, "{path}");
+    }
+}
 
 const CLUSTERS: usize = 40;
 /// Time that the API server takes for one write.
@@ -161,10 +263,10 @@ impl Journal for World {
 /// Returns a client with request prioritization, connected to an API server that handles one write at a time.
 fn client(server: &ApiServer) -> Client {
     let (one, api) = (Arc::new(Semaphore::new(1)), server.client());
-    let answer = move |request: axum::http::Request<Body>| {
+    let answer = move |request: Request<Body>| {
         let (one, api) = (Arc::clone(&one), api.clone());
         async move {
-            if request.method() != axum::http::Method::GET {
+            if request.method() != Method::GET {
                 let _turn = one.acquire().await.unwrap();
                 sleep(WRITE).await;
             }

@@ -1,0 +1,161 @@
+//! Reconciles the MysqlCluster objects of one fleet with its inventory: validates the template, reads the inventory,
+//! applies and prunes the clusters, and writes the status.
+
+use std::collections::BTreeMap;
+
+use super::source;
+use crate::{
+    app::Shared,
+    core::{
+        fleet::{Inventory, Problems, farewell},
+        reason::Reason,
+        time::Mono,
+    },
+    engine::ports::Clock,
+    k8s::fleets::{
+        Fleet, Fleets, Found,
+        members::{Member, Members, misread, twice},
+    },
+};
+
+/// Controller of one fleet.
+pub(super) struct FleetController {
+    shared: Shared,
+    fleets: Fleets,
+    members: Members,
+    /// MysqlCluster objects that are missing from the inventory, each with the time since which this process has
+    /// continuously seen it missing.
+    missing: BTreeMap<String, Mono>,
+    /// Result that was last written to the fleet's status, with the generation it applies to.
+    reported: Option<(Option<i64>, Found)>,
+}
+
+impl FleetController {
+    pub(super) fn new(shared: &Shared, fleets: &Fleets, fleet: &Fleet) -> Self {
+        let members = Members::new(&shared.client, &fleet.key());
+        Self { shared: shared.clone(), fleets: fleets.clone(), members, missing: BTreeMap::new(), reported: None }
+    }
+
+    /// Runs one reconciliation. Writes the status only if the result has changed.
+    pub(super) async fn reconcile(&mut self, fleet: &Fleet) {
+        let generation = fleet.generation();
+        if fleet.is_new() && self.reported.as_ref().is_none_or(|(reported, _)| *reported != generation) {
+            self.write_status(fleet, None).await;
+        }
+        let result = (generation, self.sync(fleet).await.unwrap_or_else(|failure| failure));
+        if self.reported.as_ref() != Some(&result) {
+            log(fleet, &result.1);
+            if self.write_status(fleet, Some(&result.1)).await {
+                self.reported = Some(result);
+            }
+        }
+    }
+
+    /// Reads the inventory and brings the clusters in line with it. A failure restarts the pruning delay.
+    async fn sync(&mut self, fleet: &Fleet) -> Result<Found, Found> {
+        let missing = std::mem::take(&mut self.missing);
+        validate(fleet).map_err(|problem| failure("InvalidTemplate", problem))?;
+
+        let source = fleet.source(&self.shared.client).await;
+        let source = source.map_err(|error| failure(error.category(), error.to_string()))?;
+        let secrets = source.secrets();
+        let inventory = source::read(source, fleet.single_page()).await.map_err(|error| {
+            failure(Reason::SourceFailed.name(), format!("the inventory cannot be read: {error}")).redacted(&secrets)
+        })?;
+        let existing = self.members.all().await;
+        let existing = existing.map_err(|error| failure(Reason::ApiUnavailable.name(), error.to_string()))?;
+
+        let mut problems = self.apply(fleet, &inventory, &existing).await;
+        let missing = self.prune(fleet, &inventory, &existing, &missing, &mut problems).await;
+        let found = Found {
+            clusters: Some(inventory.clusters.len()),
+            missing,
+            reason: if problems.count() == 0 { "InStep" } else { "Incomplete" },
+            problems: problems.into_lines(),
+            warnings: inventory.warnings,
+        };
+        Ok(found.redacted(&secrets))
+    }
+
+    /// Creates or updates the clusters that the inventory lists.
+    async fn apply(&mut self, fleet: &Fleet, inventory: &Inventory, existing: &BTreeMap<String, Member>) -> Problems {
+        let mut problems = Problems::of(inventory);
+        for (name, listed) in &inventory.clusters {
+            let member = existing.get(name);
+            if member.is_some_and(|member| !member.ours) {
+                problems.push(format!("{name}: there is a MysqlCluster of this name that is not of this fleet"));
+            } else if member.is_some() && inventory.partial.is_some() {
+                // Some of its servers may be in the missing rows.
+                continue;
+            } else if !self.shared.leads() {
+                problems.push("another operator goes on".to_owned());
+                break;
+            } else if let Err(error) = self.members.apply(name, listed, fleet.template(), member).await {
+                problems.push(format!("{name}: {error}"));
+            }
+        }
+        problems
+    }
+
+    /// Deletes the fleet's clusters that the inventory no longer lists, as far as `spec.prune` allows. Returns the number
+    /// of such clusters that remain.
+    async fn prune(
+        &mut self,
+        fleet: &Fleet,
+        inventory: &Inventory,
+        existing: &BTreeMap<String, Member>,
+        missing: &BTreeMap<String, Mono>,
+        problems: &mut Problems,
+    ) -> usize {
+        let ours = existing.iter().filter(|(_, member)| member.ours);
+        let present = ours.map(|(name, member)| (name.clone(), member.ready)).collect();
+        let plan = farewell(inventory, &present, missing, problems.count(), &fleet.prune(), self.shared.clock.now());
+        self.missing = plan.missing;
+        let mut remaining = present.keys().filter(|name| !inventory.clusters.contains_key(*name)).count();
+        for (name, member) in plan.remove.iter().filter_map(|name| Some((name, existing.get(name)?))) {
+            if member.recovering || !self.shared.leads() {
+                continue;
+            }
+            tracing::warn!(fleet = %fleet.key(), "{}: {name} is removed: its cluster is not listed", fleet.key());
+            match self.members.remove(name, member).await {
+                Ok(()) => remaining = remaining.saturating_sub(1),
+                Err(error) => problems.push(format!("{name}: {error}")),
+            }
+        }
+        if let Some(blocked) = plan.held {
+            problems.push(blocked);
+        }
+        remaining
+    }
+
+    /// Writes the fleet's status, and returns whether that succeeded.
+    async fn write_status(&self, fleet: &Fleet, found: Option<&Found>) -> bool {
+        let result = self.fleets.show(fleet, found).await;
+        result.inspect_err(|error| tracing::warn!(fleet = %fleet.key(), "{}: {error}", fleet.key())).is_ok()
+    }
+}
+
+fn validate(fleet: &Fleet) -> Result<(), String> {
+    if let Some(excess) = fleet.excess() {
+        return Err(excess.to_owned());
+    }
+    if let Some(field) = twice(fleet.template()) {
+        return Err(format!("template.{field}: the inventory tells it"));
+    }
+    misread(fleet.template()).map_or(Ok(()), |problem| Err(problem.to_owned()))
+}
+
+fn failure(reason: &'static str, problem: String) -> Found {
+    Found { problems: vec![problem], reason, ..Found::default() }
+}
+
+fn log(fleet: &Fleet, found: &Found) {
+    let (key, clusters) = (fleet.key(), found.clusters.unwrap_or_default());
+    for warning in &found.warnings {
+        tracing::warn!(fleet = %key, warning, "the inventory was read with a warning");
+    }
+    match found.problems.first() {
+        None => tracing::info!(fleet = %key, clusters, "{key}: {clusters} clusters are as the inventory lists them"),
+        Some(problem) => tracing::warn!(fleet = %key, clusters, reason = found.reason, "{key}: {problem}"),
+    }
+}
