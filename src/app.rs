@@ -43,13 +43,13 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     allowed_routes::AllowedRoutes,
-    pictures::{Pictures, Served},
+    pictures::{ApiBackend, ClusterRegistry},
     reviews::Reviewer,
     routes::RouteAccess,
     shared::Shared,
     tasks::spawn,
     traces::Traces,
-    world::Ending,
+    world::Shutdown,
 };
 use crate::{
     core::election::{Lost, Outcome, Timing},
@@ -81,11 +81,11 @@ use crate::{
 };
 
 /// Timeout for each of the last two shutdown steps: flushing Events and traces, and finishing open HTTP requests.
-const STOP: Duration = Duration::from_secs(2);
+const SHUTDOWN_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time allowed for releasing the Lease, in addition to its renewal deadline.
 const RELEASE_MARGIN: Duration = Duration::from_secs(1);
 /// Capacity of the channel that carries cluster changes from the controller to the supervisor.
-const CHANGES: usize = 64;
+const CHANGE_QUEUE: usize = 64;
 
 /// Configuration of the operator.
 #[derive(Debug, Clone)]
@@ -158,7 +158,7 @@ pub enum AppError {
 /// [`AppError`].
 pub async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     while !stop.is_cancelled() {
-        Box::pin(contend(settings.clone(), stop.child_token())).await?;
+        Box::pin(run_replica(settings.clone(), stop.child_token())).await?;
         // If the Lease was released on request, another replica should take it. Wait one retry period, within which
         // every standby reads the Lease, before rejoining the election.
         let _stopped = timeout(Duration::from_millis(settings.timing.retry_ms()), stop.cancelled()).await;
@@ -190,34 +190,36 @@ async fn clients(timing: Timing, metrics: &Arc<Metrics>, clock: &SystemClock) ->
 }
 
 /// Runs one operator replica, as leader or standby, until `stop` is cancelled or the Lease is released or lost.
-async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
+async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     let clock = SystemClock::start();
     let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
     let (lease_client, client) = clients(settings.timing, &metrics, &clock).await?;
     let identity = lease::identity(&settings.pod_name);
     let (elector, leader) = Elector::new(lease_client, lease_settings(&settings, &identity), Arc::new(clock.clone()));
-    let telling = leading::tell(leader.clone(), identity.clone(), lease_name(&settings), Arc::clone(&metrics));
-    let telling = spawn(telling);
-    let ((ready, is_ready), pictures, level) = (watch::channel(false), Pictures::default(), settings.level.clone());
+    let leadership_log =
+        leading::report_changes(leader.clone(), identity.clone(), lease_name(&settings), Arc::clone(&metrics));
+    let leadership_log = spawn(leadership_log);
+    let ((ready, is_ready), registry, level) =
+        (watch::channel(false), ClusterRegistry::default(), settings.level.clone());
     let switch = Switch::new(&client, &settings.lease_namespace, &settings.lease_name);
-    let (told, acts) = watch::channel(None);
-    let _switch = spawn(switch.clone().follow(told));
-    let (sender, changes) = mpsc::channel(CHANGES);
+    let (switch_sender, recoveries) = watch::channel(None);
+    let _switch = spawn(switch.clone().follow(switch_sender));
+    let (sender, changes) = mpsc::channel(CHANGE_QUEUE);
     let controller =
-        Controller::new(&client, scope(&settings), sender).with_nodes(settings.nodes).with_switch(acts.clone());
-    let served = Served {
+        Controller::new(&client, scope(&settings), sender).with_nodes(settings.nodes).with_switch(recoveries.clone());
+    let backend = ApiBackend {
         known: controller.known(),
         synced: controller.synced(),
-        pictures: pictures.clone(),
+        registry: registry.clone(),
         client: client.clone(),
         leader: leader.clone(),
         clock: clock.clone(),
         pod_name: settings.pod_name.clone(),
         switch,
-        acts: acts.clone(),
+        recoveries: recoveries.clone(),
         files: settings.files.clone(),
     };
-    let endpoints = http::Endpoints { metrics: Arc::clone(&metrics), ready: is_ready, level, served };
+    let endpoints = http::Endpoints { metrics: Arc::clone(&metrics), ready: is_ready, level, backend };
     let http = serve(&settings, &endpoints, &stop).await?;
     log_start(&settings, &identity, &metrics);
 
@@ -225,7 +227,7 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
     let mut publishing = spawn(join(publishing, sending).map(|((), ())| ()));
     let shared = Shared {
-        showing: order::showing(&client),
+        low_priority_client: order::low_priority_client(&client),
         status_writes: WritePermits::default(),
         client,
         clock,
@@ -234,9 +236,9 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
         metrics,
         events,
         jobs: settings.jobs.clone(),
-        ending: Ending::default(),
-        turns: Turns::default(),
-        pictures,
+        shutdown: Shutdown::default(),
+        limiter: Turns::default(),
+        registry,
         traces,
         owners: controller.owners(),
         routes: RouteAccess::new(controller.route_claims(), settings.allowed_routes.clone()),
@@ -247,18 +249,18 @@ async fn contend(settings: Settings, stop: CancellationToken) -> Result<(), AppE
     let mut election = tokio::spawn(elect(elector, controller.synced(), release.clone()));
     let ended = tokio::select! {
         () = supervisor::supervise(&shared, controller, changes, &ready, &stop) => None,
-        () = leading::unwanted(&shared) => None,
+        () = leading::step_down_requested(&shared) => None,
         lost = &mut election => Some(lost),
     };
-    let result = stopped(ended, election, &release, &shared, settings.timing).await;
+    let result = release_lease(ended, election, &release, &shared, settings.timing).await;
     stop.cancel();
     if result.is_ok() {
         // Drop the senders first. The publishers exit once they have sent the last queued Event and trace.
         drop((shared, fleets));
-        let _told = timeout(STOP, &mut publishing).await;
+        let _flushed = timeout(SHUTDOWN_STEP_TIMEOUT, &mut publishing).await;
     }
-    let _served = timeout(STOP, http.join_all()).await;
-    drop(telling);
+    let _closed = timeout(SHUTDOWN_STEP_TIMEOUT, http.join_all()).await;
+    drop(leadership_log);
     result
 }
 
@@ -275,14 +277,14 @@ async fn elect(
     release: CancellationToken,
 ) -> Result<Outcome, Lost> {
     tokio::select! {
-        _known = synced.wait_for(|synced| *synced) => {}
+        _synced = synced.wait_for(|synced| *synced) => {}
         () = release.cancelled() => {}
     }
     elector.run(release).await
 }
 
 /// Releases the Lease after a graceful stop, or returns the error with which the Lease was lost.
-async fn stopped(
+async fn release_lease(
     ended: Option<Result<Result<Outcome, Lost>, JoinError>>,
     election: JoinHandle<Result<Outcome, Lost>>,
     release: &CancellationToken,
@@ -295,7 +297,7 @@ async fn stopped(
         // A statement that allows or blocks writes got no response and may still reach its server. Its promotion lock
         // stays valid as long as the Lease would. Let the Lease expire, so that the next leader cannot act before that
         // statement.
-        None if shared.ending.unanswered() => {
+        None if shared.shutdown.has_pending_statement() => {
             tracing::warn!("stopped while a server was being opened or closed: the Lease is left to expire");
             election.abort();
         }
@@ -338,14 +340,14 @@ async fn serve(
         tasks.spawn(server.open(router, stop.clone()));
     }
     let access::Settings { address, prefix, method, power, tls, timestamps } = settings.api.clone();
-    let reviewer = Reviewer { client: endpoints.served.client.clone(), namespaces: settings.namespaces.clone() };
+    let reviewer = Reviewer { client: endpoints.backend.client.clone(), namespaces: settings.namespaces.clone() };
     let access = Access::new(method, power, Arc::new(reviewer)).map_err(AppError::Access)?;
     let server = Server::bind(address, tls).await.map_err(|error| AppError::Listen(address, error.to_string()))?;
     Listening { what: "the web page and the API", address: server.address().unwrap_or(address) }
         .emit(&endpoints.metrics);
-    let (served, stop) = (Arc::new(endpoints.served.clone()), stop.clone());
+    let (backend, stop) = (Arc::new(endpoints.backend.clone()), stop.clone());
     let pages =
-        page::router(served.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(served)));
+        page::router(backend.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(backend)));
     tasks.spawn(async move { server.run(access, &prefix, pages, stop).await });
     Ok(tasks)
 }

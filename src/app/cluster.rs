@@ -17,14 +17,14 @@ use tokio::sync::{mpsc, watch};
 
 use super::{
     JobSettings, Shared, evictions,
-    feed::{self, Wanted},
+    feed::{self, ClusterResources},
     hooks::{self, Hooks},
     jobs::FailoverJobs,
-    pictures::Door,
+    pictures::ClusterHandle,
     routes::{self, Routes},
     tasks::{Task, next_round, send_if_changed, spawn},
-    tell::Teller,
-    world::ClusterWorld,
+    tell::RecoveryReporter,
+    world::ClusterPorts,
 };
 use crate::{
     core::{
@@ -56,42 +56,42 @@ use crate::{
 /// Interval between supervisor iterations when nothing changes.
 const ROUND: Duration = Duration::from_millis(500);
 /// Interval at which the sessions for actions are checked and, if necessary, reopened.
-const WARM: Duration = Duration::from_secs(5);
+const SESSION_CHECK: Duration = Duration::from_secs(5);
 /// Capacity of the channel for cluster state requests to the engine.
-const ASKS: usize = 64;
+const QUERY_QUEUE: usize = 64;
 /// Capacity of the channel for probe results to the engine.
-pub(super) const LOOKS: usize = 1024;
+pub(super) const PROBE_QUEUE: usize = 1024;
 
-/// Supervises one cluster until the task is aborted or `wanted` is closed.
-pub(super) async fn run(shared: Shared, key: ClusterKey, mut wanted: watch::Receiver<Wanted>) {
-    let mut report = report::Report::new(shared.clone(), key.clone());
-    let measuring = lag::measure(shared.pictures.clone(), Arc::clone(&shared.metrics), key.clone());
-    let _measuring = spawn(measuring);
+/// Supervises one cluster until the task is aborted or `resources` is closed.
+pub(super) async fn run(shared: Shared, key: ClusterKey, mut resources: watch::Receiver<ClusterResources>) {
+    let mut report = report::StatusReporter::new(shared.clone(), key.clone());
+    let lag_metric = lag::measure(shared.registry.clone(), Arc::clone(&shared.metrics), key.clone());
+    let _lag_metric = spawn(lag_metric);
     let mut engine: Option<Engine> = None;
     let mut ownership = shared.owners.subscribe(&key);
     let shared = Shared { ownership: Some(ownership.clone()), ..shared };
     loop {
         let owned = ownership.borrow_and_update().clone();
-        let now = wanted.borrow_and_update().clone();
-        match &now.desired {
+        let current = resources.borrow_and_update().clone();
+        match &current.desired {
             Some(desired) => match &mut engine {
-                Some(engine) => engine.update(&shared, &key, desired, &now),
-                None => engine = Some(Engine::start(&shared, &key, desired, &now)),
+                Some(engine) => engine.update(&shared, &key, desired, &current),
+                None => engine = Some(Engine::start(&shared, &key, desired, &current)),
             },
             None => engine = None,
         }
         if let Some(engine) = &mut engine {
-            engine.list(&shared, &key, &wanted, ownership::refused(&now, &owned));
+            engine.list(&shared, &key, &resources, ownership::refused(&current, &owned));
         }
-        if now.refused() {
+        if current.refused() {
             shared.owners.withdraw(&key);
         }
         // Boxed, like the other API calls of per-cluster tasks: inline, their state would stay allocated for every cluster.
-        Box::pin(report.round(&now, engine.as_ref(), &owned)).await;
+        Box::pin(report.reconcile(&current, engine.as_ref(), &owned)).await;
         tokio::select! {
-            changed = wanted.changed() => if changed.is_err() { return },
+            changed = resources.changed() => if changed.is_err() { return },
             Ok(()) = ownership.changed() => {}
-            () = viewed(&mut engine, &key) => {}
+            () = view_changed(&mut engine, &key) => {}
             () = tokio::time::sleep(ROUND) => {}
         }
     }
@@ -99,7 +99,7 @@ pub(super) async fn run(shared: Shared, key: ClusterKey, mut wanted: watch::Rece
 
 /// Waits until the engine's view changes. If the engine task has died, drops the engine and pauses, so that the caller
 /// starts a new one without a busy loop.
-async fn viewed(engine: &mut Option<Engine>, key: &ClusterKey) {
+async fn view_changed(engine: &mut Option<Engine>, key: &ClusterKey) {
     let Some(running) = engine else { return std::future::pending().await };
     if running.view.changed().await.is_err() {
         tracing::error!(cluster = %key, "{key}: the task of this cluster has failed, and begins anew");
@@ -116,13 +116,13 @@ struct Engine {
     routing: watch::Sender<Option<Arc<Routing>>>,
     /// Highest epoch read from the epoch table on the servers. It can be higher than `status.epoch`, for example if the
     /// MysqlCluster was recreated.
-    reigned: watch::Receiver<Epoch>,
+    server_epoch: watch::Receiver<Epoch>,
     hooks: Hooks,
     routes: Routes,
     /// Validated spec that the engine and its helper tasks currently use.
-    told: watch::Sender<Arc<validate::Desired>>,
+    spec: watch::Sender<Arc<validate::Desired>>,
     view: watch::Receiver<Option<ClusterView>>,
-    asks: mpsc::Sender<Ask>,
+    queries: mpsc::Sender<Ask>,
     published: watch::Receiver<Option<Arc<Picture>>>,
     /// Whether the cluster is registered with the HTTP API.
     listed: bool,
@@ -130,99 +130,130 @@ struct Engine {
 }
 
 impl Engine {
-    fn start(shared: &Shared, key: &ClusterKey, wanted: &Arc<validate::Desired>, now: &Wanted) -> Self {
-        let (desired, desired_receiver) = watch::channel(feed::desired(wanted));
-        let (options, options_receiver) = watch::channel(Arc::new(feed::options(&wanted.connect)));
-        let (history, history_receiver) = watch::channel(feed::history(&now.objects, key));
-        let (routing, routing_receiver) = watch::channel(routing(&shared.client, wanted));
+    fn start(shared: &Shared, key: &ClusterKey, spec: &Arc<validate::Desired>, resources: &ClusterResources) -> Self {
+        let (desired, desired_receiver) = watch::channel(feed::desired(spec));
+        let (options, options_receiver) = watch::channel(Arc::new(feed::options(&spec.connect)));
+        let (history, history_receiver) = watch::channel(feed::history(&resources.objects, key));
+        let (routing, routing_receiver) = watch::channel(routing(&shared.client, spec));
         let (view_sender, view) = watch::channel(None);
         let (watching_sender, watching) = watch::channel(Watching::default());
-        let (looks, looks_receiver) = mpsc::channel(LOOKS);
+        let (probes, probes_receiver) = mpsc::channel(PROBE_QUEUE);
         let clock = shared.clock.clone();
         let timer: Arc<dyn Fn() -> crate::core::time::Mono + Send + Sync> = Arc::new(move || clock.now());
-        let servers = MysqlServers::new(options_receiver.clone(), Arc::clone(&timer)).owned_by(&wanted.uid);
+        let servers = MysqlServers::new(options_receiver.clone(), Arc::clone(&timer)).owned_by(&spec.uid);
         let servers = Arc::new(servers.locking_while(ownership::is_owner(shared.ownership.clone())));
-        let (told, told_receiver) = watch::channel(Arc::clone(wanted));
-        let hooks = Hooks::new(hooks::Means {
+        let (spec_sender, spec_receiver) = watch::channel(Arc::clone(spec));
+        let hooks = Hooks::new(hooks::HookContext {
             shared: shared.clone(),
             key: key.clone(),
             records: Records::new(&shared.client, key.clone()),
             switchovers: Switchovers::new(&shared.client, &key.namespace),
-            desired: told_receiver.clone(),
+            desired: spec_receiver.clone(),
             view: view.clone(),
         });
-        hooks.read(&now.objects);
-        let means = routes::Means {
+        hooks.observe(&resources.objects);
+        let context = routes::RouteContext {
             shared: shared.clone(),
             key: key.clone(),
-            desired: told_receiver.clone(),
+            desired: spec_receiver.clone(),
             view: view.clone(),
         };
-        let (routes, evictions) = (Routes::keep(means.clone()), evictions::run(means));
-        let world = world(shared, key, &wanted.uid, Arc::clone(&servers), routing_receiver, hooks.clone());
+        let (routes, evictions) = (Routes::start(context.clone()), evictions::run(context));
+        let ports = ports(shared, key, &spec.uid, Arc::clone(&servers), routing_receiver, hooks.clone());
         let rebuilds = rebuild::Rebuilds {
             shared: shared.clone(),
             key: key.clone(),
             records: Records::new(&shared.client, key.clone()),
             servers: Arc::clone(&servers),
             options: options_receiver.clone(),
-            desired: told_receiver,
+            desired: spec_receiver,
             history: history_receiver.clone(),
             view: view.clone(),
         };
         let rebuilds = rebuild::Keeper::new(rebuilds).run();
-        let (asks, asks_receiver) = mpsc::channel(ASKS);
-        let (picture, published) = watch::channel(None);
-        let owning = ownership::report(shared.owners.clone(), key.clone(), published.clone(), history.subscribe());
-        let inputs =
-            Inputs { looks: looks_receiver, desired: desired_receiver, history: history_receiver, asks: asks_receiver };
-        let outputs = Outputs { view: view_sender, watching: watching_sender, picture };
-        let task = Cluster::new(key.clone(), &shared.identity, world, inputs, outputs).run();
-        let (seen, seen_receiver) = mpsc::channel(LOOKS);
-        let relay = probes::relay(key.clone(), Arc::clone(&shared.metrics), seen_receiver, looks);
-        let (newest, reigned) = watch::channel(Epoch(0));
-        let watches = watches(watching, options_receiver, seen, timer, servers, newest);
-        ClusterAccepted { cluster: key, servers: wanted.policy.servers.len() }.emit(&shared.metrics);
+        let (queries, queries_receiver) = mpsc::channel(QUERY_QUEUE);
+        let (publisher, published) = watch::channel(None);
+        let ownership_reports =
+            ownership::report(shared.owners.clone(), key.clone(), published.clone(), history.subscribe());
+        let inputs = Inputs {
+            looks: probes_receiver,
+            desired: desired_receiver,
+            history: history_receiver,
+            asks: queries_receiver,
+        };
+        let outputs = Outputs { view: view_sender, watching: watching_sender, picture: publisher };
+        let task = Cluster::new(key.clone(), &shared.identity, ports, inputs, outputs).run();
+        let (results, results_receiver) = mpsc::channel(PROBE_QUEUE);
+        let relay = probes::relay(key.clone(), Arc::clone(&shared.metrics), results_receiver, probes);
+        let (newest, server_epoch) = watch::channel(Epoch(0));
+        let probing = run_probes(watching, options_receiver, results, timer, servers, newest);
+        ClusterAccepted { cluster: key, servers: spec.policy.servers.len() }.emit(&shared.metrics);
         let _tasks = vec![
             spawn(task),
-            spawn(watches),
+            spawn(probing),
             spawn(relay),
-            spawn(owning),
+            spawn(ownership_reports),
             spawn(rebuilds),
             spawn(evictions),
-            spawn(hooks.clone().detections()),
+            spawn(hooks.clone().run_detection_hooks()),
         ];
         let listed = false;
-        Self { desired, options, history, routing, reigned, hooks, routes, told, view, asks, published, listed, _tasks }
+        Self {
+            desired,
+            options,
+            history,
+            routing,
+            server_epoch,
+            hooks,
+            routes,
+            spec: spec_sender,
+            view,
+            queries,
+            published,
+            listed,
+            _tasks,
+        }
     }
 
     /// Lists the cluster in the HTTP API, or as `refused`, so that a request by server address finds only the owner.
-    fn list(&mut self, shared: &Shared, key: &ClusterKey, wanted: &watch::Receiver<Wanted>, refused: Option<Wanted>) {
+    fn list(
+        &mut self,
+        shared: &Shared,
+        key: &ClusterKey,
+        resources: &watch::Receiver<ClusterResources>,
+        refused: Option<ClusterResources>,
+    ) {
         let listed = std::mem::replace(&mut self.listed, refused.is_none());
         if refused.is_some() {
-            shared.pictures.refuse(key, refused);
-            shared.pictures.close(key);
+            shared.registry.refuse(key, refused);
+            shared.registry.close(key);
         } else if !listed {
-            let door = Door::new(self.view.clone(), self.asks.clone(), wanted.clone());
-            shared.pictures.open(key, door.publishing(self.published.clone()));
-            shared.pictures.refuse(key, None);
+            let handle = ClusterHandle::new(self.view.clone(), self.queries.clone(), resources.clone());
+            shared.registry.open(key, handle.publishing(self.published.clone()));
+            shared.registry.refuse(key, None);
         }
     }
 
-    fn update(&mut self, shared: &Shared, key: &ClusterKey, wanted: &Arc<validate::Desired>, now: &Wanted) {
+    fn update(
+        &mut self,
+        shared: &Shared,
+        key: &ClusterKey,
+        spec: &Arc<validate::Desired>,
+        resources: &ClusterResources,
+    ) {
         // Recompute the history even if no object changed, because it also depends on the age of the records.
-        self.history.send_replace(feed::history(&now.objects, key));
-        self.hooks.read(&now.objects);
-        let reigned = *self.reigned.borrow();
+        self.history.send_replace(feed::history(&resources.objects, key));
+        self.hooks.observe(&resources.objects);
+        let server_epoch = *self.server_epoch.borrow();
         self.desired.send_if_modified(|desired| {
-            let older = desired.epoch < reigned;
-            desired.epoch = desired.epoch.max(reigned);
+            let older = desired.epoch < server_epoch;
+            desired.epoch = desired.epoch.max(server_epoch);
             older
         });
-        if Arc::ptr_eq(&self.told.borrow(), wanted) {
+        if Arc::ptr_eq(&self.spec.borrow(), spec) {
             return;
         }
-        let options = feed::options(&wanted.connect);
+        let options = feed::options(&spec.connect);
         self.options.send_if_modified(|old| {
             let changed = !feed::same_options(old, &options);
             if changed {
@@ -230,40 +261,40 @@ impl Engine {
             }
             changed
         });
-        let desired = feed::desired(wanted);
-        self.desired.send_replace(Desired { epoch: desired.epoch.max(reigned), ..desired });
-        if self.told.borrow().routing != wanted.routing {
-            self.routing.send_replace(routing(&shared.client, wanted));
+        let desired = feed::desired(spec);
+        self.desired.send_replace(Desired { epoch: desired.epoch.max(server_epoch), ..desired });
+        if self.spec.borrow().routing != spec.routing {
+            self.routing.send_replace(routing(&shared.client, spec));
         } else if let Some(routing) = &*self.routing.borrow() {
-            routing.set_leaving(wanted.leaving.keys().cloned());
+            routing.set_leaving(spec.leaving.keys().cloned());
         }
-        self.told.send_replace(Arc::clone(wanted));
+        self.spec.send_replace(Arc::clone(spec));
     }
 }
 
 /// Builds the ports through which the cluster's engine task reaches MySQL and Kubernetes.
-fn world(
+fn ports(
     shared: &Shared,
     key: &ClusterKey,
     uid: &str,
     servers: Arc<MysqlServers>,
     routing: watch::Receiver<Option<Arc<Routing>>>,
     hooks: Hooks,
-) -> Arc<ClusterWorld> {
-    Arc::new(ClusterWorld {
+) -> Arc<ClusterPorts> {
+    Arc::new(ClusterPorts {
         servers,
-        records: Records::new(&shared.client, key.clone()).with_finalizers(shared.turns.clone()),
+        records: Records::new(&shared.client, key.clone()).with_finalizers(shared.limiter.clone()),
         switchovers: Switchovers::new(&shared.client, &key.namespace),
         operations: Some(Operations::new(&shared.client, &key.namespace)),
         routing,
         hooks: Some(hooks),
-        right: Arc::new(shared.clone()),
+        leadership: Arc::new(shared.clone()),
         jobs: jobs(shared, key, uid),
         clock: shared.clock.clone(),
         metrics: Arc::clone(&shared.metrics),
-        teller: Teller::new(key.clone(), uid, shared.events.clone()),
-        ending: shared.ending.clone(),
-        turns: shared.turns.clone(),
+        reporter: RecoveryReporter::new(key.clone(), uid, shared.events.clone()),
+        shutdown: shared.shutdown.clone(),
+        limiter: shared.limiter.clone(),
     })
 }
 
@@ -274,18 +305,18 @@ fn jobs(shared: &Shared, key: &ClusterKey, uid: &str) -> Option<FailoverJobs> {
 }
 
 /// Returns the manager of the primary Service, or `None` if the spec requests no such Service.
-pub(super) fn routing(client: &Client, wanted: &validate::Desired) -> Option<Arc<Routing>> {
-    let routing = Routing::new(client, wanted.key.clone(), &wanted.uid, wanted.routing.clone()?);
-    routing.set_leaving(wanted.leaving.keys().cloned());
+pub(super) fn routing(client: &Client, spec: &validate::Desired) -> Option<Arc<Routing>> {
+    let routing = Routing::new(client, spec.key.clone(), &spec.uid, spec.routing.clone()?);
+    routing.set_leaving(spec.leaving.keys().cloned());
     Some(Arc::new(routing))
 }
 
 /// Runs two tasks per server: one probes it at the interval that the engine requests, and one keeps a session open for
 /// actions. Also runs the write canary and the epoch table tasks on the servers that the engine selects.
-pub(super) async fn watches(
+pub(super) async fn run_probes(
     mut watching: watch::Receiver<Watching>,
     options: watch::Receiver<Arc<Options>>,
-    looks: mpsc::Sender<(ServerAddr, Look)>,
+    probes: mpsc::Sender<(ServerAddr, Look)>,
     now: Arc<dyn Fn() -> crate::core::time::Mono + Send + Sync>,
     servers: Arc<MysqlServers>,
     newest: watch::Sender<Epoch>,
@@ -293,22 +324,24 @@ pub(super) async fn watches(
     let mut running: BTreeMap<ServerAddr, (watch::Sender<Pace>, Vec<Task>)> = BTreeMap::new();
     let mut canary: Option<(ServerAddr, Task)> = None;
     let mut prepared: Option<(ServerAddr, Task)> = None;
-    let mut reigned: Option<(ServerAddr, Task)> = None;
-    while !looks.is_closed() {
-        let wanted = watching.borrow_and_update().clone();
-        keep_at(&mut canary, wanted.canary.as_ref(), |addr| Canary { addr, options: options.clone() }.run());
-        keep_at(&mut prepared, wanted.prepared.as_ref(), |addr| epochs::prepare(addr, options.clone()));
-        keep_at(&mut reigned, wanted.reigned.as_ref(), |addr| epochs::read(addr, options.clone(), newest.clone()));
-        running.retain(|addr, _| wanted.servers.contains_key(addr));
-        servers.keep_only(|addr| wanted.servers.contains_key(addr));
-        for (addr, interval_ms) in &wanted.servers {
+    let mut epoch_reader: Option<(ServerAddr, Task)> = None;
+    while !probes.is_closed() {
+        let targets = watching.borrow_and_update().clone();
+        keep_task_on(&mut canary, targets.canary.as_ref(), |addr| Canary { addr, options: options.clone() }.run());
+        keep_task_on(&mut prepared, targets.prepared.as_ref(), |addr| epochs::prepare(addr, options.clone()));
+        keep_task_on(&mut epoch_reader, targets.reigned.as_ref(), |addr| {
+            epochs::read(addr, options.clone(), newest.clone())
+        });
+        running.retain(|addr, _| targets.servers.contains_key(addr));
+        servers.keep_only(|addr| targets.servers.contains_key(addr));
+        for (addr, interval_ms) in &targets.servers {
             let pace = Pace {
                 interval_ms: *interval_ms,
-                answer_ms: wanted.answer_ms,
-                hurry_ms: wanted.hurry_ms,
-                held: wanted.primary.as_ref() == Some(addr),
-                closes: wanted.closes.as_ref() == Some(addr),
-                lag: wanted.lag,
+                answer_ms: targets.answer_ms,
+                hurry_ms: targets.hurry_ms,
+                held: targets.primary.as_ref() == Some(addr),
+                closes: targets.closes.as_ref() == Some(addr),
+                lag: targets.lag,
             };
             match running.get(addr) {
                 Some((sender, tasks)) if !tasks.iter().any(|task| task.is_finished()) => {
@@ -323,7 +356,7 @@ pub(super) async fn watches(
                 addr: addr.clone(),
                 options: options.clone(),
                 pace: receiver,
-                looks: looks.clone(),
+                looks: probes.clone(),
                 servers: Some(Arc::clone(&servers)),
                 now: Arc::clone(&now),
             };
@@ -337,14 +370,14 @@ pub(super) async fn watches(
     }
 }
 
-/// Keeps one task running for the `wanted` server, and aborts the task of the previous server.
-fn keep_at<F: Future<Output = ()> + Send + 'static>(
+/// Keeps one task running for the `target` server, and aborts the task of the previous server.
+fn keep_task_on<F: Future<Output = ()> + Send + 'static>(
     running: &mut Option<(ServerAddr, Task)>,
-    wanted: Option<&ServerAddr>,
+    target: Option<&ServerAddr>,
     task: impl FnOnce(ServerAddr) -> F,
 ) {
-    if running.as_ref().map(|(addr, _)| addr) != wanted {
-        *running = wanted.map(|addr| (addr.clone(), spawn(task(addr.clone()))));
+    if running.as_ref().map(|(addr, _)| addr) != target {
+        *running = target.map(|addr| (addr.clone(), spawn(task(addr.clone()))));
     }
 }
 
@@ -354,7 +387,7 @@ async fn warm(servers: Arc<MysqlServers>, addr: ServerAddr) {
         if let Err(error) = servers.warm(&addr, 2000).await {
             tracing::debug!(server = %addr, "no session for actions: {error}");
         }
-        tokio::time::sleep(WARM).await;
+        tokio::time::sleep(SESSION_CHECK).await;
     }
 }
 

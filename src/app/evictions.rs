@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{sleep, timeout};
 
-use super::routes::Means;
+use super::routes::RouteContext;
 use crate::{
     core::{
         id::ServerAddr,
@@ -37,42 +37,42 @@ fn due(desired: &Desired, view: &ClusterView) -> Option<Leaving> {
     let primary = view.primary.clone()?;
     let pod = desired.leaving.get(&primary)?.clone();
     let policy = &desired.policy;
-    let wished = policy.servers.get(&primary).is_some_and(|facts| switchovers::wished_before_deletion(&facts.labels));
-    let may = !policy.paused && policy.failover.mode == Mode::Automatic && !policy.maintenance.contains(&primary);
-    let well = view.recovering.is_none() && view.writable.value == Some(true);
-    let fit = |judged: &&CandidateRecord| {
-        judged.verdict != Verdict::Excluded && !desired.leaving.contains_key(&judged.server)
+    let labeled = policy.servers.get(&primary).is_some_and(|facts| switchovers::wished_before_deletion(&facts.labels));
+    let allowed = !policy.paused && policy.failover.mode == Mode::Automatic && !policy.maintenance.contains(&primary);
+    let healthy = view.recovering.is_none() && view.writable.value == Some(true);
+    let usable = |candidate: &&CandidateRecord| {
+        candidate.verdict != Verdict::Excluded && !desired.leaving.contains_key(&candidate.server)
     };
-    let to = view.readiness.candidates.iter().find(fit)?.server.clone();
-    (wished && may && well).then_some(Leaving { primary, pod, to })
+    let to = view.readiness.candidates.iter().find(usable)?.server.clone();
+    (labeled && allowed && healthy).then_some(Leaving { primary, pod, to })
 }
 
 /// Creates one MysqlSwitchover for each deletion of a primary's pod.
-pub(super) async fn run(mut means: Means) {
-    let switchovers = Switchovers::new(&means.shared.client, &means.key.namespace);
-    let mut asked = None;
+pub(super) async fn run(mut context: RouteContext) {
+    let switchovers = Switchovers::new(&context.shared.client, &context.key.namespace);
+    let mut handled_pod = None;
     loop {
-        let desired = Arc::clone(&means.desired.borrow_and_update());
-        let due = means.view.borrow_and_update().as_ref().and_then(|view| due(&desired, view));
-        let due = due.filter(|leaving| asked.as_ref() != Some(&leaving.pod));
-        if let Some(Leaving { primary, pod, to }) = due.as_ref().filter(|_| means.shared.leads()) {
-            let asking = Box::pin(switchovers.before_deletion(&means.key, &desired.uid, (primary, pod), to));
-            match timeout(means.shared.leads_for(), asking).await {
+        let desired = Arc::clone(&context.desired.borrow_and_update());
+        let due = context.view.borrow_and_update().as_ref().and_then(|view| due(&desired, view));
+        let due = due.filter(|leaving| handled_pod.as_ref() != Some(&leaving.pod));
+        if let Some(Leaving { primary, pod, to }) = due.as_ref().filter(|_| context.shared.leads()) {
+            let creation = Box::pin(switchovers.before_deletion(&context.key, &desired.uid, (primary, pod), to));
+            match timeout(context.shared.leadership_left(), creation).await {
                 Ok(Ok(name)) => {
-                    asked = Some(pod.clone());
-                    tracing::info!(cluster = %means.key, "{}: the pod of {primary} is being deleted: {name}", means.key);
+                    handled_pod = Some(pod.clone());
+                    tracing::info!(cluster = %context.key, "{}: the pod of {primary} is being deleted: {name}", context.key);
                 }
                 Ok(Err(error)) => {
-                    tracing::warn!(cluster = %means.key, "{}: {primary} cannot hand over: {error}", means.key)
+                    tracing::warn!(cluster = %context.key, "{}: {primary} cannot hand over: {error}", context.key)
                 }
                 Err(_) => {}
             }
         }
-        let again = if due.is_some() { RETRY } else { Duration::MAX };
+        let pause = if due.is_some() { RETRY } else { Duration::MAX };
         tokio::select! {
-            changed = means.desired.changed() => if changed.is_err() { return },
-            changed = means.view.changed() => if changed.is_err() { return },
-            () = sleep(again) => {}
+            changed = context.desired.changed() => if changed.is_err() { return },
+            changed = context.view.changed() => if changed.is_err() { return },
+            () = sleep(pause) => {}
         }
     }
 }
@@ -91,19 +91,19 @@ mod tests {
         text.parse().unwrap()
     }
 
-    async fn asked(failover: serde_json::Value, label: &str, writable: bool, leaving: &[&str]) -> Option<String> {
+    async fn target(failover: serde_json::Value, label: &str, writable: bool, leaving: &[&str]) -> Option<String> {
         let spec = json!({ "servers": [{ "host": "db-1" }], "failover": failover });
         let mut desired = desired(spec).await.unwrap();
         desired.leaving = leaving.iter().map(|name| (addr(name), format!("uid-{name}"))).collect();
         let facts = desired.policy.servers.get_mut(&addr("db-1:3306")).unwrap();
         facts.labels.insert("mysql.baton.dev/on-deletion".to_owned(), label.to_owned());
-        let judged = |name, verdict| CandidateRecord { server: addr(name), verdict, reason: String::new() };
+        let candidate = |name, verdict| CandidateRecord { server: addr(name), verdict, reason: String::new() };
         let mut view = ClusterView { primary: Some(addr("db-1:3306")), ..view() };
         view.writable = Answer::new(Some(writable), "", "");
         view.readiness.candidates = vec![
-            judged("db-2:3306", Verdict::Chosen),
-            judged("db-3:3306", Verdict::Eligible),
-            judged("db-4:3306", Verdict::Excluded),
+            candidate("db-2:3306", Verdict::Chosen),
+            candidate("db-3:3306", Verdict::Eligible),
+            candidate("db-4:3306", Verdict::Excluded),
         ];
         due(&desired, &view).map(|leaving| leaving.to.to_string())
     }
@@ -111,17 +111,17 @@ mod tests {
     #[tokio::test]
     async fn deleting_a_labeled_primary_pod_triggers_a_switchover() {
         let first = ["db-1:3306"];
-        assert_eq!(asked(json!({}), "SwitchOver", true, &first).await.as_deref(), Some("db-2:3306"));
-        assert_eq!(asked(json!({}), "SwitchOver", true, &["db-2:3306"]).await, None, "it stays");
-        assert_eq!(asked(json!({}), "SwitchOver", false, &first).await, None, "it cannot");
-        assert_eq!(asked(json!({}), "Nothing", true, &first).await, None);
-        assert_eq!(asked(json!({ "mode": "DetectOnly" }), "SwitchOver", true, &first).await, None);
+        assert_eq!(target(json!({}), "SwitchOver", true, &first).await.as_deref(), Some("db-2:3306"));
+        assert_eq!(target(json!({}), "SwitchOver", true, &["db-2:3306"]).await, None, "it stays");
+        assert_eq!(target(json!({}), "SwitchOver", false, &first).await, None, "it cannot");
+        assert_eq!(target(json!({}), "Nothing", true, &first).await, None);
+        assert_eq!(target(json!({ "mode": "DetectOnly" }), "SwitchOver", true, &first).await, None);
     }
 
     #[tokio::test]
     async fn candidate_whose_pod_is_being_deleted_is_skipped() {
         let leaving = ["db-1:3306", "db-2:3306", "db-3:3306"];
-        assert_eq!(asked(json!({}), "SwitchOver", true, &leaving[..2]).await.as_deref(), Some("db-3:3306"));
-        assert_eq!(asked(json!({}), "SwitchOver", true, &leaving).await, None);
+        assert_eq!(target(json!({}), "SwitchOver", true, &leaving[..2]).await.as_deref(), Some("db-3:3306"));
+        assert_eq!(target(json!({}), "SwitchOver", true, &leaving).await, None);
     }
 }

@@ -119,17 +119,17 @@ pub async fn save(order: &Order) -> Result<Manifest, SaveError> {
     if order.name.is_empty() || order.name.starts_with('.') || !order.name.chars().all(plain) {
         return Err(SaveError::Name(order.name.clone()));
     }
-    timeout(order.deadline, keep(order)).await.map_err(|_| SaveError::Late(order.deadline))?
+    timeout(order.deadline, export_and_upload(order)).await.map_err(|_| SaveError::Late(order.deadline))?
 }
 
-async fn keep(order: &Order) -> Result<Manifest, SaveError> {
+async fn export_and_upload(order: &Order) -> Result<Manifest, SaveError> {
     let store = order.bucket.as_ref().map(s3::Bucket::open).transpose()?;
     if let Some(store) = &store
-        && let Some(done) = store.saved(order).await?
+        && let Some(done) = store.existing(order).await?
     {
         return Ok(done);
     }
-    let manifest = match saved(order) {
+    let manifest = match existing(order) {
         Some(done) => done,
         None => write(order).await?,
     };
@@ -140,11 +140,11 @@ async fn keep(order: &Order) -> Result<Manifest, SaveError> {
 }
 
 /// Returns the manifest of an earlier export in the directory, if it matches this request and the file is intact.
-fn saved(order: &Order) -> Option<Manifest> {
+fn existing(order: &Order) -> Option<Manifest> {
     let text = fs::read_to_string(order.folder.join(order.file("json"))).ok()?;
     let manifest: Manifest = serde_json::from_str(&text).ok()?;
     let (bytes, sha256) = digest(&order.folder.join(order.file("binlog"))).ok()?;
-    (order.is_told_by(&manifest) && (manifest.bytes, &manifest.sha256) == (bytes, &sha256)).then_some(manifest)
+    (order.matches(&manifest) && (manifest.bytes, &manifest.sha256) == (bytes, &sha256)).then_some(manifest)
 }
 
 impl Order {
@@ -155,12 +155,12 @@ impl Order {
         self.bucket.as_ref().map_or_else(here, |bucket| bucket.place(&manifest.file))
     }
 
-    fn file(&self, ending: &str) -> String {
-        format!("{}.{ending}", self.name)
+    fn file(&self, extension: &str) -> String {
+        format!("{}.{extension}", self.name)
     }
 
     /// Checks whether a manifest is for the same file name, GTID set and server as this export.
-    fn is_told_by(&self, manifest: &Manifest) -> bool {
+    fn matches(&self, manifest: &Manifest) -> bool {
         manifest.file == self.file("binlog")
             && manifest.asked == self.extra.to_string()
             && manifest.server == self.server.to_string()
@@ -223,8 +223,8 @@ fn manifest(order: &Order, exported: &Exported, bytes: u64, sha256: String) -> M
 }
 
 /// Returns the final path of a file, and the temporary path under which it is written.
-fn paths(order: &Order, ending: &str) -> (PathBuf, PathBuf) {
-    let path = |more: &str| order.folder.join(order.file(ending) + more);
+fn paths(order: &Order, extension: &str) -> (PathBuf, PathBuf) {
+    let path = |more: &str| order.folder.join(order.file(extension) + more);
     (path(""), path(".partial"))
 }
 
@@ -239,14 +239,14 @@ fn digest(path: &Path) -> io::Result<(u64, String)> {
     let mut buffer = vec![0; 64 * 1024];
     loop {
         let read = file.read(&mut buffer)?;
-        let Some(piece) = buffer.get(..read).filter(|piece| !piece.is_empty()) else { break };
-        hash.update(piece);
+        let Some(part) = buffer.get(..read).filter(|part| !part.is_empty()) else { break };
+        hash.update(part);
         size += read as u64;
     }
-    Ok((size, digits(hash)))
+    Ok((size, hex(hash)))
 }
 
 /// Finalizes a hash and returns it in hexadecimal.
-fn digits(hash: Sha256) -> String {
+fn hex(hash: Sha256) -> String {
     hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -22,20 +22,20 @@ use crate::{
 const CONNECT_MS: u64 = 1000;
 
 /// Converts the validated spec into the engine's desired state.
-pub(super) fn desired(wanted: &validate::Desired) -> Desired {
+pub(super) fn desired(spec: &validate::Desired) -> Desired {
     Desired {
         // If the operator does not manage semi-sync, the persisted set of semi-sync replicas is not maintained and may
         // be stale. Ignore it.
-        semi_sync: wanted.semi_sync.clone().filter(|_| wanted.policy.semi_sync.is_some()),
-        known: wanted.known.clone(),
-        workload: wanted.workload.clone(),
-        ..Desired::new(wanted.policy.clone(), wanted.primary.clone(), wanted.epoch)
+        semi_sync: spec.semi_sync.clone().filter(|_| spec.policy.semi_sync.is_some()),
+        known: spec.known.clone(),
+        workload: spec.workload.clone(),
+        ..Desired::new(spec.policy.clone(), spec.primary.clone(), spec.epoch)
     }
 }
 
 /// Latest state of a cluster's resources, as reported by the controller.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Wanted {
+pub(super) struct ClusterResources {
     /// Validated spec for the engine. With `None`, the engine must not run.
     pub(super) desired: Option<Arc<validate::Desired>>,
     /// Reason why the current version of the MysqlCluster was rejected.
@@ -44,7 +44,7 @@ pub(super) struct Wanted {
     pub(super) objects: Objects,
 }
 
-impl Wanted {
+impl ClusterResources {
     /// Checks whether the cluster will stay unmanaged until a user corrects its resources.
     pub(super) fn refused(&self) -> bool {
         // An unavailable API server is a temporary problem that needs no user action.
@@ -129,12 +129,12 @@ pub(in crate::app) fn options(connect: &Connect) -> Options {
     }
 }
 
-fn account(given: &validate::Account) -> Account {
-    Account { user: given.user.clone(), password: given.password.clone() }
+fn account(source: &validate::Account) -> Account {
+    Account { user: source.user.clone(), password: source.password.clone() }
 }
 
-fn pem(given: &validate::Pem) -> Pem {
-    Pem(given.0.clone())
+fn pem(source: &validate::Pem) -> Pem {
+    Pem(source.0.clone())
 }
 
 fn tls_mode(mode: wire::TlsMode) -> TlsMode {
@@ -148,16 +148,16 @@ fn tls_mode(mode: wire::TlsMode) -> TlsMode {
 }
 
 fn queries(connect: &Connect) -> Queries {
-    let asked = connect.queries.clone();
+    let queries = connect.queries.clone();
     Queries {
-        cluster_name: asked.cluster_name,
-        domain: asked.domain,
-        promotion_rule: asked.promotion_rule,
-        zone: asked.zone,
-        region: asked.region,
-        environment: asked.environment,
-        server_alias: asked.server_alias,
-        semi_sync_priority: asked.semi_sync_priority,
+        cluster_name: queries.cluster_name,
+        domain: queries.domain,
+        promotion_rule: queries.promotion_rule,
+        zone: queries.zone,
+        region: queries.region,
+        environment: queries.environment,
+        server_alias: queries.server_alias,
+        semi_sync_priority: queries.semi_sync_priority,
         lag: connect.lag_query.clone(),
     }
 }

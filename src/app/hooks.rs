@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use self::course::Course;
+use self::course::HookRunner;
 use super::{
     Shared,
     feed::Objects,
@@ -39,13 +39,13 @@ use crate::{
 
 /// Margin by which the hook task times out before the caller that waits for it, so that the task can still report why a
 /// hook is late.
-const ANSWER: Duration = Duration::from_millis(500);
+const REPORT_MARGIN: Duration = Duration::from_millis(500);
 
 /// Failure reason of a blocking hook that timed out.
-const LATE: &str = "it did not end in time";
+const TIMED_OUT: &str = "it did not end in time";
 
 /// Inputs and clients for running the hooks of one cluster.
-pub(super) struct Means {
+pub(super) struct HookContext {
     pub(super) shared: Shared,
     pub(super) key: ClusterKey,
     pub(super) records: Records,
@@ -55,8 +55,8 @@ pub(super) struct Means {
 }
 
 /// Hook task of one recovery, or of one event that has no record.
-struct Occasion {
-    news: watch::Sender<Recovery>,
+struct HookTask {
+    updates: watch::Sender<Recovery>,
     /// Current outcome of each hook run.
     outcomes: watch::Receiver<Vec<Outcome>>,
     /// Whether the record has appeared in the watch cache.
@@ -67,51 +67,52 @@ struct Occasion {
 /// Hook runner of one cluster.
 #[derive(Clone)]
 pub(super) struct Hooks {
-    means: Arc<Means>,
-    occasions: Arc<Mutex<BTreeMap<String, Occasion>>>,
+    context: Arc<HookContext>,
+    tasks: Arc<Mutex<BTreeMap<String, HookTask>>>,
 }
 
 impl Hooks {
-    pub(super) fn new(means: Means) -> Self {
-        Self { means: Arc::new(means), occasions: Arc::default() }
+    pub(super) fn new(context: HookContext) -> Self {
+        Self { context: Arc::new(context), tasks: Arc::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Occasion>> {
-        self.occasions.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, HookTask>> {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notifies the hook task that this process has just persisted `recovery`.
-    pub(super) fn told(&self, recovery: &Recovery) {
+    pub(super) fn recorded(&self, recovery: &Recovery) {
         if !recovery.hooks.is_empty() {
             self.follow(&recovery.record, recovery, None);
         }
     }
 
     /// Processes the records from the watch cache. Another process may have written them, or left hook runs unfinished.
-    pub(super) fn read(&self, read: &Objects) {
-        let refused = self.refused(read);
-        let open = records::hooks::open(&read.records, &self.means.key.name);
+    pub(super) fn observe(&self, objects: &Objects) {
+        let refused = self.refused(objects);
+        let open = records::hooks::open(&objects.records, &self.context.key.name);
         // Skip recoveries that this process is executing. Its own state is newer than the watch cache.
-        let told = |recovery: &Recovery| recovery.executor == self.means.shared.identity && !recovery.phase.finished();
-        for (recovery, runs) in open.iter().filter(|(recovery, _)| !told(recovery)) {
+        let is_ours =
+            |recovery: &Recovery| recovery.executor == self.context.shared.identity && !recovery.phase.finished();
+        for (recovery, runs) in open.iter().filter(|(recovery, _)| !is_ours(recovery)) {
             self.follow(&recovery.record, recovery, Some(runs));
         }
-        let mut occasions = self.lock();
-        occasions.retain(|record, occasion| {
+        let mut tasks = self.lock();
+        tasks.retain(|record, hook_task| {
             let open = open.iter().any(|(recovery, _)| recovery.record == *record);
-            let over = occasion.listed || occasion.task.is_finished() && !refused.contains(record);
-            occasion.listed |= open;
-            open || !over
+            let done = hook_task.listed || hook_task.task.is_finished() && !refused.contains(record);
+            hook_task.listed |= open;
+            open || !done
         });
     }
 
     /// Passes `recovery` to the hook task `name`, and starts that task if necessary. `recorded` holds the persisted
     /// state of the runs if `recovery` was read from the watch cache.
     fn follow(&self, name: &str, recovery: &Recovery, recorded: Option<&[Ran]>) -> watch::Receiver<Vec<Outcome>> {
-        let mut occasions = self.lock();
-        let same = |occasion: &&mut Occasion| occasion.news.borrow().epoch == recovery.epoch;
-        if let Some(occasion) = occasions.get_mut(name).filter(same) {
-            occasion.news.send_if_modified(|old| {
+        let mut tasks = self.lock();
+        let same = |hook_task: &&mut HookTask| hook_task.updates.borrow().epoch == recovery.epoch;
+        if let Some(hook_task) = tasks.get_mut(name).filter(same) {
+            hook_task.updates.send_if_modified(|old| {
                 // The watch cache can lag, so it must not overwrite a recovery that is known to have finished.
                 let newer = *old != *recovery && (recorded.is_none() || !old.phase.finished());
                 if newer {
@@ -119,16 +120,16 @@ impl Hooks {
                 }
                 newer
             });
-            return occasion.outcomes.clone();
+            return hook_task.outcomes.clone();
         }
-        let (news, told) = watch::channel(recovery.clone());
+        let (updates, receiver) = watch::channel(recovery.clone());
         let fresh = || recovery.hooks.iter().cloned().map(Ran::fresh).collect();
         let runs = recorded.map_or_else(fresh, <[_]>::to_vec);
         let (sender, outcomes) = watch::channel(runs.iter().map(|ran| ran.outcome.clone()).collect());
-        let task = Course::new(Arc::clone(&self.means), told, sender, runs).run();
+        let task = HookRunner::new(Arc::clone(&self.context), receiver, sender, runs).run();
         let task = spawn(task);
-        let occasion = Occasion { news, outcomes: outcomes.clone(), listed: recorded.is_some(), task };
-        occasions.insert(name.to_owned(), occasion);
+        let hook_task = HookTask { updates, outcomes: outcomes.clone(), listed: recorded.is_some(), task };
+        tasks.insert(name.to_owned(), hook_task);
         outcomes
     }
 
@@ -136,22 +137,22 @@ impl Hooks {
     ///
     /// # Errors
     /// The failure reason of the first hook that vetoes it.
-    pub(super) async fn ask(&self, recovery: &Recovery) -> Result<(), String> {
-        self.gate(&recovery.record, recovery, Event::PreFailover).await
+    pub(super) async fn await_pre_failover(&self, recovery: &Recovery) -> Result<(), String> {
+        self.await_blocking(&recovery.record, recovery, Event::PreFailover).await
     }
 
-    async fn gate(&self, name: &str, recovery: &Recovery, on: Event) -> Result<(), String> {
+    async fn await_blocking(&self, name: &str, recovery: &Recovery, on: Event) -> Result<(), String> {
         if recovery.hooks.is_empty() {
             return Ok(());
         }
         let mut outcomes = self.follow(name, recovery, None);
-        let desired = Arc::clone(&self.means.desired.borrow());
-        let gates = gates(&desired, &recovery.hooks, on);
-        let until = Instant::now() + patience(&desired, &recovery.hooks, on);
+        let desired = Arc::clone(&self.context.desired.borrow());
+        let blocking = blocking_runs(&desired, &recovery.hooks, on);
+        let until = Instant::now() + blocking_timeout(&desired, &recovery.hooks, on);
         loop {
             let now = outcomes.borrow_and_update().clone();
             let mut open = None;
-            for index in &gates {
+            for index in &blocking {
                 let run = recovery.hooks.get(*index).map_or("", |run| run.hook.as_str());
                 match now.get(*index) {
                     Some(Outcome::Failed(reason)) => return Err(format!("hook {run} refuses it: {reason}")),
@@ -161,22 +162,22 @@ impl Hooks {
             }
             let Some(run) = open else { return Ok(()) };
             if !matches!(timeout_at(until, outcomes.changed()).await, Ok(Ok(()))) {
-                return Err(format!("hook {run} refuses it: {LATE}"));
+                return Err(format!("hook {run} refuses it: {TIMED_OUT}"));
             }
         }
     }
 }
 
 /// Returns the indexes of the runs for the event `on` that block the recovery and can veto it.
-fn gates(desired: &Desired, runs: &[Run], on: Event) -> Vec<usize> {
-    let gate = |(_, run): &(usize, &Run)| run.on == on && hook::gates(&desired.policy.hooks, run);
-    runs.iter().enumerate().filter(gate).map(|(index, _)| index).collect()
+fn blocking_runs(desired: &Desired, runs: &[Run], on: Event) -> Vec<usize> {
+    let blocks = |(_, run): &(usize, &Run)| run.on == on && hook::gates(&desired.policy.hooks, run);
+    runs.iter().enumerate().filter(blocks).map(|(index, _)| index).collect()
 }
 
 /// Returns the total timeout of the blocking hooks for the event `on`. It includes the startup time of their pods.
-fn patience(desired: &Desired, runs: &[Run], on: Event) -> Duration {
+fn blocking_timeout(desired: &Desired, runs: &[Run], on: Event) -> Duration {
     let of = |index: usize| desired.hooks.iter().find(|hook| Some(&hook.name) == runs.get(index).map(|run| &run.hook));
-    let timeouts = gates(desired, runs, on).into_iter().filter_map(of).map(|hook| hook.timeout.as_ms());
+    let timeouts = blocking_runs(desired, runs, on).into_iter().filter_map(of).map(|hook| hook.timeout.as_ms());
     Duration::from_millis(timeouts.sum())
 }
 

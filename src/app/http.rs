@@ -11,7 +11,7 @@ use axum::{
 };
 use tokio::sync::watch;
 
-use super::{checks, live, pictures::Served};
+use super::{checks, live, pictures::ApiBackend};
 use crate::telemetry::{
     logging::{LEVEL_LEN_MAX, Level, LevelControl},
     metrics::Metrics,
@@ -23,7 +23,7 @@ pub(super) struct Endpoints {
     pub(super) metrics: Arc<Metrics>,
     pub(super) ready: watch::Receiver<bool>,
     pub(super) level: LevelControl,
-    pub(super) served: Served,
+    pub(super) backend: ApiBackend,
 }
 
 /// Returns the unauthenticated, read-only routes for kubelet probes, proxies and the kubectl plugin.
@@ -31,13 +31,13 @@ pub(super) fn open(endpoints: &Endpoints) -> Router {
     let checks = Router::new()
         .route("/clusters/{namespace}/{name}/primary/{server}", get(checks::primary))
         .route("/clusters/{namespace}/{name}/replica/{server}", get(checks::replica))
-        .with_state(endpoints.served.pictures.clone());
+        .with_state(endpoints.backend.registry.clone());
     Router::new()
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
         .with_state(endpoints.clone())
         .merge(checks)
-        .merge(live::routes(endpoints.served.clone()))
+        .merge(live::routes(endpoints.backend.clone()))
 }
 
 /// Returns the open routes plus `/metrics`. Only the metrics port uses them, so a NetworkPolicy can restrict scraping.
@@ -93,15 +93,15 @@ mod tests {
 
     use super::*;
     use crate::{
-        app::pages::tests::{served, with_shop},
+        app::pages::tests::{api_backend, with_shop},
         telemetry::logging::{Format, subscriber},
     };
 
     /// Returns the paths and methods of a router. They are parsed from its `Debug` output, because axum has no API for
     /// listing them.
     fn routes(router: &Router) -> Vec<String> {
-        let told = format!("{router:?}");
-        let (own, _) = told.split_once("fallback_router").unwrap();
+        let debug = format!("{router:?}");
+        let (own, _) = debug.split_once("fallback_router").unwrap();
         let named: BTreeSet<_> = own.split('"').skip(1).step_by(2).collect();
         named.into_iter().map(str::to_owned).collect()
     }
@@ -112,7 +112,7 @@ mod tests {
     async fn unauthenticated_ports_expose_only_the_expected_routes() {
         let (_, level) = subscriber(&"info".parse().unwrap(), Format::Json, io::sink);
         let (metrics, ready) = (Arc::new(Metrics::new("1.2.3").unwrap()), watch::channel(true).1);
-        let endpoints = Endpoints { metrics, ready, level, served: served(&with_shop()).await };
+        let endpoints = Endpoints { metrics, ready, level, backend: api_backend(&with_shop()).await };
         let allowed = [
             "/clusters/{namespace}/{name}/kill/{uid}/{server}",
             "/clusters/{namespace}/{name}/live/{uid}",

@@ -11,11 +11,11 @@ use tokio::{
 };
 
 use super::{
-    cluster::{LOOKS, routing, watches},
+    cluster::{PROBE_QUEUE, routing, run_probes},
     feed,
     tasks::spawn,
-    tell::Teller,
-    world::{ClusterWorld, Ending},
+    tell::RecoveryReporter,
+    world::{ClusterPorts, Shutdown},
 };
 use crate::{
     core::{
@@ -50,16 +50,16 @@ use crate::{
 };
 
 /// Polling interval for a record that the operator has not delegated yet.
-const ASK: Duration = Duration::from_millis(100);
-/// Slower polling interval for a record that is still not delegated after `SOON_MS`, for example because the failover
+const FAST_POLL: Duration = Duration::from_millis(100);
+/// Slower polling interval for a record that is still not delegated after `FAST_POLL_MS`, for example because the failover
 /// is waiting for servers.
-const ASK_SELDOM: Duration = Duration::from_secs(1);
+const SLOW_POLL: Duration = Duration::from_secs(1);
 /// Duration of the fast polling, in milliseconds.
-const SOON_MS: u64 = 10_000;
+const FAST_POLL_MS: u64 = 10_000;
 /// Maximum number of failed attempts to read the Job's resources, and again to acquire the executor lease.
-const TRIES: usize = 50;
+const ATTEMPTS: usize = 50;
 /// Timeout for flushing the remaining Events on exit.
-const EVENTS: Duration = Duration::from_secs(2);
+const EVENT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Configuration of one failover Job.
 #[derive(Debug, Clone)]
@@ -105,9 +105,9 @@ pub enum JobError {
 
 /// Expiry time of the executor lease, as published by the renewal task. The Job may act until then.
 #[derive(Debug)]
-struct Claimed(watch::Receiver<Option<Mono>>);
+struct LeaseExpiry(watch::Receiver<Option<Mono>>);
 
-impl Leadership for Claimed {
+impl Leadership for LeaseExpiry {
     fn leader_until(&self) -> Option<Mono> {
         *self.0.borrow()
     }
@@ -127,13 +127,13 @@ pub async fn run(settings: Settings) -> Result<Ended, JobError> {
     let publishing = tokio::spawn(publishing);
     let result = Box::pin(work(&client, settings, identity, desired, events)).await;
     // All Event senders have been dropped, so the publisher exits once its queue is empty.
-    drop(timeout(EVENTS, publishing).await);
+    drop(timeout(EVENT_FLUSH_TIMEOUT, publishing).await);
     result
 }
 
 /// Reads the record's cluster and its Secrets. Retries while the API server is unavailable.
 async fn read(client: &Client, settings: &Settings) -> Result<Desired, JobError> {
-    let backoff = ConstantBuilder::new().with_delay(ASK).with_max_times(TRIES - 1);
+    let backoff = ConstantBuilder::new().with_delay(FAST_POLL).with_max_times(ATTEMPTS - 1);
     let attempt = || Box::pin(of_record(client, &settings.namespace, &settings.record));
     let transient = |error: &ReadError| matches!(error, ReadError::Call(error) if !error.is_refusal());
     Ok(attempt.retry(backoff).when(transient).notify(|error, _| tracing::warn!("{error}")).await?)
@@ -150,13 +150,13 @@ async fn work(
     let (key, clock) = (desired.key.clone(), SystemClock::start());
     let (until_sender, until) = watch::channel(None);
     let journal = || Records::new(client, key.clone()).of_job(timing.lease_s());
-    let claim = Claim { journal: journal(), record, identity, timing, clock: clock.clone() };
+    let executor_lease = ExecutorLease { journal: journal(), record, identity, timing, clock: clock.clone() };
     let (_options, options) = watch::channel(Arc::new(feed::options(&desired.connect)));
     let (_routing, routed) = watch::channel(routing(client, &desired));
     let timer = clock.clone();
     let now: Arc<dyn Fn() -> Mono + Send + Sync> = Arc::new(move || timer.now());
     let servers = Arc::new(MysqlServers::new(options.clone(), Arc::clone(&now)).owned_by(&desired.uid));
-    let world = Arc::new(ClusterWorld {
+    let ports = Arc::new(ClusterPorts {
         servers: Arc::clone(&servers),
         records: journal(),
         switchovers: Switchovers::new(client, &key.namespace),
@@ -164,38 +164,38 @@ async fn work(
         routing: routed,
         // The operator runs the hooks, based on the progress in the record.
         hooks: None,
-        right: Arc::new(Claimed(until)),
+        leadership: Arc::new(LeaseExpiry(until)),
         jobs: None,
         clock,
         metrics: Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?),
-        teller: Teller::new(key.clone(), &desired.uid, events),
-        ending: Ending::default(),
-        turns: Turns::default(),
+        reporter: RecoveryReporter::new(key.clone(), &desired.uid, events),
+        shutdown: Shutdown::default(),
+        limiter: Turns::default(),
     });
     let (watching_sender, watching) = watch::channel(Watching::default());
-    let (seen, looks) = mpsc::channel(LOOKS);
+    let (results, probes) = mpsc::channel(PROBE_QUEUE);
     let newest = watch::Sender::new(Epoch(0));
-    let _watches = spawn(watches(watching, options, seen, now, servers, newest));
+    let _probing = spawn(run_probes(watching, options, results, now, servers, newest));
     let policy = desired.policy.clone();
-    let mut carrier = Carrier::new(Arc::clone(&world), policy, &claim.identity, looks, watching_sender);
-    carrier.restore_workload(desired.workload.as_ref());
-    let found = carrier.observe(Box::pin(claim.take(&world, &until_sender))).await?;
+    let mut executor = Carrier::new(Arc::clone(&ports), policy, &executor_lease.identity, probes, watching_sender);
+    executor.restore_workload(desired.workload.as_ref());
+    let found = executor.observe(Box::pin(executor_lease.acquire(&ports, &until_sender))).await?;
     let (recovery, right) = match found {
         Ok(claimed) => claimed,
         Err(reason) => return Ok(Ended::Idle(reason)),
     };
-    claim.told(&key, &recovery);
-    let _keeping = spawn(claim.keep(right, until_sender));
-    Ok(Ended::Carried(Box::new(carrier.carry(recovery).await?)))
+    executor_lease.log_acquired(&key, &recovery);
+    let _renewal = spawn(executor_lease.keep_renewing(right, until_sender));
+    Ok(Ended::Carried(Box::new(executor.carry(recovery).await?)))
 }
 
 /// Returns the pause before the next read of the record, given the time waited so far in milliseconds.
 fn pause(waited_ms: u64) -> Duration {
-    if waited_ms < SOON_MS { ASK } else { ASK_SELDOM }
+    if waited_ms < FAST_POLL_MS { FAST_POLL } else { SLOW_POLL }
 }
 
 /// Acquires and renews the executor lease on the record.
-struct Claim {
+struct ExecutorLease {
     journal: Records,
     record: String,
     identity: String,
@@ -203,12 +203,12 @@ struct Claim {
     clock: SystemClock,
 }
 
-impl Claim {
+impl ExecutorLease {
     /// Waits until the operator delegates the record to this Job, and acquires the executor lease. The inner `Err` is
     /// the reason why the Job has nothing to do.
-    async fn take(
+    async fn acquire(
         &self,
-        world: &ClusterWorld,
+        ports: &ClusterPorts,
         until: &watch::Sender<Option<Mono>>,
     ) -> Result<Result<(Recovery, Right), String>, JobError> {
         let (mut failures, began) = (0, self.clock.now());
@@ -218,7 +218,7 @@ impl Claim {
                 Ok(Found::Waiting) => None,
                 Ok(Found::Left) => {
                     let started = self.clock.now();
-                    match world.claim(&self.record, &self.identity, None).await {
+                    match ports.claim(&self.record, &self.identity, None).await {
                         Ok(recovery) if recovery.phase.finished() => return Ok(Err("it has ended".to_owned())),
                         Ok(recovery) => {
                             let right = Right::claimed(self.timing, started, self.clock.now());
@@ -233,7 +233,7 @@ impl Claim {
             if let Some(error) = failed {
                 failures += 1;
                 tracing::warn!(recovery = self.record, "{error}");
-                if failures >= TRIES {
+                if failures >= ATTEMPTS {
                     return Err(error.into());
                 }
             }
@@ -241,14 +241,14 @@ impl Claim {
         }
     }
 
-    fn told(&self, cluster: &ClusterKey, recovery: &Recovery) {
+    fn log_acquired(&self, cluster: &ClusterKey, recovery: &Recovery) {
         let Recovery { record, phase, epoch, old_primary, .. } = recovery;
         let identity = &self.identity;
         tracing::info!(%cluster, epoch = epoch.0, recovery = record, "{cluster}: {identity} goes on with the failover of {old_primary} from {phase:?}");
     }
 
     /// Renews the executor lease until it expires or is lost.
-    async fn keep(self, mut right: Right, until: watch::Sender<Option<Mono>>) {
+    async fn keep_renewing(self, mut right: Right, until: watch::Sender<Option<Mono>>) {
         let pause = Duration::from_millis(self.timing.retry_ms());
         loop {
             sleep(pause).await;
@@ -277,6 +277,6 @@ mod tests {
 
     #[test]
     fn polling_slows_down_for_a_record_that_is_not_delegated() {
-        assert_eq!([0, 9_999, 10_000, 3_600_000].map(pause), [ASK, ASK, ASK_SELDOM, ASK_SELDOM]);
+        assert_eq!([0, 9_999, 10_000, 3_600_000].map(pause), [FAST_POLL, FAST_POLL, SLOW_POLL, SLOW_POLL]);
     }
 }

@@ -31,13 +31,13 @@ impl FailoverJobs {
 
     /// Creates the Job `name` for `record`.
     pub(super) async fn start(&self, name: &str, record: &str) -> Result<(), String> {
-        let words = ["job", "failover", record, "--namespace", &self.key.namespace, "--lease-tier", &self.tier];
+        let args = ["job", "failover", record, "--namespace", &self.key.namespace, "--lease-tier", &self.tier];
         let task = Task {
             key: &self.key,
             uid: &self.uid,
             name: name.to_owned(),
             record,
-            work: Work::Program(Program { args: words.map(str::to_owned).into(), token: true, ..Program::default() }),
+            work: Work::Program(Program { args: args.map(str::to_owned).into(), token: true, ..Program::default() }),
             hook: None,
             run_s: None,
             deadline_s: DEADLINE_S,

@@ -17,35 +17,35 @@ use crate::{
     },
 };
 
-/// Maximum time for which a running failover or switchover delays a leader that is stepping down. `AGAIN` is the
+/// Maximum time for which a running failover or switchover delays a leader that is stepping down. `DRAIN_POLL` is the
 /// polling interval during that wait.
-const PATIENCE: Duration = Duration::from_secs(10);
-const AGAIN: Duration = Duration::from_millis(100);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+const DRAIN_POLL: Duration = Duration::from_millis(100);
 
 /// Logs each gain and loss of leadership and updates the metrics, until the election ends.
-pub(super) async fn tell(mut leader: Leader, identity: String, lease: String, metrics: Arc<Metrics>) {
-    let mut led = false;
+pub(super) async fn report_changes(mut leader: Leader, identity: String, lease: String, metrics: Arc<Metrics>) {
+    let mut was_leader = false;
     while leader.changed().await {
-        let leads = leader.leader_until().is_some();
-        if leads != led {
-            told(leads, &identity, &lease, &metrics);
+        let is_leader = leader.leader_until().is_some();
+        if is_leader != was_leader {
+            report(is_leader, &identity, &lease, &metrics);
         }
-        led = leads;
+        was_leader = is_leader;
     }
-    if led {
-        told(false, &identity, &lease, &metrics);
+    if was_leader {
+        report(false, &identity, &lease, &metrics);
     }
 }
 
 /// Waits until this leader is asked to step down, and then for a limited time until running recoveries have finished.
-pub(super) async fn unwanted(shared: &Shared) {
+pub(super) async fn step_down_requested(shared: &Shared) {
     let mut leader = shared.leader.clone();
     while !leader.standing().unwanted {
         if !leader.changed().await {
             std::future::pending::<()>().await;
         }
     }
-    finish(shared).await;
+    drain_recoveries(shared).await;
     tracing::info!("somebody wants another replica to lead: the Lease is given back");
 }
 
@@ -54,18 +54,21 @@ pub(super) async fn unwanted(shared: &Shared) {
 ///
 /// The wait ends early if this process loses leadership. It also ends once a failover of another cluster has been
 /// blocked, because that cluster's clients are already waiting for the next leader.
-pub(super) async fn finish(shared: &Shared) {
-    shared.ending.announce();
-    let ended = async {
-        while shared.leader.leader_until().is_some() && shared.pictures.recover() && !shared.ending.refused() {
-            sleep(AGAIN).await;
+pub(super) async fn drain_recoveries(shared: &Shared) {
+    shared.shutdown.begin();
+    let drained = async {
+        while shared.leader.leader_until().is_some()
+            && shared.registry.any_recovering()
+            && !shared.shutdown.has_blocked_failover()
+        {
+            sleep(DRAIN_POLL).await;
         }
     };
-    let _ended = timeout(PATIENCE, ended).await;
+    let _drained = timeout(DRAIN_TIMEOUT, drained).await;
 }
 
-fn told(leads: bool, identity: &str, lease: &str, metrics: &Metrics) {
-    if leads {
+fn report(is_leader: bool, identity: &str, lease: &str, metrics: &Metrics) {
+    if is_leader {
         LeadershipGained { identity, lease }.emit(metrics);
     } else {
         LeadershipLost { identity, lease, reason: "it was not renewed in time, or given up" }.emit(metrics);

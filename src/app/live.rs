@@ -15,7 +15,7 @@ use axum::{
 };
 use serde::Serialize;
 
-use super::pictures::{Door, Served};
+use super::pictures::{ApiBackend, ClusterHandle};
 use crate::{
     core::{
         id::{ClusterKey, ServerAddr},
@@ -32,96 +32,98 @@ const RECORDING_MAX: usize = 8 << 20;
 
 type Refusal = (StatusCode, String);
 
-pub(super) fn routes(served: Served) -> Router {
+pub(super) fn routes(backend: ApiBackend) -> Router {
     Router::new()
         .route("/clusters/{namespace}/{name}/live/{uid}", get(live))
         .route("/clusters/{namespace}/{name}/recording/{uid}", get(recording))
         .route("/clusters/{namespace}/{name}/kill/{uid}/{server}", get(kill))
-        .with_state(served)
+        .with_state(backend)
 }
 
-impl Served {
+impl ApiBackend {
     /// Returns the cluster's handle if `uid` matches. A wrong UID gets the same 404 as an unknown cluster, so the
     /// response does not reveal whether the cluster exists.
-    fn known(&self, namespace: String, name: String, uid: &str) -> Result<Door, Refusal> {
-        let door = self.pictures.door(&ClusterKey { namespace, name });
-        let own = |door: &Door| door.wanted.borrow().desired.as_ref().is_some_and(|desired| desired.uid == uid);
-        door.filter(own).ok_or_else(|| (StatusCode::NOT_FOUND, "no such cluster is served".to_owned()))
+    fn authorize(&self, namespace: String, name: String, uid: &str) -> Result<ClusterHandle, Refusal> {
+        let handle = self.registry.handle(&ClusterKey { namespace, name });
+        let own = |handle: &ClusterHandle| {
+            handle.resources.borrow().desired.as_ref().is_some_and(|desired| desired.uid == uid)
+        };
+        handle.filter(own).ok_or_else(|| (StatusCode::NOT_FOUND, "no such cluster is served".to_owned()))
     }
 
-    fn told<T>(&self, what: T) -> Told<T> {
+    fn envelope<T>(&self, what: T) -> Told<T> {
         let node = self.node();
         Told { operator: node.name, version: node.version.to_owned(), leads: node.leads, what }
     }
 
     /// Returns notes about the whole operator that qualify a prediction: this replica is a standby, there is no leader,
     /// or recoveries are disabled.
-    fn holds(&self) -> Vec<String> {
-        let (node, mut told) = (self.node(), Vec::new());
+    fn operator_notes(&self) -> Vec<String> {
+        let (node, mut notes) = (self.node(), Vec::new());
         match &node.leader {
             _ if node.leads => {}
             Some(leader) => {
-                told.push(format!("{} tells this and stands by: {leader} leads, and sees for itself", node.name))
+                notes.push(format!("{} tells this and stands by: {leader} leads, and sees for itself", node.name))
             }
-            None => told.push("no replica of the operator leads now: nothing is done until one does".to_owned()),
+            None => notes.push("no replica of the operator leads now: nothing is done until one does".to_owned()),
         }
-        if let Some(Recoveries::Disabled(why)) = &*self.acts.borrow() {
-            told.push(why.clone());
+        if let Some(Recoveries::Disabled(why)) = &*self.recoveries.borrow() {
+            notes.push(why.clone());
         }
-        told
+        notes
     }
 }
 
-async fn picture(door: &Door) -> Result<Arc<Picture>, Refusal> {
-    let picture = door.picture().await;
-    picture.ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, "the cluster is busy: ask again".to_owned()))
+async fn query(handle: &ClusterHandle) -> Result<Arc<Picture>, Refusal> {
+    let state = handle.query().await;
+    state.ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, "the cluster is busy: ask again".to_owned()))
 }
 
 async fn live(
-    State(served): State<Served>,
+    State(backend): State<ApiBackend>,
     Path((namespace, name, uid)): Path<(String, String, String)>,
 ) -> Result<Json<Told<Servers>>, Refusal> {
-    let picture = picture(&served.known(namespace, name, &uid)?).await?;
-    Ok(Json(served.told(Servers::of(&picture.snapshot))))
+    let state = query(&backend.authorize(namespace, name, &uid)?).await?;
+    Ok(Json(backend.envelope(Servers::of(&state.snapshot))))
 }
 
 async fn kill(
-    State(served): State<Served>,
+    State(backend): State<ApiBackend>,
     Path((namespace, name, uid, server)): Path<(String, String, String, String)>,
 ) -> Result<Json<Told<Prognosis>>, Refusal> {
     let server = server.parse::<ServerAddr>().map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
-    let door = served.known(namespace, name, &uid)?;
-    let picture = picture(&door).await?;
-    let found = foresee::kill(&picture, &server);
+    let handle = backend.authorize(namespace, name, &uid)?;
+    let state = query(&handle).await?;
+    let found = foresee::kill(&state, &server);
     let mut found = found.map_err(|reason| (StatusCode::UNPROCESSABLE_ENTITY, reason))?;
     if found.does == Deed::FailsOver {
-        found.clients = led(&door);
+        found.clients = write_routes(&handle);
     }
-    found.notes.extend(served.holds());
-    Ok(Json(served.told(found)))
+    found.notes.extend(backend.operator_notes());
+    Ok(Json(backend.envelope(found)))
 }
 
 /// Returns descriptions of the Service and the other routes that direct writes to the primary.
-fn led(door: &Door) -> Vec<String> {
-    let wanted = door.wanted.borrow();
-    let Some(desired) = &wanted.desired else { return Vec::new() };
-    let service = desired.routing.iter().map(|wish| format!("the Service {}", wish.service));
+fn write_routes(handle: &ClusterHandle) -> Vec<String> {
+    let resources = handle.resources.borrow();
+    let Some(desired) = &resources.desired else { return Vec::new() };
+    let service = desired.routing.iter().map(|route| format!("the Service {}", route.service));
     service.chain(desired.routes.writers()).collect()
 }
 
 async fn recording(
-    State(served): State<Served>,
+    State(backend): State<ApiBackend>,
     Path((namespace, name, uid)): Path<(String, String, String)>,
 ) -> Result<Response, Refusal> {
-    let picture = picture(&served.known(namespace, name, &uid)?).await?;
-    let recording = Recording::of(Arc::unwrap_or_clone(picture), env!("CARGO_PKG_VERSION"));
+    let state = query(&backend.authorize(namespace, name, &uid)?).await?;
+    let recording = Recording::of(Arc::unwrap_or_clone(state), env!("CARGO_PKG_VERSION"));
     let nothing = || (StatusCode::SERVICE_UNAVAILABLE, "nothing was seen of the cluster yet".to_owned());
-    written(&recording.ok_or_else(nothing)?)
+    json_response(&recording.ok_or_else(nothing)?)
 }
 
-fn written(recording: &impl Serialize) -> Result<Response, Refusal> {
-    let wrong = |error: serde_json::Error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
-    let text = serde_json::to_string(recording).map_err(wrong)?;
+fn json_response(recording: &impl Serialize) -> Result<Response, Refusal> {
+    let internal = |error: serde_json::Error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
+    let text = serde_json::to_string(recording).map_err(internal)?;
     if text.len() > RECORDING_MAX {
         return Err((StatusCode::PAYLOAD_TOO_LARGE, format!("the recording is longer than {RECORDING_MAX} bytes")));
     }
@@ -141,8 +143,8 @@ mod tests {
     use super::*;
     use crate::{
         app::{
-            feed::Wanted,
-            pages::tests::{served, with_shop},
+            feed::ClusterResources,
+            pages::tests::{api_backend, with_shop},
         },
         core::{id::Epoch, status::ClusterView},
         engine::{facts::History, picture::Ask},
@@ -153,36 +155,37 @@ mod tests {
     /// Returns the routes for a cluster `default/shop` with the UID `u`. The cluster is managed until the returned
     /// sender is dropped.
     async fn shop() -> (Router, watch::Sender<Option<ClusterView>>) {
-        let mut served = served(&with_shop()).await;
-        served.acts = watch::channel(Some(Recoveries::Disabled("all clusters are paused".to_owned()))).1;
+        let mut backend = api_backend(&with_shop()).await;
+        backend.recoveries = watch::channel(Some(Recoveries::Disabled("all clusters are paused".to_owned()))).1;
         let spec = json!({ "servers": [{ "host": "p" }], "domain": "shop.example",
             "routing": { "primaryService": "shop", "dns": { "server": "10.0.0.53:53", "zone": "example" } } });
-        let wanted = Wanted { desired: Some(desired(spec).await.unwrap().into()), ..Wanted::default() };
-        let (shown, view) = watch::channel(None);
-        let (asks, mut asked) = mpsc::channel::<Ask>(4);
+        let resources =
+            ClusterResources { desired: Some(desired(spec).await.unwrap().into()), ..ClusterResources::default() };
+        let (view_sender, view) = watch::channel(None);
+        let (queries, mut asked) = mpsc::channel::<Ask>(4);
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        served.pictures.open(&key, Door::new(view, asks, watch::channel(wanted).1));
+        backend.registry.open(&key, ClusterHandle::new(view, queries, watch::channel(resources).1));
         let (snapshot, policy, history) = (Cluster::primary_and_replicas(2).look(), policy(), History::default());
         let view = Some(foresee::decided(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view);
-        let picture = Arc::new(Picture::new(snapshot, policy, history, view));
+        let state = Arc::new(Picture::new(snapshot, policy, history, view));
         tokio::spawn(async move {
             while let Some(ask) = asked.recv().await {
-                drop(ask.send(picture.clone()));
+                drop(ask.send(state.clone()));
             }
         });
-        (routes(served), shown)
+        (routes(backend), view_sender)
     }
 
     async fn asked(routes: &Router, path: &str) -> (u16, String) {
         let request = Request::get(format!("/clusters/default/{path}")).body(Body::empty()).unwrap();
-        let answer = routes.clone().oneshot(request).await.unwrap();
-        let (code, body) = (answer.status().as_u16(), to_bytes(answer.into_body(), 1 << 20).await.unwrap());
+        let response = routes.clone().oneshot(request).await.unwrap();
+        let (code, body) = (response.status().as_u16(), to_bytes(response.into_body(), 1 << 20).await.unwrap());
         (code, String::from_utf8(body.to_vec()).unwrap())
     }
 
     #[tokio::test]
     async fn correct_uid_returns_live_state_prediction_and_recording() {
-        let (routes, _shown) = shop().await;
+        let (routes, _view_sender) = shop().await;
         let value = async |path: &str| {
             let (code, text) = asked(&routes, path).await;
             assert_eq!(code, 200, "{path}: {text}");
@@ -190,11 +193,15 @@ mod tests {
         };
         let live = value("shop/live/u").await;
         assert_eq!((&live["servers"]["r1:3306"]["missing"], &live["leads"]), (&json!(0), &json!(false)), "{live}");
-        let told = value("shop/kill/u/p:3306").await;
-        assert_eq!((&told["does"], &told["wouldPromote"]), (&json!("FailsOver"), &json!("r1:3306")), "{told}");
-        assert_eq!(told["clients"], json!(["the Service shop", "the name shop.example"]));
+        let prediction = value("shop/kill/u/p:3306").await;
+        assert_eq!(
+            (&prediction["does"], &prediction["wouldPromote"]),
+            (&json!("FailsOver"), &json!("r1:3306")),
+            "{prediction}"
+        );
+        assert_eq!(prediction["clients"], json!(["the Service shop", "the name shop.example"]));
         let notes = ["no replica of the operator leads now: nothing is done until one does", "all clusters are paused"];
-        assert_eq!(told["notes"], json!(notes));
+        assert_eq!(prediction["notes"], json!(notes));
         let recording = value("shop/recording/u").await.to_string();
         let recording = Recording::read(&recording).unwrap();
         assert_eq!(recording.play(), recording.decided);
@@ -202,7 +209,7 @@ mod tests {
 
     #[tokio::test]
     async fn wrong_uid_does_not_reveal_whether_the_cluster_exists() {
-        let (routes, _shown) = shop().await;
+        let (routes, _view_sender) = shop().await;
         for path in ["shop/live/x", "shop/kill/x/p:3306", "shop/recording/x", "crm/live/u"] {
             assert_eq!(asked(&routes, path).await, (404, "no such cluster is served".to_owned()), "{path}");
         }

@@ -2,9 +2,9 @@
 //! such as status and Events. When a zone fails, all clusters write at once, and no failover should wait for another
 //! cluster's Events.
 //!
-//! At most [`ALL`] writes are in flight, of which at most [`CALM`] have low priority. Each class is served in arrival
+//! At most [`WRITES_MAX`] writes are in flight, of which at most [`LOW_PRIORITY_MAX`] have low priority. Each class is served in arrival
 //! order. After a 429 response, low-priority writes pause. Lease requests and the reads of failovers are never delayed.
-//! At most [`READS`] background reads are in flight, because each needs its own connection. A request that is queued
+//! At most [`READS_MAX`] background reads are in flight, because each needs its own connection. A request that is queued
 //! for too long fails by its own deadline. [`crate::engine::turns`] limits the number of concurrent failovers, so that
 //! they do not delay each other too much.
 //!
@@ -28,15 +28,15 @@ use tokio::{
 use tower::{Layer, Service, ServiceExt, service_fn};
 
 /// Maximum number of concurrent writes.
-const ALL: usize = 40;
-/// Maximum number of concurrent low-priority writes. They also count toward `ALL`.
-const CALM: usize = 8;
+const WRITES_MAX: usize = 40;
+/// Maximum number of concurrent low-priority writes. They also count toward `WRITES_MAX`.
+const LOW_PRIORITY_MAX: usize = 8;
 /// Maximum number of concurrent writes for one namespace.
 const PER_NAMESPACE: usize = 32;
 /// Maximum number of concurrent background reads.
-const READS: usize = 16;
+const READS_MAX: usize = 16;
 /// Pause after a 429 response: the default without a `Retry-After` header, and the maximum.
-const PATIENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
 /// Priority class of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,20 +48,20 @@ enum Class {
     /// A write that a failover may wait for.
     Urgent,
     /// A low-priority, informational write, such as a status update or an Event.
-    Calm,
+    Informational,
 }
 
 /// Request extension that marks a request as low priority.
 #[derive(Debug, Clone, Copy)]
-struct Shows;
+struct LowPriority;
 
 /// Wraps a client so that its requests have low priority. The path alone cannot identify them: the epoch and the set of
 /// semi-sync replicas, which are urgent, are written to the same status subresource as informational updates.
-pub(super) fn showing(client: &Client) -> Client {
+pub(super) fn low_priority_client(client: &Client) -> Client {
     let namespace = client.default_namespace().to_owned();
     let client = client.clone();
     let mark = move |mut request: Request<Body>| {
-        request.extensions_mut().insert(Shows);
+        request.extensions_mut().insert(LowPriority);
         let client = client.clone();
         async move { client.send(request).await }
     };
@@ -70,18 +70,18 @@ pub(super) fn showing(client: &Client) -> Client {
 
 impl Class {
     fn of<B>(request: &Request<B>) -> Self {
-        let plural = request.uri().path().split('/').skip_while(|word| *word != "namespaces").nth(2);
-        let shows = request.extensions().get::<Shows>().is_some();
+        let plural = request.uri().path().split('/').skip_while(|segment| *segment != "namespaces").nth(2);
+        let marked = request.extensions().get::<LowPriority>().is_some();
         match plural {
             Some("secrets") if *request.method() == Method::GET => Self::Background,
-            Some("endpointslices") if *request.method() == Method::GET && shows => Self::Background,
+            Some("endpointslices") if *request.method() == Method::GET && marked => Self::Background,
             _ if *request.method() == Method::GET => Self::Free,
             Some("leases") => Self::Free,
-            _ if shows => Self::Calm,
+            _ if marked => Self::Informational,
             Some("mysqlclusters" | "mysqlfailovers" | "mysqlswitchovers" | "services" | "endpointslices" | "jobs") => {
                 Self::Urgent
             }
-            _ => Self::Calm,
+            _ => Self::Informational,
         }
     }
 }
@@ -90,46 +90,47 @@ impl Class {
 #[derive(Debug)]
 struct Share {
     writes: Semaphore,
-    calm: Semaphore,
+    low_priority: Semaphore,
     reads: Semaphore,
 }
 
 /// Tower layer that queues API requests by priority.
 #[derive(Debug, Clone)]
-pub(super) struct Order {
+pub(super) struct PriorityLayer {
     all: Arc<Semaphore>,
-    calm: Arc<Semaphore>,
+    low_priority: Arc<Semaphore>,
     reads: Arc<Semaphore>,
-    rest_until: Arc<Mutex<Option<Instant>>>,
+    backoff_until: Arc<Mutex<Option<Instant>>>,
     /// The namespaces that have requests in flight.
     shares: Arc<Mutex<BTreeMap<String, Weak<Share>>>>,
 }
 
-impl Default for Order {
+impl Default for PriorityLayer {
     fn default() -> Self {
-        let [all, calm, reads] = [ALL, CALM, READS].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { all, calm, reads, rest_until: Arc::default(), shares: Arc::default() }
+        let [all, low_priority, reads] =
+            [WRITES_MAX, LOW_PRIORITY_MAX, READS_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
+        Self { all, low_priority, reads, backoff_until: Arc::default(), shares: Arc::default() }
     }
 }
 
-impl Order {
+impl PriorityLayer {
     /// The permits of the namespace in a request path.
     fn share(&self, path: &str) -> Arc<Share> {
-        let namespace = path.split('/').skip_while(|word| *word != "namespaces").nth(1).unwrap_or_default();
+        let namespace = path.split('/').skip_while(|segment| *segment != "namespaces").nth(1).unwrap_or_default();
         let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(share) = shares.get(namespace).and_then(Weak::upgrade) {
             return share;
         }
         shares.retain(|_, share| share.strong_count() > 0);
-        let [writes, calm, reads] = [PER_NAMESPACE, CALM, READS].map(Semaphore::new);
-        let share = Arc::new(Share { writes, calm, reads });
+        let [writes, low_priority, reads] = [PER_NAMESPACE, LOW_PRIORITY_MAX, READS_MAX].map(Semaphore::new);
+        let share = Arc::new(Share { writes, low_priority, reads });
         shares.insert(namespace.to_owned(), Arc::downgrade(&share));
         share
     }
 
-    async fn rest(&self) {
+    async fn wait_out_backoff(&self) {
         loop {
-            let until = *self.rest_until.lock().unwrap_or_else(PoisonError::into_inner);
+            let until = *self.backoff_until.lock().unwrap_or_else(PoisonError::into_inner);
             match until.filter(|until| *until > Instant::now()) {
                 Some(until) => sleep_until(until).await,
                 None => return,
@@ -137,31 +138,31 @@ impl Order {
         }
     }
 
-    fn learn<R>(&self, response: &Response<R>) {
+    fn note_throttling<R>(&self, response: &Response<R>) {
         if response.status() == StatusCode::TOO_MANY_REQUESTS {
-            let asked = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-            let patience = asked.map_or(PATIENCE.0, Duration::from_secs).min(PATIENCE.1);
-            *self.rest_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + patience);
+            let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+            let backoff = retry_after.map_or(BACKOFF.0, Duration::from_secs).min(BACKOFF.1);
+            *self.backoff_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + backoff);
         }
     }
 }
 
-impl<S> Layer<S> for Order {
-    type Service = Ordered<S>;
+impl<S> Layer<S> for PriorityLayer {
+    type Service = Prioritized<S>;
 
-    fn layer(&self, inner: S) -> Ordered<S> {
-        Ordered { inner, order: self.clone() }
+    fn layer(&self, inner: S) -> Prioritized<S> {
+        Prioritized { inner, layer: self.clone() }
     }
 }
 
 /// Service that queues requests by priority before passing them to the inner service.
 #[derive(Debug, Clone)]
-pub(super) struct Ordered<S> {
+pub(super) struct Prioritized<S> {
     inner: S,
-    order: Order,
+    layer: PriorityLayer,
 }
 
-impl<S, B, R> Service<Request<B>> for Ordered<S>
+impl<S, B, R> Service<Request<B>> for Prioritized<S>
 where
     S: Service<Request<B>, Response = Response<R>> + Clone + Send + 'static,
     S::Future: Send + 'static,
@@ -182,26 +183,26 @@ where
         if class == Class::Free {
             return self.inner.call(request).boxed();
         }
-        let (order, inner) = (self.order.clone(), self.inner.clone());
-        let share = order.share(request.uri().path());
+        let (layer, inner) = (self.layer.clone(), self.inner.clone());
+        let share = layer.share(request.uri().path());
         async move {
             // The semaphores are never closed, so acquiring cannot fail.
-            let _calm = match class {
-                Class::Calm => {
-                    let permits = (share.calm.acquire().await.ok(), order.calm.acquire().await.ok());
-                    order.rest().await;
+            let _low_priority = match class {
+                Class::Informational => {
+                    let permits = (share.low_priority.acquire().await.ok(), layer.low_priority.acquire().await.ok());
+                    layer.wait_out_backoff().await;
                     Some(permits)
                 }
                 Class::Background => {
-                    let _permits = (share.reads.acquire().await.ok(), order.reads.acquire().await.ok());
+                    let _permits = (share.reads.acquire().await.ok(), layer.reads.acquire().await.ok());
                     return inner.oneshot(request).await;
                 }
                 Class::Free | Class::Urgent => None,
             };
             let _share = share.writes.acquire().await.ok();
-            let _turn = order.all.acquire().await.ok();
+            let _permit = layer.all.acquire().await.ok();
             let response = inner.oneshot(request).await?;
-            order.learn(&response);
+            layer.note_throttling(&response);
             Ok(response)
         }
         .boxed()

@@ -35,7 +35,7 @@ use crate::{
 
 /// Grace period before a request for a missing cluster is refused. A cluster and its requests may be applied together
 /// and observed in either order.
-const PATIENCE: Duration = Duration::from_secs(2);
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Concurrent refusals for one cluster.
 const CONCURRENT_REFUSALS: usize = 8;
 /// Missing clusters of one namespace that are handled at the same time.
@@ -75,7 +75,7 @@ impl Orphans {
     }
 }
 
-/// Refuses each request that is still open after [`PATIENCE`], once the API server confirms that the cluster is missing.
+/// Refuses each request that is still open after [`GRACE_PERIOD`], once the API server confirms that the cluster is missing.
 async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objects>, permits: Arc<Semaphore>) {
     let clusters = Api::<MysqlCluster>::namespaced(shared.client.clone(), &key.namespace);
     let reason = format!("there is no MysqlCluster {} in namespace {}", key.name, key.namespace);
@@ -89,7 +89,7 @@ async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objec
             }
             continue;
         }
-        sleep(PATIENCE).await;
+        sleep(GRACE_PERIOD).await;
         shared.wait_until_leads(true).await;
         let _permit = permits.acquire().await;
         match call("read the MysqlCluster", clusters.get_metadata_opt(&key.name)).await {
@@ -128,15 +128,20 @@ pub(super) async fn refuse(shared: &Shared, key: &ClusterKey, open: &History, re
 async fn refuse_request(shared: &Shared, key: &ClusterKey, request: &Request, reason: &str) -> bool {
     // Boxed, so that a refusal takes little memory until it starts.
     let result = match request.switchover {
-        Some(wish) => {
+        Some(spec) => {
             // For a dry run, `checked` would list all switchovers of the namespace to estimate the write block.
-            let request = Request { switchover: Some(Wish { dry_run: false, ..wish }), ..request.clone() };
+            let request = Request { switchover: Some(Wish { dry_run: false, ..spec }), ..request.clone() };
             let checked = Checked::refused("ClusterServed", reason);
-            Box::pin(async { Switchovers::new(&shared.showing, &key.namespace).checked(&request, &checked).await })
-                .await
+            Box::pin(async {
+                Switchovers::new(&shared.low_priority_client, &key.namespace).checked(&request, &checked).await
+            })
+            .await
         }
         None => {
-            Box::pin(async { Records::new(&shared.showing, key.clone()).refuse(&request.record, reason).await }).await
+            Box::pin(async {
+                Records::new(&shared.low_priority_client, key.clone()).refuse(&request.record, reason).await
+            })
+            .await
         }
     };
     is_done(key, &request.record, result)
@@ -145,7 +150,8 @@ async fn refuse_request(shared: &Shared, key: &ClusterKey, request: &Request, re
 async fn refuse_operation(shared: &Shared, key: &ClusterKey, operation: &Operation, reason: &str) -> bool {
     let (name, uid) = (operation.name.clone(), operation.uid.clone());
     let report = Report { name, uid, phase: Phase::Refused, message: reason.to_owned(), steps: Vec::new(), kept: None };
-    let result = Box::pin(async { Operations::new(&shared.showing, &key.namespace).report(&report).await }).await;
+    let result =
+        Box::pin(async { Operations::new(&shared.low_priority_client, &key.namespace).report(&report).await }).await;
     is_done(key, &operation.name, result)
 }
 

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::{
     feed::Objects,
-    pictures::{Served, who},
+    pictures::{ApiBackend, caller_name},
 };
 use crate::{
     api::{MysqlCluster, MysqlSwitchover, MysqlSwitchoverSpec, mysql_registration::Deed},
@@ -28,8 +28,8 @@ use crate::{
 };
 
 /// Returns the audit entry for a change. An acknowledged recovery gets none, because its record already names the user.
-fn deed(change: &Change, now: Timestamp) -> Option<Deed> {
-    let (what, server, said) = match change {
+fn audit_entry(change: &Change, now: Timestamp) -> Option<Deed> {
+    let (action, server, comment) = match change {
         Change::Pause { paused, reason, .. } => (if *paused { "pause" } else { "resume" }, None, reason.clone()),
         Change::Maintain { server, rest: Some(rest) } => {
             ("begin-maintenance", Some(server), Some(format!("reason: {}, until {:.0}", rest.reason, rest.until)))
@@ -37,26 +37,26 @@ fn deed(change: &Change, now: Timestamp) -> Option<Deed> {
         Change::Maintain { server, rest: None } => ("end-maintenance", Some(server), None),
         Change::Acknowledge { .. } => return None,
     };
-    Some(Deed::new(now, what, server.map(String::as_str), &who(), &said.unwrap_or_default()))
+    Some(Deed::new(now, action, server.map(String::as_str), &caller_name(), &comment.unwrap_or_default()))
 }
 
-impl Served {
-    /// Collects the data of one cluster. With `late`, a recently cached state is accepted.
-    async fn cluster(&self, key: ClusterKey, object: Arc<MysqlCluster>, late: bool) -> Cluster {
-        let picture = match self.pictures.door(&key) {
-            Some(door) if late => door.recent(self.clock.now()).await,
-            Some(door) => door.picture().await,
+impl ApiBackend {
+    /// Collects the data of one cluster. With `allow_cached`, a recently cached state is accepted.
+    async fn cluster(&self, key: ClusterKey, object: Arc<MysqlCluster>, allow_cached: bool) -> Cluster {
+        let picture = match self.registry.handle(&key) {
+            Some(handle) if allow_cached => handle.recent(self.clock.now()).await,
+            Some(handle) => handle.query().await,
             None => None,
         };
-        let wanted = self.pictures.wanted(&key);
-        let (registered, Objects { records, switchovers, .. }) = (wanted.registered(), wanted.objects);
+        let resources = self.registry.resources(&key);
+        let (registered, Objects { records, switchovers, .. }) = (resources.registered(), resources.objects);
         Cluster { key, object, records, switchovers, registered, picture }
     }
 
     async fn write(&self, key: &ClusterKey, change: Change) -> Result<(), String> {
         let (namespace, name) = (key.namespace.as_str(), key.name.as_str());
         let (now, changed) = (Timestamp::now(), AtomicBool::new(true));
-        let deed = deed(&change, now);
+        let audit_entry = audit_entry(&change, now);
         let done = match change {
             Change::Pause { paused, by, reason } => {
                 let note = changes::pause(paused, &by, now, reason.as_deref());
@@ -77,13 +77,13 @@ impl Served {
             }
         };
         done.map_err(|error| error.to_string())?;
-        let Some(deed) = deed.filter(|_| changed.into_inner()) else { return Ok(()) };
+        let Some(audit_entry) = audit_entry.filter(|_| changed.into_inner()) else { return Ok(()) };
         let uid = self.known.borrow().get(key).and_then(|object| object.metadata.uid.clone());
-        registrations::note(&self.client, key, &uid.unwrap_or_default(), &deed).await
+        registrations::note(&self.client, key, &uid.unwrap_or_default(), &audit_entry).await
     }
 }
 
-impl Source for Served {
+impl Source for ApiBackend {
     fn all(&self) -> BoxFuture<'_, Vec<Cluster>> {
         let known = self.known.borrow().clone();
         join_all(known.into_iter().map(|(key, object)| self.cluster(key, object, true))).boxed()
@@ -98,13 +98,13 @@ impl Source for Served {
         Clusters::node(self)
     }
 
-    fn check(&self, key: &ClusterKey, wish: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>> {
+    fn check(&self, key: &ClusterKey, spec: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>> {
         let namespace = key.namespace.clone();
-        async move { asked::check(&self.client, &namespace, wish).await }.boxed()
+        async move { asked::check(&self.client, &namespace, spec).await }.boxed()
     }
 
-    fn ask(&self, key: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked> {
-        Clusters::ask(self, key, wish)
+    fn ask(&self, key: &ClusterKey, spec: Wish) -> BoxFuture<'_, Asked> {
+        Clusters::ask(self, key, spec)
     }
 
     fn change(&self, key: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>> {
@@ -132,7 +132,7 @@ pub(super) mod tests {
 
     use super::*;
     use crate::{
-        app::{feed::Wanted, pictures::Pictures},
+        app::{feed::ClusterResources, pictures::ClusterRegistry},
         core::election::Timing,
         engine::clock::SystemClock,
         http::{orchestrator::router, page::Rest},
@@ -154,7 +154,7 @@ pub(super) mod tests {
     }
 
     /// Returns the state of an operator that has listed its clusters but probes none of them.
-    pub(in crate::app) async fn served(server: &ApiServer) -> Served {
+    pub(in crate::app) async fn api_backend(server: &ApiServer) -> ApiBackend {
         let clock = SystemClock::start();
         let (namespace, name, identity) = ("prod".to_owned(), "baton".to_owned(), "baton-0".to_owned());
         let lease = Settings { namespace, name, identity, timing: Timing::FAST };
@@ -164,10 +164,10 @@ pub(super) mod tests {
         let (known, mut synced) = (controller.known(), controller.synced());
         tokio::spawn(controller.run(CancellationToken::new()));
         timeout(Duration::from_secs(5), synced.wait_for(|synced| *synced)).await.unwrap().unwrap();
-        let (pictures, client) = (Pictures::default(), server.client());
-        let (switch, acts) = (Switch::new(&client, "prod", "baton"), watch::channel(Some(Recoveries::Enabled)).1);
+        let (registry, client) = (ClusterRegistry::default(), server.client());
+        let (switch, recoveries) = (Switch::new(&client, "prod", "baton"), watch::channel(Some(Recoveries::Enabled)).1);
         let (pod_name, files) = ("baton-0".to_owned(), None);
-        Served { pictures, client, leader, clock, pod_name, known, synced, switch, acts, files }
+        ApiBackend { registry, client, leader, clock, pod_name, known, synced, switch, recoveries, files }
     }
 
     pub(in crate::app) fn with_shop() -> ApiServer {
@@ -180,44 +180,44 @@ pub(super) mod tests {
     #[tokio::test]
     async fn unprobed_cluster_is_listed_and_can_be_paused() {
         let server = with_shop();
-        let served = served(&server).await;
-        let all = Source::all(&served).await;
+        let backend = api_backend(&server).await;
+        let all = Source::all(&backend).await;
         assert!(matches!(&all[..], [one] if one.key.name == "shop" && one.picture.is_none()), "{all:?}");
         let pause = Change::Pause { paused: true, by: "ada".to_owned(), reason: None };
-        Source::change(&served, &all[0].key, pause).await.unwrap();
+        Source::change(&backend, &all[0].key, pause).await.unwrap();
         assert_eq!(server.object("mysqlclusters", "prod", "shop").unwrap()["spec"]["paused"], true);
         let until = "2999-01-01T00:00:00Z".parse().unwrap();
         let rest = Rest { until, reason: "disk".to_owned(), by: "ada".to_owned() };
         for rest in [Some(rest), None] {
             let maintain = Change::Maintain { server: "db-1:3306".to_owned(), rest };
-            Source::change(&served, &all[0].key, maintain).await.unwrap();
+            Source::change(&backend, &all[0].key, maintain).await.unwrap();
         }
         let registered = server.object("mysqlregistrations", "prod", "shop").unwrap();
-        let deeds = registered["spec"]["changes"].as_array().unwrap().iter();
-        let deeds: Vec<_> = deeds.map(|deed| deed["what"].as_str().unwrap()).collect();
-        assert_eq!(deeds, ["pause", "begin-maintenance", "end-maintenance"], "whoever asks for the audit is told");
+        let entries = registered["spec"]["changes"].as_array().unwrap().iter();
+        let entries: Vec<_> = entries.map(|audit_entry| audit_entry["what"].as_str().unwrap()).collect();
+        assert_eq!(entries, ["pause", "begin-maintenance", "end-maintenance"], "whoever asks for the audit is told");
     }
 
     #[tokio::test]
     async fn audit_includes_unmanaged_clusters() {
-        let served = served(&with_shop()).await;
+        let backend = api_backend(&with_shop()).await;
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let problem = Problem { category: "InvalidSpec".to_owned(), message: String::new() };
         let (cluster_name, changes) = (key.name.clone(), vec![Deed::new(Timestamp::now(), "pause", None, "ann", "")]);
         let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: false, changes });
-        served.pictures.refuse(&key, Some(Wanted { refusal, ..Wanted::default() }));
-        assert_eq!(Source::all(&served).await[0].registered.changes.len(), 1, "on the page");
+        backend.registry.refuse(&key, Some(ClusterResources { refusal, ..ClusterResources::default() }));
+        assert_eq!(Source::all(&backend).await[0].registered.changes.len(), 1, "on the page");
         let request = Request::get("/api/audit").body(Body::empty()).unwrap();
-        let answer = router(Arc::new(served)).oneshot(request).await.unwrap();
-        let told: Value = serde_json::from_slice(&to_bytes(answer.into_body(), 1 << 20).await.unwrap()).unwrap();
-        assert_eq!(told[0]["AuditType"], "pause", "{told}");
+        let response = router(Arc::new(backend)).oneshot(request).await.unwrap();
+        let body: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap();
+        assert_eq!(body[0]["AuditType"], "pause", "{body}");
     }
 
     #[tokio::test]
     async fn dry_run_returns_its_checks_and_leaves_no_object() {
         let server = with_shop();
-        let served = served(&server).await;
-        let wish = json!({ "clusterName": "shop", "dryRun": true });
+        let backend = api_backend(&server).await;
+        let spec = json!({ "clusterName": "shop", "dryRun": true });
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let api: Api<MysqlSwitchover> = Api::namespaced(server.client(), "prod");
         let asked = async || api.list(&ListParams::default()).await.unwrap().items;
@@ -228,12 +228,12 @@ pub(super) mod tests {
                     None => sleep(Duration::from_millis(10)).await,
                 }
             };
-            let mut told = object("MysqlSwitchover", &found.name_any(), &wish);
-            told["status"] =
+            let mut checked = object("MysqlSwitchover", &found.name_any(), &spec);
+            checked["status"] =
                 json!({ "phase": "Refused", "checks": [{ "name": "A", "passed": false, "detail": "no" }] });
-            server.put("mysqlswitchovers", &told);
+            server.put("mysqlswitchovers", &checked);
         };
-        let checked = Source::check(&served, &key, serde_json::from_value(wish.clone()).unwrap());
+        let checked = Source::check(&backend, &key, serde_json::from_value(spec.clone()).unwrap());
         let (checked, ()) = tokio::join!(timeout(Duration::from_secs(10), checked), leader);
         assert_eq!(checked.unwrap().unwrap().status.unwrap().checks[0].detail, "no");
         assert!(asked().await.is_empty());

@@ -21,7 +21,7 @@ use tokio::{
 };
 
 use super::{
-    feed::{self, Wanted},
+    feed::{self, ClusterResources},
     reload::Files,
 };
 use crate::{
@@ -56,41 +56,41 @@ use crate::{
 };
 
 /// Timeout for a response from a cluster's task.
-const ANSWER: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Longest wait for the cached cluster state to show a promotion that its record already shows.
-const PROMOTION_SHOWS: Duration = Duration::from_secs(3);
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum age of a cached cluster state in a list, in milliseconds.
-const LATE_MS: u64 = 5000;
+const CACHE_AGE_MAX_MS: u64 = 5000;
 
 /// Handle for querying the task of one cluster.
 #[derive(Debug, Clone)]
-pub(super) struct Door {
+pub(super) struct ClusterHandle {
     /// Current view of the cluster. The channel closes when the cluster's task ends.
     pub(super) view: watch::Receiver<Option<ClusterView>>,
-    asks: mpsc::Sender<Ask>,
-    pub(super) wanted: watch::Receiver<Wanted>,
+    queries: mpsc::Sender<Ask>,
+    pub(super) resources: watch::Receiver<ClusterResources>,
     /// Cluster state that the task published after its latest pass.
     published: watch::Receiver<Option<Arc<Picture>>>,
 }
 
 /// Registry of the handles of all clusters.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Pictures {
-    doors: Arc<Mutex<BTreeMap<ClusterKey, Door>>>,
+pub(super) struct ClusterRegistry {
+    handles: Arc<Mutex<BTreeMap<ClusterKey, ClusterHandle>>>,
     /// Clusters that this process has rejected and does not manage, with their last known resources.
-    refused: Arc<Mutex<BTreeMap<ClusterKey, Wanted>>>,
+    refused: Arc<Mutex<BTreeMap<ClusterKey, ClusterResources>>>,
 }
 
 /// State from which the HTTP API and the web page are served.
 #[derive(Clone)]
-pub(super) struct Served {
-    pub(super) pictures: Pictures,
+pub(super) struct ApiBackend {
+    pub(super) registry: ClusterRegistry,
     pub(super) client: Client,
     pub(super) leader: Leader,
     pub(super) clock: SystemClock,
     pub(super) pod_name: String,
     pub(super) switch: Switch,
-    pub(super) acts: Acts,
+    pub(super) recoveries: Acts,
     /// All MysqlCluster objects, whether managed or not.
     pub(super) known: watch::Receiver<Known>,
     /// Whether the initial list of resources has been read.
@@ -99,69 +99,69 @@ pub(super) struct Served {
     pub(super) files: Option<Files>,
 }
 
-impl Pictures {
-    fn doors(&self) -> BTreeMap<ClusterKey, Door> {
-        self.doors.lock().unwrap_or_else(PoisonError::into_inner).clone()
+impl ClusterRegistry {
+    fn handles(&self) -> BTreeMap<ClusterKey, ClusterHandle> {
+        self.handles.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Registers the handle of a cluster, and removes the handles of tasks that have ended.
-    pub(super) fn open(&self, key: &ClusterKey, door: Door) {
-        let mut doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);
-        doors.retain(|_, door| door.view.has_changed().is_ok());
-        doors.insert(key.clone(), door);
+    pub(super) fn open(&self, key: &ClusterKey, handle: ClusterHandle) {
+        let mut handles = self.handles.lock().unwrap_or_else(PoisonError::into_inner);
+        handles.retain(|_, handle| handle.view.has_changed().is_ok());
+        handles.insert(key.clone(), handle);
     }
 
     /// Removes a cluster from the lists of the API.
     pub(super) fn close(&self, key: &ClusterKey) {
-        self.doors.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.handles.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 
     /// Returns the handle of a cluster, or `None` if the cluster is not managed.
-    pub(super) fn door(&self, key: &ClusterKey) -> Option<Door> {
-        let doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);
-        doors.get(key).filter(|door| door.view.has_changed().is_ok()).cloned()
+    pub(super) fn handle(&self, key: &ClusterKey) -> Option<ClusterHandle> {
+        let handles = self.handles.lock().unwrap_or_else(PoisonError::into_inner);
+        handles.get(key).filter(|handle| handle.view.has_changed().is_ok()).cloned()
     }
 
     /// Marks a cluster as rejected, so that lists are complete without it, and stores its last known resources. `None`
     /// removes the mark.
-    pub(super) fn refuse(&self, key: &ClusterKey, refused: Option<Wanted>) {
+    pub(super) fn refuse(&self, key: &ClusterKey, refused: Option<ClusterResources>) {
         let mut all = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
         match refused {
-            Some(wanted) => drop(all.insert(key.clone(), wanted)),
+            Some(resources) => drop(all.insert(key.clone(), resources)),
             None => drop(all.remove(key)),
         }
     }
 
-    pub(super) fn refused(&self, key: &ClusterKey) -> Option<Wanted> {
+    pub(super) fn refused(&self, key: &ClusterKey) -> Option<ClusterResources> {
         self.refused.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
     }
 
     /// Returns the last known resources of a cluster, whether it is managed or rejected.
-    pub(super) fn wanted(&self, key: &ClusterKey) -> Wanted {
-        let served = self.door(key).map(|door| door.wanted.borrow().clone());
-        served.or_else(|| self.refused(key)).unwrap_or_default()
+    pub(super) fn resources(&self, key: &ClusterKey) -> ClusterResources {
+        let managed = self.handle(key).map(|handle| handle.resources.borrow().clone());
+        managed.or_else(|| self.refused(key)).unwrap_or_default()
     }
 
     /// Checks whether a failover or switchover is running in any cluster.
-    pub(super) fn recover(&self) -> bool {
-        let doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);
-        doors.values().any(|door| door.view.borrow().as_ref().is_some_and(|view| view.recovering.is_some()))
+    pub(super) fn any_recovering(&self) -> bool {
+        let handles = self.handles.lock().unwrap_or_else(PoisonError::into_inner);
+        handles.values().any(|handle| handle.view.borrow().as_ref().is_some_and(|view| view.recovering.is_some()))
     }
 
     /// Returns the current view of a cluster, or `None` if the cluster is not managed or has no view yet.
     pub(super) fn view(&self, key: &ClusterKey) -> Option<ClusterView> {
-        self.door(key)?.view.borrow().clone()
+        self.handle(key)?.view.borrow().clone()
     }
 }
 
-impl Door {
+impl ClusterHandle {
     /// Creates a handle without a cached state, so that every read queries the task.
     pub(super) fn new(
         view: watch::Receiver<Option<ClusterView>>,
-        asks: mpsc::Sender<Ask>,
-        wanted: watch::Receiver<Wanted>,
+        queries: mpsc::Sender<Ask>,
+        resources: watch::Receiver<ClusterResources>,
     ) -> Self {
-        Self { view, asks, wanted, published: watch::channel(None).1 }
+        Self { view, queries, resources, published: watch::channel(None).1 }
     }
 
     /// Adds the channel on which the task publishes its state.
@@ -170,40 +170,40 @@ impl Door {
     }
 
     /// Requests the current cluster state from the task. Returns `None` if the task does not respond in time.
-    pub(super) async fn picture(&self) -> Option<Arc<Picture>> {
-        let (ask, answer) = oneshot::channel();
-        let told = async {
+    pub(super) async fn query(&self) -> Option<Arc<Picture>> {
+        let (sender, response) = oneshot::channel();
+        let exchange = async {
             // Wait for channel capacity, so that many concurrent requests are served in turn instead of failing.
-            self.asks.send(ask).await.ok()?;
-            answer.await.ok()
+            self.queries.send(sender).await.ok()?;
+            response.await.ok()
         };
-        timeout(ANSWER, told).await.ok().flatten()
+        timeout(RESPONSE_TIMEOUT, exchange).await.ok().flatten()
     }
 
     /// Returns the published cluster state if it is recent at `now` and the task is still running. Otherwise queries
     /// the task.
     pub(super) async fn recent(&self, now: Mono) -> Option<Arc<Picture>> {
         let last = self.published.borrow().clone();
-        match last.filter(|last| now.since_ms(last.snapshot.at) < LATE_MS && self.view.has_changed().is_ok()) {
+        match last.filter(|last| now.since_ms(last.snapshot.at) < CACHE_AGE_MAX_MS && self.view.has_changed().is_ok()) {
             Some(last) => Some(last),
-            None => self.picture().await,
+            None => self.query().await,
         }
     }
 }
 
-/// Builds the API representation of a cluster from its current state. With `late`, a recently cached state is accepted.
-async fn cluster(key: ClusterKey, door: Door, served: &Served, late: bool) -> Option<Cluster> {
-    let picture = if late { door.recent(served.clock.now()).await } else { door.picture().await }?;
-    let age = Duration::from_millis(served.clock.now().since_ms(picture.snapshot.at));
-    let object = served.known.borrow().get(&key).cloned();
-    let wanted = door.wanted.borrow();
+/// Builds the API representation of a cluster from its current state. With `allow_cached`, a recently cached state is accepted.
+async fn cluster(key: ClusterKey, handle: ClusterHandle, backend: &ApiBackend, allow_cached: bool) -> Option<Cluster> {
+    let picture = if allow_cached { handle.recent(backend.clock.now()).await } else { handle.query().await }?;
+    let age = Duration::from_millis(backend.clock.now().since_ms(picture.snapshot.at));
+    let object = backend.known.borrow().get(&key).cloned();
+    let resources = handle.resources.borrow();
     let domain = picture.view.as_ref().and_then(|view| view.domain.clone());
-    let desired = wanted.desired.as_ref();
-    let keys = desired.map(|desired| desired.routes.keys.iter().map(|wish| wish.key.clone()).collect());
-    let domain = domain.or_else(|| wanted.desired.as_ref().and_then(|desired| desired.domain.clone()));
+    let desired = resources.desired.as_ref();
+    let keys = desired.map(|desired| desired.routes.keys.iter().map(|route| route.key.clone()).collect());
+    let domain = domain.or_else(|| resources.desired.as_ref().and_then(|desired| desired.domain.clone()));
     Some(Cluster {
-        records: Arc::clone(&wanted.objects.records),
-        registered: wanted.registered(),
+        records: Arc::clone(&resources.objects.records),
+        registered: resources.registered(),
         maintenance: object.map(|object| object.spec.maintenance.clone()).unwrap_or_default(),
         keys: keys.unwrap_or_default(),
         domain: domain.unwrap_or_default(),
@@ -213,30 +213,31 @@ async fn cluster(key: ClusterKey, door: Door, served: &Served, late: bool) -> Op
     })
 }
 
-impl Served {
+impl ApiBackend {
     /// Queries the given clusters concurrently, and returns those that respond, sorted by namespace and name.
-    async fn ask_all(&self, doors: BTreeMap<ClusterKey, Door>, late: bool) -> Vec<Cluster> {
-        let asked: FuturesUnordered<_> = doors.into_iter().map(|(key, door)| cluster(key, door, self, late)).collect();
-        let mut clusters: Vec<_> = asked.filter_map(|cluster| async { cluster }).collect().await;
+    async fn query_all(&self, handles: BTreeMap<ClusterKey, ClusterHandle>, allow_cached: bool) -> Vec<Cluster> {
+        let queries: FuturesUnordered<_> =
+            handles.into_iter().map(|(key, handle)| cluster(key, handle, self, allow_cached)).collect();
+        let mut clusters: Vec<_> = queries.filter_map(|cluster| async { cluster }).collect().await;
         clusters.iter_mut().for_each(|cluster| self.drop_taken_alias(cluster));
         clusters.sort_by(|one, other| one.key.cmp(&other.key));
         clusters
     }
 
-    /// Returns a cluster that is managed, or is about to be, but is missing from `answered`.
-    fn missing(&self, answered: &[Cluster]) -> Option<ClusterKey> {
+    /// Returns a cluster that is managed, or is about to be, but is missing from `responded`.
+    fn missing(&self, responded: &[Cluster]) -> Option<ClusterKey> {
         let known = self.known.borrow();
-        let mut missing = known.keys().filter(|key| answered.binary_search_by(|one| one.key.cmp(key)).is_err());
-        missing.find(|key| self.pictures.refused(key).is_none()).cloned()
+        let mut missing = known.keys().filter(|key| responded.binary_search_by(|one| one.key.cmp(key)).is_err());
+        missing.find(|key| self.registry.refused(key).is_none()).cloned()
     }
 }
 
 /// Returns the name of the current API caller, for objects that have no field of their own for it.
-pub(super) fn who() -> String {
+pub(super) fn caller_name() -> String {
     caller::current().map_or_else(|| "somebody".to_owned(), |caller| caller.to_string())
 }
 
-impl Clusters for Served {
+impl Clusters for ApiBackend {
     /// Lists all clusters from their cached states, so that a busy task does not fail the request. Orchestrator also
     /// returns the result of its last poll, which runs every five seconds by default. Its clients therefore tolerate
     /// slightly old data, but expect the list to be complete.
@@ -247,7 +248,7 @@ impl Clusters for Served {
             if !*self.synced.borrow() {
                 return Err("the clusters are not read yet, and the list would lack them: ask again".to_owned());
             }
-            let clusters = self.ask_all(self.pictures.doors(), true).await;
+            let clusters = self.query_all(self.registry.handles(), true).await;
             match self.missing(&clusters) {
                 Some(key) => Err(format!("{key} does not answer now, and the list would lack it: ask again")),
                 None => Ok(clusters),
@@ -256,39 +257,39 @@ impl Clusters for Served {
     }
 
     fn catch_up<'a>(&'a self, cluster: &'a ClusterKey, servers: &'a [ServerAddr]) -> BoxFuture<'a, ()> {
-        let (since, door) = (self.clock.now(), self.pictures.door(cluster).filter(|_| !self.node().leads));
+        let (since, handle) = (self.clock.now(), self.registry.handle(cluster).filter(|_| !self.node().leads));
         Box::pin(async move {
-            if let Some(door) = door {
-                door.catch_up(servers, since).await;
+            if let Some(handle) = handle {
+                handle.catch_up(servers, since).await;
             }
         })
     }
 
     fn operations(&self, cluster: &ClusterKey) -> Operations {
-        self.pictures.wanted(cluster).objects.operations
+        self.registry.resources(cluster).objects.operations
     }
 
     fn switchovers(&self, cluster: &ClusterKey) -> Switchovers {
-        self.pictures.wanted(cluster).objects.switchovers
+        self.registry.resources(cluster).objects.switchovers
     }
 
     fn unserved(&self) -> Vec<Unserved> {
-        let refused = self.pictures.refused.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let told = |(key, wanted): (_, Wanted)| (key, wanted.registered(), wanted.objects.records);
-        refused.into_iter().map(told).collect()
+        let refused = self.registry.refused.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let entry = |(key, resources): (_, ClusterResources)| (key, resources.registered(), resources.objects.records);
+        refused.into_iter().map(entry).collect()
     }
 
     fn locate(
         &self,
         cluster: &ClusterKey,
         server: ServerAddr,
-        extra: GtidSet,
+        errant: GtidSet,
     ) -> BoxFuture<'_, Result<Vec<String>, String>> {
-        let desired = self.pictures.door(cluster).and_then(|door| door.wanted.borrow().desired.clone());
+        let desired = self.registry.handle(cluster).and_then(|handle| handle.resources.borrow().desired.clone());
         let unserved = format!("{cluster} is not served any more");
         Box::pin(async move {
             let options = feed::options(&desired.ok_or(unserved)?.connect);
-            let found = binlog::locate(&server, &options, &extra).await;
+            let found = binlog::locate(&server, &options, &errant).await;
             found.map_err(|error| format!("the binary logs of {server} cannot be read: {error}"))
         })
     }
@@ -311,10 +312,11 @@ impl Clusters for Served {
         Box::pin(self.leader.hand_over(to))
     }
 
-    fn ask(&self, cluster: &ClusterKey, wish: Wish) -> BoxFuture<'_, Asked> {
-        let (client, namespace, door) = (self.client.clone(), cluster.namespace.clone(), self.pictures.door(cluster));
+    fn ask(&self, cluster: &ClusterKey, request: Wish) -> BoxFuture<'_, Asked> {
+        let (client, namespace, handle) =
+            (self.client.clone(), cluster.namespace.clone(), self.registry.handle(cluster));
         Box::pin(async move {
-            let record = match wish {
+            let record = match request {
                 Wish::Operation(spec) => return asked::operation(&client, &namespace, *spec).await.map(|()| None),
                 Wish::Switchover(spec) => asked::switchover(&client, &namespace, *spec).await?,
                 Wish::Failover(spec) => asked::failover(&client, &namespace, *spec).await?,
@@ -323,10 +325,10 @@ impl Clusters for Served {
             // next.
             let promoted =
                 record.status.as_ref().and_then(|status| status.new_primary.as_ref()?.parse::<ServerAddr>().ok());
-            if let Some(mut door) = door.filter(|_| promoted.is_some()) {
-                let shows =
+            if let Some(mut handle) = handle.filter(|_| promoted.is_some()) {
+                let is_visible =
                     |last: &Option<Arc<Picture>>| last.as_ref().is_none_or(|last| last.snapshot.primary == promoted);
-                drop(timeout(PROMOTION_SHOWS, door.published.wait_for(shows)).await);
+                drop(timeout(PROMOTION_TIMEOUT, handle.published.wait_for(is_visible)).await);
             }
             Ok(Some(record))
         })
@@ -337,23 +339,26 @@ impl Clusters for Served {
     }
 
     fn register(&self, cluster: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>> {
-        let (door, cluster) = (self.pictures.door(cluster), cluster.clone());
+        let (handle, cluster) = (self.registry.handle(cluster), cluster.clone());
         Box::pin(async move {
-            let Door { mut wanted, mut published, .. } =
-                door.ok_or_else(|| format!("{cluster} is not served any more"))?;
-            let uid = wanted.borrow().desired.as_ref().map(|desired| desired.uid.clone());
+            let ClusterHandle { mut resources, mut published, .. } =
+                handle.ok_or_else(|| format!("{cluster} is not served any more"))?;
+            let uid = resources.borrow().desired.as_ref().map(|desired| desired.uid.clone());
             let uid = uid.ok_or_else(|| format!("{cluster} is not served as it is now"))?;
-            let written = registrations::register(&self.client, &cluster, &uid, &who(), &change).await?;
-            let counts = |wanted: &Wanted| wanted.desired.as_ref().is_some_and(|now| *now.registered == written);
+            let written = registrations::register(&self.client, &cluster, &uid, &caller_name(), &change).await?;
+            let in_effect =
+                |resources: &ClusterResources| resources.desired.as_ref().is_some_and(|now| *now.registered == written);
             // The change is persisted. If the watch is slow, it takes effect later, so a timeout here is not an error.
-            drop(timeout(ANSWER, wanted.wait_for(counts)).await);
+            drop(timeout(RESPONSE_TIMEOUT, resources.wait_for(in_effect)).await);
             // Wait until the cached state shows the change, because a script that began a downtime may list the
             // downtimes next.
-            let resting = wanted.borrow().desired.as_ref().map(|now| now.policy.maintenance.clone());
-            let shows = |last: &Option<Arc<Picture>>| {
-                last.as_ref().zip(resting.as_ref()).is_none_or(|(last, resting)| last.policy.maintenance == *resting)
+            let maintenance = resources.borrow().desired.as_ref().map(|now| now.policy.maintenance.clone());
+            let is_visible = |last: &Option<Arc<Picture>>| {
+                last.as_ref()
+                    .zip(maintenance.as_ref())
+                    .is_none_or(|(last, maintenance)| last.policy.maintenance == *maintenance)
             };
-            drop(timeout(ANSWER, published.wait_for(shows)).await);
+            drop(timeout(RESPONSE_TIMEOUT, published.wait_for(is_visible)).await);
             Ok(())
         })
     }
@@ -362,15 +367,16 @@ impl Clusters for Served {
         &self,
         cluster: &ClusterKey,
         which: Which,
-        (who, comment): Said,
+        (user, comment): Said,
     ) -> BoxFuture<'_, Result<(), String>> {
-        let records = self.pictures.door(cluster).map(|door| Arc::clone(&door.wanted.borrow().objects.records));
+        let records =
+            self.registry.handle(cluster).map(|handle| Arc::clone(&handle.resources.borrow().objects.records));
         let namespace = cluster.namespace.clone();
         Box::pin(async move {
             let records = records.unwrap_or_default();
             for record in records.iter().filter(|record| which(record) && unnoted(record)) {
                 let name = record.name_any();
-                let done = acknowledge(&self.client, (&namespace, &name), &who, Some(&comment));
+                let done = acknowledge(&self.client, (&namespace, &name), &user, Some(&comment));
                 done.await.map_err(|error| error.to_string())?;
             }
             Ok(())
@@ -378,14 +384,20 @@ impl Clusters for Served {
     }
 
     fn acts(&self) -> bool {
-        self.acts.borrow().as_ref().is_none_or(Recoveries::enabled)
+        self.recoveries.borrow().as_ref().is_none_or(Recoveries::enabled)
     }
 
-    fn let_act(&self, acts: bool) -> BoxFuture<'_, Result<(), String>> {
+    fn let_act(&self, enabled: bool) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
-            self.switch.put(acts, &who()).await.map_err(|error| error.to_string())?;
-            let mut known = self.acts.clone();
-            drop(timeout(ANSWER, known.wait_for(|known| known.as_ref().map(Recoveries::enabled) == Some(acts))).await);
+            self.switch.put(enabled, &caller_name()).await.map_err(|error| error.to_string())?;
+            let mut known = self.recoveries.clone();
+            drop(
+                timeout(
+                    RESPONSE_TIMEOUT,
+                    known.wait_for(|known| known.as_ref().map(Recoveries::enabled) == Some(enabled)),
+                )
+                .await,
+            );
             Ok(())
         })
     }
@@ -394,18 +406,18 @@ impl Clusters for Served {
         self.switch.deeds()
     }
 
-    fn reload(&self, file: String, who: String) -> BoxFuture<'_, Option<Result<String, String>>> {
+    fn reload(&self, file: String, user: String) -> BoxFuture<'_, Option<Result<String, String>>> {
         Box::pin(async move {
             let files = self.files.as_ref()?;
             let known = self.known.borrow().clone();
-            let served = known.into_iter().filter(|(key, _)| self.pictures.door(key).is_some());
-            let served: Vec<_> = served.map(|(key, object)| (key, object.uid().unwrap_or_default())).collect();
-            Some(files.apply(&self.client, &served, &file, &who).await)
+            let managed = known.into_iter().filter(|(key, _)| self.registry.handle(key).is_some());
+            let managed: Vec<_> = managed.map(|(key, object)| (key, object.uid().unwrap_or_default())).collect();
+            Some(files.apply(&self.client, &managed, &file, &user).await)
         })
     }
 
     fn all(&self) -> BoxFuture<'_, Vec<Cluster>> {
-        Box::pin(self.ask_all(self.pictures.doors(), false))
+        Box::pin(self.query_all(self.registry.handles(), false))
     }
 
     fn about<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Vec<Cluster>, String>> {

@@ -31,7 +31,7 @@ pub struct Files {
 
 impl Files {
     /// Applies the settings in the file `name` to `clusters`, which are given with their UIDs. Returns a report on each
-    /// setting. `who` names the requester for the audit.
+    /// setting. `user` names the requester for the audit.
     ///
     /// # Errors
     /// A message that explains why the file cannot be read, or lists the clusters that could not be updated.
@@ -40,7 +40,7 @@ impl Files {
         client: &Client,
         clusters: &[(ClusterKey, String)],
         name: &str,
-        who: &str,
+        user: &str,
     ) -> Result<String, String> {
         let (files, file) = (self.clone(), name.to_owned());
         let read = spawn_blocking(move || (files.reader)(&files.text(&file)?)).await;
@@ -48,8 +48,8 @@ impl Files {
         let (spec, report) = read.map_err(|why| format!("{name} is not applied: {why}"))?;
         let mut failed = Vec::new();
         for (cluster, uid) in clusters {
-            match settings::apply(client, (cluster, uid), &spec, (name, who)).await {
-                Ok(()) => tracing::info!(%cluster, "{cluster} is given the settings of {name}, asked for by {who}"),
+            match settings::apply(client, (cluster, uid), &spec, (name, user)).await {
+                Ok(()) => tracing::info!(%cluster, "{cluster} is given the settings of {name}, asked for by {user}"),
                 Err(error) => failed.push(format!("{cluster}: {error}")),
             }
         }
@@ -60,14 +60,14 @@ impl Files {
         if name.starts_with('.') || name.contains(['/', '\\']) {
             return Err("give the name of a file alone, without its folder".to_owned());
         }
-        let (path, unread) = (self.folder.join(name), |error: Error| error.to_string());
-        let found = fs::metadata(&path).map_err(unread)?;
+        let (path, io_error) = (self.folder.join(name), |error: Error| error.to_string());
+        let found = fs::metadata(&path).map_err(io_error)?;
         if !found.is_file() || found.len() > FILE_LEN_MAX {
             return Err(format!("it is no file of {FILE_LEN_MAX} bytes at most"));
         }
         let mut text = String::new();
         // Limit the read too, because the file may have grown since the size check.
-        File::open(&path).and_then(|file| file.take(FILE_LEN_MAX).read_to_string(&mut text)).map_err(unread)?;
+        File::open(&path).and_then(|file| file.take(FILE_LEN_MAX).read_to_string(&mut text)).map_err(io_error)?;
         Ok(text)
     }
 }
@@ -88,9 +88,9 @@ mod tests {
     use super::*;
     use crate::{
         app::{
-            feed::Wanted,
-            pages::tests::{served, with_shop},
-            pictures::{Door, Served},
+            feed::ClusterResources,
+            pages::tests::{api_backend, with_shop},
+            pictures::{ApiBackend, ClusterHandle},
         },
         core::status::ClusterView,
         engine::{
@@ -111,11 +111,16 @@ mod tests {
     }
 
     /// Returns an operator that manages the cluster `prod/shop` until the returned sender is dropped.
-    async fn operator(server: &ApiServer, files: Option<Files>) -> (Arc<Served>, watch::Sender<Option<ClusterView>>) {
-        let served = Served { files, ..served(server).await };
-        let (shown, view) = watch::channel(None);
-        let (asks, mut asked) = mpsc::channel::<Ask>(4);
-        served.pictures.open(&shop(), Door::new(view, asks, watch::channel(Wanted::default()).1));
+    async fn operator(
+        server: &ApiServer,
+        files: Option<Files>,
+    ) -> (Arc<ApiBackend>, watch::Sender<Option<ClusterView>>) {
+        let backend = ApiBackend { files, ..api_backend(server).await };
+        let (view_sender, view) = watch::channel(None);
+        let (queries, mut asked) = mpsc::channel::<Ask>(4);
+        backend
+            .registry
+            .open(&shop(), ClusterHandle::new(view, queries, watch::channel(ClusterResources::default()).1));
         let snapshot = Cluster::primary_and_replicas(1).look();
         let picture = Arc::new(Picture::new(snapshot, policy(), History::default(), None));
         tokio::spawn(async move {
@@ -123,21 +128,21 @@ mod tests {
                 drop(ask.send(picture.clone()));
             }
         });
-        (Arc::new(served), shown)
+        (Arc::new(backend), view_sender)
     }
 
     async fn ask(api: &Router, path: &str) -> Value {
         let request = Request::get(format!("/api/{path}")).body(Body::empty()).unwrap();
-        let answer = api.clone().oneshot(request).await.unwrap();
-        serde_json::from_slice(&to_bytes(answer.into_body(), 1 << 20).await.unwrap()).unwrap()
+        let response = api.clone().oneshot(request).await.unwrap();
+        serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap()
     }
 
     #[tokio::test]
     async fn setting_is_applied_to_the_spec_and_removed_by_a_file_without_it() {
         let (server, folder) = (with_shop(), Folder::new().unwrap());
         let files = Files { folder: folder.path().to_owned(), reader: read };
-        let (served, _shown) = operator(&server, Some(files)).await;
-        let api = router(served);
+        let (backend, _view_sender) = operator(&server, Some(files)).await;
+        let api = router(backend);
         let spec = || server.object("mysqlclusters", "prod", "shop").unwrap()["spec"].clone();
         let before = spec();
         let text =
@@ -145,20 +150,20 @@ mod tests {
         fs::write(folder.path().join("a.json"), text).unwrap();
         fs::write(folder.path().join("none.json"), "{}").unwrap();
 
-        let told = ask(&api, "reload-configuration?config=a.json").await;
+        let body = ask(&api, "reload-configuration?config=a.json").await;
         let report = [
             "taken over: RecoveryPeriodBlockSeconds: spec.failover.blockPeriod: 1m",
             "not taken over: DiscoverySeeds: it stays as the MysqlCluster has it",
             "not taken over: RecoverMasterClusterFilters: it stays as the MysqlCluster has it",
         ];
-        assert_eq!((&told["Code"], &told["Details"]), (&json!("OK"), &json!(report.join("\n"))));
-        let mut wanted = before.clone();
-        wanted["failover"] = json!({ "blockPeriod": "1m" });
-        assert_eq!(spec(), wanted);
+        assert_eq!((&body["Code"], &body["Details"]), (&json!("OK"), &json!(report.join("\n"))));
+        let mut expected = before.clone();
+        expected["failover"] = json!({ "blockPeriod": "1m" });
+        assert_eq!(spec(), expected);
 
         let registered = server.object("mysqlregistrations", "prod", "shop").unwrap();
-        let deed = &registered["spec"]["changes"][0];
-        assert_eq!((&deed["said"], &deed["by"]), (&json!("a.json"), &json!("the orchestrator API")), "{registered}");
+        let entry = &registered["spec"]["changes"][0];
+        assert_eq!((&entry["said"], &entry["by"]), (&json!("a.json"), &json!("the orchestrator API")), "{registered}");
 
         assert_eq!(ask(&api, "reload-configuration?config=none.json").await["Code"], "OK");
         assert_eq!(spec(), before);
@@ -175,8 +180,8 @@ mod tests {
         }
         fs::write(folder.join("long.json"), text.to_owned() + &" ".repeat(1 << 17)).unwrap();
         fs::write(folder.join("wrong.json"), r#"{ "RecoveryPeriodBlockSeconds": -1 }"#).unwrap();
-        let (served, _shown) = operator(&server, Some(Files { folder, reader: read })).await;
-        let api = router(served);
+        let (backend, _view_sender) = operator(&server, Some(Files { folder, reader: read })).await;
+        let api = router(backend);
         let whole = format!("{}/beside.json", outer.path().display());
         for (name, why) in [
             ("../beside.json", "the name of a file alone"),
@@ -190,13 +195,13 @@ mod tests {
             ("long.json", "it is no file of"),
             ("wrong.json", "is negative"),
         ] {
-            let told = ask(&api, &format!("reload-configuration?config={name}")).await;
-            assert!(told["Code"] == "ERROR" && told["Message"].as_str().unwrap().contains(why), "{name}: {told}");
+            let body = ask(&api, &format!("reload-configuration?config={name}")).await;
+            assert!(body["Code"] == "ERROR" && body["Message"].as_str().unwrap().contains(why), "{name}: {body}");
         }
-        let (off, _shown) = operator(&server, None).await;
-        let told = ask(&router(off), "reload-configuration?config=a.json").await;
+        let (off, _view_sender) = operator(&server, None).await;
+        let body = ask(&router(off), "reload-configuration?config=a.json").await;
         let why = "a.json is not read: baton import orchestrator FILE makes manifests of it";
-        assert_eq!((&told["Code"], &told["Message"]), (&json!("ERROR"), &json!(why)));
+        assert_eq!((&body["Code"], &body["Message"]), (&json!("ERROR"), &json!(why)));
         assert!(server.object("mysqlclusters", "prod", "shop").unwrap()["spec"]["failover"].is_null());
     }
 }

@@ -45,17 +45,17 @@ use crate::{
 };
 
 /// Timeout for one operation on a DNS server, a proxy or Consul.
-const LIMIT: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Retry interval after a failed route update.
 const RETRY: Duration = Duration::from_secs(2);
 /// Timeout for updating the Kubernetes objects of one Service.
-const SERVICE: Duration = Duration::from_secs(5);
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which a standby checks whether it has become the leader.
-const STANDBY: Duration = Duration::from_millis(500);
+const STANDBY_POLL: Duration = Duration::from_millis(500);
 
 /// Inputs of the route tasks, and of other tasks that only react to a cluster's spec and view.
 #[derive(Clone)]
-pub(super) struct Means {
+pub(super) struct RouteContext {
     pub(super) shared: Shared,
     pub(super) key: ClusterKey,
     pub(super) desired: watch::Receiver<Arc<Desired>>,
@@ -65,23 +65,23 @@ pub(super) struct Means {
 /// Configured route, with the servers to which it should point.
 #[derive(Debug, Clone, PartialEq)]
 enum Route {
-    Dns { wish: DnsWish, to: ServerAddr, epoch: Epoch },
-    Proxy { wish: ProxyWish, to: ServerAddr },
-    Hostgroups { wish: HostgroupsWish, groups: Vec<proxysql::Group> },
-    Keys { wish: ConsulWish, to: ServerAddr, epoch: Epoch },
-    Readers { wish: Wish, to: BTreeSet<ServerAddr>, leaving: BTreeSet<ServerAddr> },
+    Dns { spec: DnsWish, to: ServerAddr, epoch: Epoch },
+    Proxy { spec: ProxyWish, to: ServerAddr },
+    Hostgroups { spec: HostgroupsWish, groups: Vec<proxysql::Group> },
+    Keys { spec: ConsulWish, to: ServerAddr, epoch: Epoch },
+    Readers { spec: Wish, to: BTreeSet<ServerAddr>, leaving: BTreeSet<ServerAddr> },
 }
 
 impl Route {
     /// The entries that the route changes in an external system, each with its target servers.
     fn slots(&self) -> Vec<(Slot, BTreeSet<ServerAddr>)> {
         match self {
-            Self::Dns { wish, to, .. } => vec![(Slot::dns(wish), [to.clone()].into())],
-            Self::Proxy { wish, to } => vec![(Slot::haproxy(wish), [to.clone()].into())],
-            Self::Hostgroups { wish, groups } => {
-                groups.iter().map(|group| (Slot::proxysql(wish, group.id), group.members.all())).collect()
+            Self::Dns { spec, to, .. } => vec![(Slot::dns(spec), [to.clone()].into())],
+            Self::Proxy { spec, to } => vec![(Slot::haproxy(spec), [to.clone()].into())],
+            Self::Hostgroups { spec, groups } => {
+                groups.iter().map(|group| (Slot::proxysql(spec, group.id), group.members.all())).collect()
             }
-            Self::Keys { wish, to, .. } => vec![(Slot::consul(wish), [to.clone()].into())],
+            Self::Keys { spec, to, .. } => vec![(Slot::consul(spec), [to.clone()].into())],
             Self::Readers { .. } => Vec::new(),
         }
     }
@@ -97,10 +97,10 @@ pub(super) struct Routes {
 }
 
 impl Routes {
-    pub(super) fn keep(means: Means) -> Self {
+    pub(super) fn start(context: RouteContext) -> Self {
         let (sender, problems) = watch::channel(Problems::new());
-        let tidying = spawn(tidy(means.clone()));
-        Self { problems, _tasks: [tidying, spawn(run(means, Arc::new(sender)))] }
+        let cleanup = spawn(delete_leftovers(context.clone()));
+        Self { problems, _tasks: [cleanup, spawn(run(context, Arc::new(sender)))] }
     }
 
     /// Returns the first problem, in order of route name.
@@ -110,122 +110,123 @@ impl Routes {
 }
 
 /// Deletes the leftover objects of Services that are no longer in the spec.
-async fn tidy(mut means: Means) {
+async fn delete_leftovers(mut context: RouteContext) {
     let mut done = None;
     loop {
-        let desired = Arc::clone(&means.desired.borrow_and_update());
-        let wishes: Vec<_> = desired.routing.iter().chain(&desired.routes.readers).cloned().collect();
-        let leads = means.shared.leads();
+        let desired = Arc::clone(&context.desired.borrow_and_update());
+        let specs: Vec<_> = desired.routing.iter().chain(&desired.routes.readers).cloned().collect();
+        let leads = context.shared.leads();
         done = done.filter(|_| leads);
-        if leads && done.as_ref() != Some(&wishes) {
-            let work = Box::pin(leftover::remove(&means.shared.showing, &means.key, &desired.uid, &wishes));
-            match timeout(SERVICE.min(means.shared.leads_for()), work).await {
-                Ok(Ok(_)) => done = Some(wishes),
-                Ok(Err(error)) => tracing::warn!(cluster = %means.key, "{}: {error}", means.key),
+        if leads && done.as_ref() != Some(&specs) {
+            let work =
+                Box::pin(leftover::remove(&context.shared.low_priority_client, &context.key, &desired.uid, &specs));
+            match timeout(SERVICE_TIMEOUT.min(context.shared.leadership_left()), work).await {
+                Ok(Ok(_)) => done = Some(specs),
+                Ok(Err(error)) => tracing::warn!(cluster = %context.key, "{}: {error}", context.key),
                 Err(_) => {}
             }
         }
-        if !next_round(&mut means.desired, RETRY).await {
+        if !next_round(&mut context.desired, RETRY).await {
             return;
         }
     }
 }
 
 /// Keeps one task running for each route in the spec, and passes it the current target servers.
-async fn run(mut means: Means, problems: Arc<watch::Sender<Problems>>) {
+async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>) {
     let mut controllers: BTreeMap<String, (watch::Sender<Route>, Task)> = BTreeMap::new();
     loop {
-        let desired = Arc::clone(&means.desired.borrow_and_update());
-        let view = means.view.borrow_and_update().clone();
-        let wished = names(&desired);
-        controllers.retain(|name, _| wished.contains(name));
+        let desired = Arc::clone(&context.desired.borrow_and_update());
+        let view = context.view.borrow_and_update().clone();
+        let configured = names(&desired);
+        controllers.retain(|name, _| configured.contains(name));
         problems.send_if_modified(|problems| {
             let before = problems.len();
-            problems.retain(|name, _| wished.contains(name));
+            problems.retain(|name, _| configured.contains(name));
             problems.len() != before
         });
-        let given: Vec<_> = view.iter().flat_map(|view| routes(&desired, view)).collect();
-        if !means.shared.leads() {
+        let targets: Vec<_> = view.iter().flat_map(|view| routes(&desired, view)).collect();
+        if !context.shared.leads() {
             // On a standby, drop the tasks of routes that have no current target. The leader may move those routes, so
             // their last target could be stale by the time this process becomes the leader.
-            controllers.retain(|name, _| given.iter().any(|(given, _)| given == name));
+            controllers.retain(|name, _| targets.iter().any(|(targets, _)| targets == name));
         }
-        for (name, route) in given {
+        for (name, route) in targets {
             if let Some((sender, _)) = controllers.get(&name) {
                 send_if_changed(sender, route);
                 continue;
             }
             let (sender, route) = watch::channel(route);
-            let controller = RouteController::new(means.clone(), name.clone(), Arc::clone(&problems));
+            let controller = RouteController::new(context.clone(), name.clone(), Arc::clone(&problems));
             controllers.insert(name, (sender, spawn(controller.run(route))));
         }
         tokio::select! {
-            changed = means.desired.changed() => if changed.is_err() { return },
-            changed = means.view.changed() => if changed.is_err() { return },
+            changed = context.desired.changed() => if changed.is_err() { return },
+            changed = context.view.changed() => if changed.is_err() { return },
         }
     }
 }
 
-fn service_name(wish: &Wish) -> String {
-    format!("Service {}", wish.service)
+fn service_name(spec: &Wish) -> String {
+    format!("Service {}", spec.service)
 }
 
 fn proxy_name(name: &str) -> String {
     format!("proxy {name}")
 }
 
-fn keys_name(wish: &ConsulWish) -> String {
-    let datacenter = wish.datacenter.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
-    format!("key {}{datacenter}", wish.key)
+fn keys_name(spec: &ConsulWish) -> String {
+    let datacenter = spec.datacenter.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
+    format!("key {}{datacenter}", spec.key)
 }
 
 /// Returns the names of the routes in the spec.
 fn names(desired: &Desired) -> BTreeSet<String> {
-    let wishes = &desired.routes;
-    let dns = wishes.dns.as_ref().map(|wish| wish.name.clone());
-    let service = wishes.readers.as_ref().map(service_name);
-    let proxies = wishes.proxies.iter().map(|wish| &wish.name).chain(wishes.hostgroups.iter().map(|wish| &wish.name));
-    let keys = wishes.keys.iter().map(keys_name);
+    let specs = &desired.routes;
+    let dns = specs.dns.as_ref().map(|spec| spec.name.clone());
+    let service = specs.readers.as_ref().map(service_name);
+    let proxies = specs.proxies.iter().map(|spec| &spec.name).chain(specs.hostgroups.iter().map(|spec| &spec.name));
+    let keys = specs.keys.iter().map(keys_name);
     proxies.map(|name| proxy_name(name)).chain(keys).chain(dns).chain(service).collect()
 }
 
 /// Returns each route with its target servers. While no primary is known to be writable, the routes for writes are
 /// omitted, which leaves them unchanged.
 fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
-    let wishes = &desired.routes;
+    let specs = &desired.routes;
     let mut routes = Vec::new();
     if let Some(Writer { server: to, epoch, .. }) = view.writer.as_ref().filter(|writer| writer.sure) {
         let dns =
-            |wish: &DnsWish| (wish.name.clone(), Route::Dns { wish: wish.clone(), to: to.clone(), epoch: *epoch });
-        let proxy = |wish: &ProxyWish| (proxy_name(&wish.name), Route::Proxy { wish: wish.clone(), to: to.clone() });
+            |spec: &DnsWish| (spec.name.clone(), Route::Dns { spec: spec.clone(), to: to.clone(), epoch: *epoch });
+        let proxy = |spec: &ProxyWish| (proxy_name(&spec.name), Route::Proxy { spec: spec.clone(), to: to.clone() });
         let keys =
-            |wish: &ConsulWish| (keys_name(wish), Route::Keys { wish: wish.clone(), to: to.clone(), epoch: *epoch });
-        routes.extend(wishes.dns.iter().map(dns).chain(wishes.proxies.iter().map(proxy)));
-        routes.extend(wishes.keys.iter().map(keys));
+            |spec: &ConsulWish| (keys_name(spec), Route::Keys { spec: spec.clone(), to: to.clone(), epoch: *epoch });
+        routes.extend(specs.dns.iter().map(dns).chain(specs.proxies.iter().map(proxy)));
+        routes.extend(specs.keys.iter().map(keys));
     }
-    routes.extend(wishes.hostgroups.iter().filter_map(|wish| {
-        let groups = groups(wish, view);
-        (!groups.is_empty()).then(|| (proxy_name(&wish.name), Route::Hostgroups { wish: wish.clone(), groups }))
+    routes.extend(specs.hostgroups.iter().filter_map(|spec| {
+        let groups = groups(spec, view);
+        (!groups.is_empty()).then(|| (proxy_name(&spec.name), Route::Hostgroups { spec: spec.clone(), groups }))
     }));
-    routes.extend(wishes.readers.as_ref().zip(view.readers.as_ref()).map(|(wish, readers)| {
+    routes.extend(specs.readers.as_ref().zip(view.readers.as_ref()).map(|(spec, readers)| {
         let leaving = readers.iter().filter(|addr| desired.leaving.contains_key(*addr)).cloned().collect();
-        (service_name(wish), Route::Readers { wish: wish.clone(), to: readers.clone(), leaving })
+        (service_name(spec), Route::Readers { spec: spec.clone(), to: readers.clone(), leaving })
     }));
     routes
 }
 
 /// Returns the desired members of each hostgroup. A hostgroup whose members are currently unknown is omitted, which
 /// leaves it unchanged.
-fn groups(wish: &HostgroupsWish, view: &ClusterView) -> Vec<proxysql::Group> {
+fn groups(spec: &HostgroupsWish, view: &ClusterView) -> Vec<proxysql::Group> {
     let writer = view.writer.as_ref().filter(|writer| writer.sure);
-    let writer = writer.map(|writer| (wish.writer, proxysql::Members::Primary(writer.server.clone())));
-    let readers = wish.reader.zip(view.readers.clone().map(proxysql::Members::Readers));
+    let writer = writer.map(|writer| (spec.writer, proxysql::Members::Primary(writer.server.clone())));
+    let readers = spec.reader.zip(view.readers.clone().map(proxysql::Members::Readers));
     writer.into_iter().chain(readers).map(|(id, members)| proxysql::Group { id, members }).collect()
 }
 
 /// Task that maintains one route.
 struct RouteController {
-    means: Means,
+    context: RouteContext,
     name: String,
     problems: Arc<watch::Sender<Problems>>,
     readers: Readers,
@@ -233,25 +234,25 @@ struct RouteController {
 }
 
 impl RouteController {
-    fn new(means: Means, name: String, problems: Arc<watch::Sender<Problems>>) -> Self {
-        let uid = means.desired.borrow().uid.clone();
-        let readers = Readers::new(&means.shared.client, means.key.clone(), &uid);
-        let secret = RouteSecret::new(&means.shared.client, &means.key.namespace);
-        Self { means, name, problems, readers, secret }
+    fn new(context: RouteContext, name: String, problems: Arc<watch::Sender<Problems>>) -> Self {
+        let uid = context.desired.borrow().uid.clone();
+        let readers = Readers::new(&context.shared.client, context.key.clone(), &uid);
+        let secret = RouteSecret::new(&context.shared.client, &context.key.namespace);
+        Self { context, name, problems, readers, secret }
     }
 
     async fn run(mut self, mut route: watch::Receiver<Route>) {
         loop {
-            let wanted = route.borrow_and_update().clone();
-            let pause = if self.means.shared.leads() {
+            let target = route.borrow_and_update().clone();
+            let pause = if self.context.shared.leads() {
                 let began = Instant::now();
-                let result = self.lead(&wanted).await;
+                let result = self.reconcile(&target).await;
                 let result = result.map_err(|found| Problem { message: self.secret.redact(&found.message), ..found });
-                self.tell(&wanted, &result, began.elapsed());
-                if result.is_err() { RETRY } else { again(&wanted) }
+                self.report(&target, &result, began.elapsed());
+                if result.is_err() { RETRY } else { verify_interval(&target) }
             } else {
-                self.note(None);
-                STANDBY
+                self.set_problem(None);
+                STANDBY_POLL
             };
             if !next_round(&mut route, pause).await {
                 return;
@@ -262,12 +263,12 @@ impl RouteController {
     /// Caps a timeout at the remaining guaranteed leadership time. The next leader may point the route elsewhere, and a
     /// late update must not overwrite that.
     fn within(&self, limit: Duration) -> Duration {
-        limit.min(self.means.shared.leads_for())
+        limit.min(self.context.shared.leadership_left())
     }
 
     /// Updates a route if the cluster may. Returns whether anything changed.
-    async fn lead(&mut self, route: &Route) -> Result<bool, Problem> {
-        let (access, key, slots) = (self.means.shared.routes.clone(), self.means.key.clone(), route.slots());
+    async fn reconcile(&mut self, route: &Route) -> Result<bool, Problem> {
+        let (access, key, slots) = (self.context.shared.routes.clone(), self.context.key.clone(), route.slots());
         slots.iter().try_for_each(|(slot, _)| access.check_allowed(&key, slot))?;
         let changed = Box::pin(self.update(route, &access, &key)).await?;
         for (slot, servers) in slots {
@@ -278,57 +279,58 @@ impl RouteController {
 
     async fn update(&mut self, route: &Route, access: &RouteAccess, cluster: &ClusterKey) -> Result<bool, Problem> {
         match route {
-            Route::Dns { wish, to, epoch } => {
-                let key = match &wish.secret {
+            Route::Dns { spec, to, epoch } => {
+                let key = match &spec.secret {
                     Some(name) => Some(self.secret(name, zone_key).await?),
                     None => None,
                 };
-                let DnsWish { server, zone, name, ttl_s, .. } = wish.clone();
+                let DnsWish { server, zone, name, ttl_s, .. } = spec.clone();
                 let place = dns::Place { server, zone, name, ttl_s, key };
                 let failed = |error: dns::DnsError| problem("DnsNotUpdated", &error);
-                let current = place.current(self.within(LIMIT)).map_err(failed);
+                let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed);
                 let current = current.map_ok(|hosts| hosts.into_iter().map(|host| (host, None)).collect());
-                access.check_free(cluster, &Slot::dns(wish), current).await?;
-                place.lead_to(to.host(), epoch.0, self.within(LIMIT)).await.map_err(failed)
+                access.check_free(cluster, &Slot::dns(spec), current).await?;
+                place.lead_to(to.host(), epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
-            Route::Proxy { wish, to } => {
-                let place = haproxy::Place { address: wish.address.clone(), server: wish.server.clone() };
+            Route::Proxy { spec, to } => {
+                let place = haproxy::Place { address: spec.address.clone(), server: spec.server.clone() };
                 let failed = |error: haproxy::HaProxyError| problem("ProxyNotUpdated", &error);
-                let current = place.current(self.within(LIMIT)).map_err(failed);
+                let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed);
                 let current = current.map_ok(|at| at.iter().map(|(ip, port)| (ip.to_string(), Some(*port))).collect());
-                access.check_free(cluster, &Slot::haproxy(wish), current).await?;
-                place.lead_to(to, self.within(LIMIT)).await.map_err(failed)
+                access.check_free(cluster, &Slot::haproxy(spec), current).await?;
+                place.lead_to(to, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
-            Route::Hostgroups { wish, groups } => {
+            Route::Hostgroups { spec, groups } => {
                 let place = |loaded: &Loaded| {
                     let (user, password) = (loaded.text("username")?, loaded.text("password")?);
                     let user = user.expose_secret().to_owned();
-                    Ok(proxysql::Place { address: wish.address.clone(), user, password })
+                    Ok(proxysql::Place { address: spec.address.clone(), user, password })
                 };
-                let place = self.secret(&wish.secret, place).await?;
+                let place = self.secret(&spec.secret, place).await?;
                 let failed = |error: proxysql::ProxySqlError| problem("ProxyNotUpdated", &error);
                 for group in groups {
-                    let current = place.current(group.id, self.within(LIMIT)).map_err(failed).map_ok(destinations);
-                    access.check_free(cluster, &Slot::proxysql(wish, group.id), current).await?;
+                    let current =
+                        place.current(group.id, self.within(CALL_TIMEOUT)).map_err(failed).map_ok(destinations);
+                    access.check_free(cluster, &Slot::proxysql(spec, group.id), current).await?;
                 }
-                place.lead_to(groups, self.within(LIMIT)).await.map_err(failed)
+                place.lead_to(groups, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
-            Route::Keys { wish, to, epoch } => {
+            Route::Keys { spec, to, epoch } => {
                 let parts = |loaded: &Loaded| Ok((loaded.text_opt("token")?, loaded.bytes("ca.crt").ok()));
-                let (token, ca) = match &wish.secret {
+                let (token, ca) = match &spec.secret {
                     Some(name) => self.secret(name, parts).await?,
                     None => (None, None),
                 };
-                let ConsulWish { url, key, datacenter, .. } = wish.clone();
+                let ConsulWish { url, key, datacenter, .. } = spec.clone();
                 let place = consul::Place { url, datacenter, key, token, ca };
                 let failed = |error: consul::ConsulError| problem("KeysNotUpdated", &error);
-                let current = place.current(self.within(LIMIT)).map_err(failed).map_ok(destinations);
-                access.check_free(cluster, &Slot::consul(wish), current).await?;
-                place.lead_to(to, epoch.0, self.within(LIMIT)).await.map_err(failed)
+                let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed).map_ok(destinations);
+                access.check_free(cluster, &Slot::consul(spec), current).await?;
+                place.lead_to(to, epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
-            Route::Readers { wish, to, leaving } => {
-                match timeout(self.within(SERVICE), self.readers.lead(wish, to, leaving)).await {
-                    Ok(led) => led.map_err(|error| problem(error.category(), &error)),
+            Route::Readers { spec, to, leaving } => {
+                match timeout(self.within(SERVICE_TIMEOUT), self.readers.lead(spec, to, leaving)).await {
+                    Ok(result) => result.map_err(|error| problem(error.category(), &error)),
                     Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the api server did not answer in time")),
                 }
             }
@@ -342,7 +344,7 @@ impl RouteController {
     }
 
     /// Sets or clears the problem of this route. Returns whether it changed.
-    fn note(&self, problem: Option<&Problem>) -> bool {
+    fn set_problem(&self, problem: Option<&Problem>) -> bool {
         self.problems.send_if_modified(|problems| {
             let before = match problem {
                 Some(problem) => problems.insert(self.name.clone(), problem.clone()),
@@ -352,7 +354,7 @@ impl RouteController {
         })
     }
 
-    fn tell(&self, route: &Route, result: &Result<bool, Problem>, took: Duration) {
+    fn report(&self, route: &Route, result: &Result<bool, Problem>, took: Duration) {
         let to = match route {
             Route::Dns { to, .. } => to.host().to_owned(),
             Route::Proxy { to, .. } | Route::Keys { to, .. } => to.to_string(),
@@ -363,11 +365,11 @@ impl RouteController {
             }
             Route::Readers { to, .. } => joined(to),
         };
-        let other = self.note(result.as_ref().err());
-        if !other && *result != Ok(true) {
+        let changed = self.set_problem(result.as_ref().err());
+        if !changed && *result != Ok(true) {
             return;
         }
-        let Means { shared, key, desired, .. } = &self.means;
+        let RouteContext { shared, key, desired, .. } = &self.context;
         let result = result.as_ref().map(drop).map_err(|problem| problem.message.as_str());
         let fact = RouteChanged { cluster: key, route: &self.name, to: &to, took, result };
         fact.emit(&shared.metrics);
@@ -393,7 +395,7 @@ fn zone_key(loaded: &Loaded) -> Result<dns::Key, SecretError> {
 
 /// Returns the interval at which a correct route is verified again. An administrator may change the route, and a
 /// restarted proxy loses its runtime changes.
-fn again(route: &Route) -> Duration {
+fn verify_interval(route: &Route) -> Duration {
     match route {
         Route::Proxy { .. } | Route::Hostgroups { .. } => Duration::from_secs(2),
         Route::Dns { .. } | Route::Keys { .. } => Duration::from_secs(15),

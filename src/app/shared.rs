@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use kube::Client;
 use tokio::{sync::watch, time::sleep};
 
-use super::{JobSettings, pictures::Pictures, routes::RouteAccess, traces::Traces, world::Ending};
+use super::{JobSettings, pictures::ClusterRegistry, routes::RouteAccess, traces::Traces, world::Shutdown};
 use crate::{
     core::time::Mono,
     engine::{
@@ -32,7 +32,7 @@ const LEADERSHIP_POLL: Duration = Duration::from_secs(1);
 pub(super) struct Shared {
     pub(super) client: Client,
     /// Low-priority API client, for requests that no failover waits for, such as status updates.
-    pub(super) showing: Client,
+    pub(super) low_priority_client: Client,
     pub(super) status_writes: WritePermits,
     pub(super) clock: SystemClock,
     pub(super) leader: Leader,
@@ -40,9 +40,9 @@ pub(super) struct Shared {
     pub(super) metrics: Arc<Metrics>,
     pub(super) events: Events,
     pub(super) jobs: Option<JobSettings>,
-    pub(super) ending: Ending,
-    pub(super) turns: Turns,
-    pub(super) pictures: Pictures,
+    pub(super) shutdown: Shutdown,
+    pub(super) limiter: Turns,
+    pub(super) registry: ClusterRegistry,
     pub(super) traces: Traces,
     pub(super) owners: Owners,
     pub(super) routes: RouteAccess,
@@ -60,11 +60,11 @@ impl Leadership for Shared {
 impl Shared {
     /// Checks whether this process is the leader now.
     pub(super) fn leads(&self) -> bool {
-        !self.leads_for().is_zero()
+        !self.leadership_left().is_zero()
     }
 
     /// Returns how much longer this process is guaranteed to be the leader. Zero on a standby.
-    pub(super) fn leads_for(&self) -> Duration {
+    pub(super) fn leadership_left(&self) -> Duration {
         let until = self.leader_until();
         Duration::from_millis(until.map_or(0, |until| until.since_ms(self.clock.now())))
     }
@@ -89,7 +89,7 @@ impl Shared {
         let (elector, leader) = lease::Elector::new(client.clone(), settings, Arc::new(clock.clone()));
         let shared = Self {
             client: client.clone(),
-            showing: client.clone(),
+            low_priority_client: client.clone(),
             status_writes: WritePermits::default(),
             clock,
             leader,
@@ -97,9 +97,9 @@ impl Shared {
             identity,
             metrics: Arc::new(Metrics::new("0").unwrap()),
             jobs: None,
-            ending: Ending::default(),
-            turns: Turns::default(),
-            pictures: Pictures::default(),
+            shutdown: Shutdown::default(),
+            limiter: Turns::default(),
+            registry: ClusterRegistry::default(),
             traces: Traces::default(),
             owners: Owners::default(),
             routes: RouteAccess::default(),

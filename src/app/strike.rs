@@ -12,32 +12,32 @@ use std::{
 const VARIABLE: &str = "BATON_STRIKE";
 
 /// Runs `effect` between the failpoints `before:WHAT` and `after:WHAT`.
-pub(super) async fn passing<T>(what: &str, effect: impl Future<Output = T>) -> T {
-    pass("before", what);
+pub(super) async fn passing<T>(name: &str, effect: impl Future<Output = T>) -> T {
+    trigger("before", name);
     let done = effect.await;
-    pass("after", what);
+    trigger("after", name);
     done
 }
 
-fn pass(when: &str, what: &str) {
+fn trigger(when: &str, name: &str) {
     if cfg!(feature = "testing")
         && let Ok(file) = std::env::var(VARIABLE)
-        && let Some(signal) = take(&file, &format!("{when}:{what}"))
+        && let Some(signal) = take_signal(&file, &format!("{when}:{name}"))
     {
         let process = std::process::id().to_string();
-        let _struck = Command::new("kill").args([format!("-{signal}"), process]).status();
+        let _signaled = Command::new("kill").args([format!("-{signal}"), process]).status();
     }
 }
 
 /// Returns the signal of the first line for `point`, and removes that line from the file.
-fn take(file: &str, point: &str) -> Option<String> {
+fn take_signal(file: &str, point: &str) -> Option<String> {
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);
     let text = std::fs::read_to_string(file).ok()?;
-    let strikes = || text.lines().filter_map(|line| Some((line, line.split_once(' ')?)));
-    let (struck, (signal, _)) = strikes().find(|(_, (_, at))| *at == point)?;
-    let left: String = strikes().filter(|(line, _)| *line != struck).map(|(line, _)| format!("{line}\n")).collect();
-    std::fs::write(file, left).ok()?;
+    let entries = || text.lines().filter_map(|line| Some((line, line.split_once(' ')?)));
+    let (fired, (signal, _)) = entries().find(|(_, (_, at))| *at == point)?;
+    let remaining: String = entries().filter(|(line, _)| *line != fired).map(|(line, _)| format!("{line}\n")).collect();
+    std::fs::write(file, remaining).ok()?;
     Some(signal.to_owned())
 }
 
@@ -52,9 +52,9 @@ mod tests {
         let file = folder.path().join("strikes");
         std::fs::write(&file, "STOP before:Begin\nKILL after:Save:Promoting\n").unwrap();
         let file = file.to_str().unwrap();
-        assert_eq!(take(file, "after:Begin"), None);
-        assert_eq!(take(file, "after:Save:Promoting").as_deref(), Some("KILL"));
-        assert_eq!(take(file, "after:Save:Promoting"), None);
-        assert_eq!(take(file, "before:Begin").as_deref(), Some("STOP"));
+        assert_eq!(take_signal(file, "after:Begin"), None);
+        assert_eq!(take_signal(file, "after:Save:Promoting").as_deref(), Some("KILL"));
+        assert_eq!(take_signal(file, "after:Save:Promoting"), None);
+        assert_eq!(take_signal(file, "before:Begin").as_deref(), Some("STOP"));
     }
 }

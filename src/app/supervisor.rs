@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Shared, cluster,
-    feed::{Objects, Wanted},
+    feed::{ClusterResources, Objects},
     leading,
     orphans::Orphans,
     tasks::{Task, spawn},
@@ -31,22 +31,22 @@ use crate::{
 };
 
 /// Existing cluster and its supervisor task.
-struct Known {
+struct Supervised {
     uid: Option<String>,
-    wanted: watch::Sender<Wanted>,
+    resources: watch::Sender<ClusterResources>,
     task: Option<Task>,
 }
 
 /// Dispatches changes from the controller to the supervisors of all clusters.
 struct Supervisor<'a> {
     shared: &'a Shared,
-    clusters: BTreeMap<ClusterKey, Known>,
+    clusters: BTreeMap<ClusterKey, Supervised>,
     objects: BTreeMap<ClusterKey, Objects>,
     /// Tasks that refuse requests for clusters that do not exist.
     orphans: Orphans,
     /// Whether the initial list of records has been read. A supervisor that starts after that knows of all unfinished
     /// recoveries.
-    open: bool,
+    started: bool,
 }
 
 /// Runs one supervisor per cluster. When `stop` is cancelled, lets running recoveries finish first. `controller` keeps
@@ -59,19 +59,19 @@ pub(super) async fn supervise(
     ready: &watch::Sender<bool>,
     stop: &CancellationToken,
 ) {
-    let (synced, over) = (controller.synced(), CancellationToken::new());
-    let _over = over.clone().drop_guard();
+    let (synced, stop_controller) = (controller.synced(), CancellationToken::new());
+    let _stop_controller = stop_controller.clone().drop_guard();
     let leading = shared.clone();
     // Only the holder of the Lease writes, and it has listed all objects and records before it took the Lease.
-    let finalizers = controller.finalizers().run(shared.showing.clone(), move || leading.leads());
+    let finalizers = controller.finalizers().run(shared.low_priority_client.clone(), move || leading.leads());
     let _finalizers = spawn(finalizers);
-    tokio::spawn(controller.run(over));
-    follow(shared, changes, synced, ready, stop).await;
+    tokio::spawn(controller.run(stop_controller));
+    dispatch(shared, changes, synced, ready, stop).await;
 }
 
 /// Processes changes until the channel closes, or until `stop` is cancelled and running recoveries have finished. No
 /// supervisor starts before the records have been read.
-pub(super) async fn follow(
+pub(super) async fn dispatch(
     shared: &Shared,
     mut changes: mpsc::Receiver<ClusterChange>,
     mut synced: watch::Receiver<bool>,
@@ -83,63 +83,63 @@ pub(super) async fn follow(
         clusters: BTreeMap::new(),
         objects: BTreeMap::new(),
         orphans: Orphans::default(),
-        open: false,
+        started: false,
     };
     let ended = async {
         stop.cancelled().await;
-        leading::finish(shared).await;
+        leading::drain_recoveries(shared).await;
     };
     let mut ended = std::pin::pin!(ended);
     loop {
         tokio::select! {
             () = &mut ended => return,
             change = changes.recv() => match change {
-                Some(change) => supervisor.take(change),
+                Some(change) => supervisor.apply(change),
                 None => return,
             },
             Ok(()) = synced.changed() => {}
         }
-        if !supervisor.open && *synced.borrow() && changes.is_empty() {
-            supervisor.open();
+        if !supervisor.started && *synced.borrow() && changes.is_empty() {
+            supervisor.start_all();
             ready.send_replace(true);
         }
     }
 }
 
 impl Supervisor<'_> {
-    fn open(&mut self) {
-        self.open = true;
-        for (key, known) in &mut self.clusters {
-            known.start(self.shared, key);
+    fn start_all(&mut self) {
+        self.started = true;
+        for (key, entry) in &mut self.clusters {
+            entry.start(self.shared, key);
         }
         for key in self.objects.keys().cloned().collect::<Vec<_>>() {
-            self.adopt(&key);
+            self.update_orphan(&key);
         }
     }
 
     /// Starts or updates the task that refuses requests for a missing cluster. Stops it if the cluster exists or no
     /// object refers to it.
-    fn adopt(&mut self, key: &ClusterKey) {
+    fn update_orphan(&mut self, key: &ClusterKey) {
         match self.objects.get(key) {
-            Some(objects) if self.open && !self.clusters.contains_key(key) => {
+            Some(objects) if self.started && !self.clusters.contains_key(key) => {
                 self.orphans.update(self.shared, key, objects.clone());
             }
             _ => self.orphans.remove(key),
         }
     }
 
-    fn take(&mut self, ClusterChange { key, what }: ClusterChange) {
+    fn apply(&mut self, ClusterChange { key, what }: ClusterChange) {
         match what {
             Change::Gone => {
                 self.clusters.remove(&key);
                 ClusterRemoved { cluster: &key }.emit(&self.shared.metrics);
-                self.adopt(&key);
+                self.update_orphan(&key);
             }
             Change::Records(records) => {
                 let before = self.objects.get(&key).map(|objects| Arc::clone(&objects.records)).unwrap_or_default();
                 // Every operator replica counts finished recoveries from the records, whichever process executed them,
                 // because the metrics of a Job are never scraped.
-                if self.open && self.clusters.contains_key(&key) {
+                if self.started && self.clusters.contains_key(&key) {
                     for (phase, record) in ended(&before, &records) {
                         let outcome = RecoveryOutcome::of(phase);
                         outcome.into_iter().for_each(|outcome| self.shared.metrics.recovered(&key, outcome));
@@ -149,70 +149,70 @@ impl Supervisor<'_> {
                         }
                     }
                 }
-                self.renew(&key, |objects| objects.records = Arc::new(records));
+                self.update_objects(&key, |objects| objects.records = Arc::new(records));
             }
-            Change::Switchovers(all) => self.renew(&key, |objects| objects.switchovers = Arc::new(all)),
-            Change::Operations(all) => self.renew(&key, |objects| objects.operations = Arc::new(all)),
+            Change::Switchovers(all) => self.update_objects(&key, |objects| objects.switchovers = Arc::new(all)),
+            Change::Operations(all) => self.update_objects(&key, |objects| objects.operations = Arc::new(all)),
             Change::Desired(desired) => {
                 self.shared.metrics.condition(&key, "Stalled", Some(false));
                 let uid = Some(desired.uid.clone());
                 let desired = Arc::new(*desired);
-                self.known(&key, uid).wanted.send_modify(|wanted| {
-                    wanted.desired = Some(desired);
-                    wanted.refusal = None;
+                self.entry(&key, uid).resources.send_modify(|resources| {
+                    resources.desired = Some(desired);
+                    resources.refusal = None;
                 });
             }
             Change::Invalid(refusal) => {
                 let (reason, message) = (&*refusal.problem.category, &*refusal.problem.message);
                 InvalidCluster { cluster: &key, reason, message }.emit(&self.shared.metrics);
-                self.known(&key, None).wanted.send_modify(|wanted| {
-                    wanted.desired = wanted.desired.take().filter(|_| !refusal.stop);
-                    wanted.refusal = Some(refusal);
+                self.entry(&key, None).resources.send_modify(|resources| {
+                    resources.desired = resources.desired.take().filter(|_| !refusal.stop);
+                    resources.refusal = Some(refusal);
                 });
             }
         }
-        let wanted = self.clusters.get(&key).map(|known| known.wanted.borrow().clone());
-        self.shared.pictures.refuse(&key, wanted.filter(Wanted::refused));
+        let resources = self.clusters.get(&key).map(|entry| entry.resources.borrow().clone());
+        self.shared.registry.refuse(&key, resources.filter(ClusterResources::refused));
     }
 
     /// Applies a change to the records, switchovers or operations of a cluster, and passes it to the cluster's
     /// supervisor.
-    fn renew(&mut self, key: &ClusterKey, change: impl FnOnce(&mut Objects)) {
+    fn update_objects(&mut self, key: &ClusterKey, change: impl FnOnce(&mut Objects)) {
         let objects = self.objects.entry(key.clone()).or_default();
         change(objects);
-        if let Some(known) = self.clusters.get(key) {
-            known.wanted.send_modify(|wanted| wanted.objects = objects.clone());
+        if let Some(entry) = self.clusters.get(key) {
+            entry.resources.send_modify(|resources| resources.objects = objects.clone());
         }
         if objects.is_empty() {
             self.objects.remove(key);
         }
-        self.adopt(key);
+        self.update_orphan(key);
     }
 
     /// Returns the entry for `key`, and creates it if necessary. An object with the same name but another UID is a
     /// different cluster and gets a new supervisor.
-    fn known(&mut self, key: &ClusterKey, uid: Option<String>) -> &mut Known {
-        let other = |known: &Known| known.uid.is_some() && uid.is_some() && known.uid != uid;
+    fn entry(&mut self, key: &ClusterKey, uid: Option<String>) -> &mut Supervised {
+        let other = |entry: &Supervised| entry.uid.is_some() && uid.is_some() && entry.uid != uid;
         if self.clusters.get(key).is_some_and(other) {
             self.clusters.remove(key);
         }
         self.orphans.remove(key);
         let objects = self.objects.get(key).cloned().unwrap_or_default();
-        let known = self.clusters.entry(key.clone()).or_insert_with(|| {
-            let wanted = Wanted { objects, ..Wanted::default() };
-            Known { uid: None, wanted: watch::Sender::new(wanted), task: None }
+        let entry = self.clusters.entry(key.clone()).or_insert_with(|| {
+            let resources = ClusterResources { objects, ..ClusterResources::default() };
+            Supervised { uid: None, resources: watch::Sender::new(resources), task: None }
         });
-        known.uid = uid.or(known.uid.take());
-        if self.open && known.task.is_none() {
-            known.start(self.shared, key);
+        entry.uid = uid.or(entry.uid.take());
+        if self.started && entry.task.is_none() {
+            entry.start(self.shared, key);
         }
-        known
+        entry
     }
 }
 
-impl Known {
+impl Supervised {
     fn start(&mut self, shared: &Shared, key: &ClusterKey) {
-        let task = cluster::run(shared.clone(), key.clone(), self.wanted.subscribe());
+        let task = cluster::run(shared.clone(), key.clone(), self.resources.subscribe());
         self.task = Some(spawn(task));
     }
 }

@@ -21,7 +21,7 @@ use crate::{
 
 /// Reports the recoveries of one cluster.
 #[derive(Debug)]
-pub(super) struct Teller {
+pub(super) struct RecoveryReporter {
     key: ClusterKey,
     uid: String,
     events: Events,
@@ -31,7 +31,7 @@ pub(super) struct Teller {
     steps: Mutex<(String, usize)>,
 }
 
-impl Teller {
+impl RecoveryReporter {
     pub(super) fn new(key: ClusterKey, uid: &str, events: Events) -> Self {
         Self { key, uid: uid.to_owned(), events, last: Mutex::new(None), steps: Mutex::default() }
     }
@@ -60,9 +60,7 @@ impl Teller {
             self.events.recovery(&self.key, &self.uid, record, &event);
         }
     }
-}
 
-impl Teller {
     /// Reports that the operator has taken over a recovery that it had delegated to a Job.
     pub(super) fn taken_back(&self, recovery: &Recovery, reason: &str, metrics: &Metrics) {
         let fact = TakenBack { cluster: &self.key, record: &recovery.record, epoch: recovery.epoch.0, reason };
@@ -74,10 +72,10 @@ impl Teller {
 
     /// Reports the steps that were added since the record was last written.
     fn steps(&self, recovery: &Recovery, metrics: &Metrics) {
-        let mut told = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = if told.0 == recovery.record { told.1 } else { 0 };
-        *told = (recovery.record.clone(), recovery.steps.len());
-        drop(told);
+        let mut reported = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = if reported.0 == recovery.record { reported.1 } else { 0 };
+        *reported = (recovery.record.clone(), recovery.steps.len());
+        drop(reported);
         for step in recovery.steps.iter().skip(known) {
             let fact = StepTaken {
                 cluster: &self.key,

@@ -27,9 +27,9 @@ const QUEUE: usize = 256;
 /// Maximum number of delivery attempts per trace.
 const ATTEMPTS: usize = 5;
 /// Maximum size of a response, in bytes.
-const ANSWER_MAX: usize = 1 << 16;
+const RESPONSE_MAX: usize = 1 << 16;
 /// HTTP status codes that OTLP defines as retryable.
-const PASSING: [u16; 4] = [429, 502, 503, 504];
+const RETRYABLE: [u16; 4] = [429, 502, 503, 504];
 
 /// Configuration of the trace collector.
 #[derive(Debug, Clone)]
@@ -109,12 +109,13 @@ struct Failure {
 }
 
 async fn post(request: &Request) -> Result<(), Failure> {
-    let (status, body) = exchange(request, ANSWER_MAX).await.map_err(|message| Failure { message, retryable: true })?;
+    let (status, body) =
+        exchange(request, RESPONSE_MAX).await.map_err(|message| Failure { message, retryable: true })?;
     if status.is_success() {
         return Ok(());
     }
     let body: String = String::from_utf8_lossy(&body).trim().chars().take(200).collect();
-    Err(Failure { message: format!("answered with {status}: {body}"), retryable: PASSING.contains(&status.as_u16()) })
+    Err(Failure { message: format!("answered with {status}: {body}"), retryable: RETRYABLE.contains(&status.as_u16()) })
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::{
     hooks::Hooks,
     jobs::FailoverJobs,
     strike::passing,
-    tell::Teller,
+    tell::RecoveryReporter,
 };
 use crate::{
     core::{
@@ -39,7 +39,7 @@ use crate::{
 };
 
 /// Adapters through which the engine reaches MySQL and Kubernetes.
-pub(super) struct ClusterWorld {
+pub(super) struct ClusterPorts {
     pub(super) servers: Arc<MysqlServers>,
     pub(super) records: Records,
     pub(super) switchovers: Switchovers,
@@ -50,37 +50,37 @@ pub(super) struct ClusterWorld {
     /// `None` in a failover Job, because only the operator runs hooks.
     pub(super) hooks: Option<Hooks>,
     /// Source of the permission to act: the operator's Lease, or a Job's executor lease.
-    pub(super) right: Arc<dyn Leadership>,
+    pub(super) leadership: Arc<dyn Leadership>,
     /// `None` if this process does not delegate failovers to Jobs.
     pub(super) jobs: Option<FailoverJobs>,
     pub(super) clock: SystemClock,
     pub(super) metrics: Arc<Metrics>,
-    pub(super) teller: Teller,
-    pub(super) ending: Ending,
-    pub(super) turns: Turns,
+    pub(super) reporter: RecoveryReporter,
+    pub(super) shutdown: Shutdown,
+    pub(super) limiter: Turns,
 }
 
 /// Coordinates a shutdown or step-down with the tasks that act on servers. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Ending {
+pub(super) struct Shutdown {
     /// Whether this process is about to stop or step down.
-    near: Arc<AtomicBool>,
+    started: Arc<AtomicBool>,
     /// Whether a failover was blocked because of the shutdown.
-    refused: Arc<AtomicBool>,
+    failover_blocked: Arc<AtomicBool>,
     /// Number of statements that allow or block writes, have had no response, and may still reach their server.
-    unanswered: Arc<AtomicUsize>,
+    pending_statements: Arc<AtomicUsize>,
 }
 
-impl Ending {
+impl Shutdown {
     /// Blocks the start of new recoveries.
-    pub(super) fn announce(&self) {
-        self.near.store(true, Ordering::SeqCst);
+    pub(super) fn begin(&self) {
+        self.started.store(true, Ordering::SeqCst);
     }
 
     /// Fails once the shutdown has begun. A recovery that started now could be interrupted, and clients would have to
     /// wait for the next leader to resume it.
-    fn permits(&self) -> Result<(), JournalError> {
-        if self.near.load(Ordering::SeqCst) {
+    fn check_running(&self) -> Result<(), JournalError> {
+        if self.started.load(Ordering::SeqCst) {
             return Err(JournalError::Unavailable("this replica of the operator is about to stop".to_owned()));
         }
         Ok(())
@@ -88,59 +88,59 @@ impl Ending {
 
     /// Checks whether `recovery` may start, just before its record is created. Remembers a blocked failover, because
     /// that cluster's clients now wait for the next leader.
-    fn permits_this(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        let permitted = self.permits();
+    fn check_recovery(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        let permitted = self.check_running();
         if permitted.is_err() && recovery.part == Part::Primary && !recovery.cause.hands_over() {
-            self.refused.store(true, Ordering::SeqCst);
+            self.failover_blocked.store(true, Ordering::SeqCst);
         }
         permitted
     }
 
     /// Checks whether a blocked failover is waiting for the next leader.
-    pub(super) fn refused(&self) -> bool {
-        self.refused.load(Ordering::SeqCst)
+    pub(super) fn has_blocked_failover(&self) -> bool {
+        self.failover_blocked.load(Ordering::SeqCst)
     }
 
     /// Checks whether a statement that allows or blocks writes may still reach a server.
-    pub(super) fn unanswered(&self) -> bool {
-        self.unanswered.load(Ordering::SeqCst) > 0
+    pub(super) fn has_pending_statement(&self) -> bool {
+        self.pending_statements.load(Ordering::SeqCst) > 0
     }
 
     /// Counts a statement as pending until the server responds. It stays pending forever if contact with the server
     /// fails or the future is dropped.
-    async fn count<T>(&self, say: impl Future<Output = Result<T, ActionError>>) -> Result<T, ActionError> {
-        self.unanswered.fetch_add(1, Ordering::SeqCst);
-        let result = say.await;
+    async fn track<T>(&self, statement: impl Future<Output = Result<T, ActionError>>) -> Result<T, ActionError> {
+        self.pending_statements.fetch_add(1, Ordering::SeqCst);
+        let result = statement.await;
         if !matches!(result, Err(ActionError::Contact { .. })) {
-            self.unanswered.fetch_sub(1, Ordering::SeqCst);
+            self.pending_statements.fetch_sub(1, Ordering::SeqCst);
         }
         result
     }
 }
 
-impl std::fmt::Debug for ClusterWorld {
+impl std::fmt::Debug for ClusterPorts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ClusterWorld").field("records", &self.records).finish_non_exhaustive()
     }
 }
 
-impl ClusterWorld {
+impl ClusterPorts {
     /// Notifies the hooks and the telemetry that the record was written.
     fn written(&self, recovery: &Recovery) {
         if let Some(hooks) = &self.hooks {
-            hooks.told(recovery);
+            hooks.recorded(recovery);
         }
-        self.teller.written(recovery, &self.metrics, self.clock.now());
+        self.reporter.written(recovery, &self.metrics, self.clock.now());
     }
 }
 
-impl Servers for ClusterWorld {
+impl Servers for ClusterPorts {
     async fn act(&self, addr: &ServerAddr, action: Action, budget_ms: u64) -> Result<Box<Observation>, ActionError> {
         // Track statements that allow or block writes. The next leader must not find a server writable that becomes
         // read-only a moment later, or the reverse.
-        let (name, counts) = (action.name(), matches!(action, Action::Unfence | Action::BlockWrites));
+        let (name, tracked) = (action.name(), matches!(action, Action::Unfence | Action::BlockWrites));
         let act = self.servers.act(addr, action, budget_ms);
-        let act = async { if counts { self.ending.count(act).await } else { act.await } };
+        let act = async { if tracked { self.shutdown.track(act).await } else { act.await } };
         passing(name, Box::pin(act)).await
     }
 
@@ -149,19 +149,19 @@ impl Servers for ClusterWorld {
     }
 }
 
-impl Journal for ClusterWorld {
+impl Journal for ClusterPorts {
     async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        self.ending.permits_this(recovery)?;
+        self.shutdown.check_recovery(recovery)?;
         passing("Begin", Box::pin(self.records.begin(recovery))).await?;
         self.written(recovery);
         match &self.hooks {
-            Some(hooks) => hooks.ask(recovery).await.map_err(JournalError::Vetoed),
+            Some(hooks) => hooks.await_pre_failover(recovery).await.map_err(JournalError::Vetoed),
             None => Ok(()),
         }
     }
 
     fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
-        self.turns.ask(cluster, priority, now)
+        self.limiter.ask(cluster, priority, now)
     }
 
     async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
@@ -185,7 +185,7 @@ impl Journal for ClusterWorld {
             if let Some(routing) = routing {
                 routing.forget().await;
             }
-            self.teller.taken_back(&recovery, &over.reason, &self.metrics);
+            self.reporter.taken_back(&recovery, &over.reason, &self.metrics);
         }
         Ok(recovery)
     }
@@ -194,15 +194,15 @@ impl Journal for ClusterWorld {
         passing("Refuse", Box::pin(self.records.refuse(name, reason))).await
     }
 
-    async fn checked(&self, asked: &Request, checked: Checked) -> Result<Checked, JournalError> {
+    async fn checked(&self, request: &Request, checked: Checked) -> Result<Checked, JournalError> {
         if checked.servers().is_some() {
-            self.ending.permits()?;
+            self.shutdown.check_running()?;
         }
         let checked = match &self.hooks {
-            Some(hooks) => Box::pin(hooks.check(asked, checked)).await,
+            Some(hooks) => Box::pin(hooks.check(request, checked)).await,
             None => checked,
         };
-        passing("Checked", Box::pin(self.switchovers.checked(asked, &checked))).await?;
+        passing("Checked", Box::pin(self.switchovers.checked(request, &checked))).await?;
         Ok(checked)
     }
 
@@ -217,9 +217,9 @@ impl Journal for ClusterWorld {
 
     async fn route(&self, primary: Option<&ServerAddr>) -> Result<(), JournalError> {
         let Some(routing) = self.routing.borrow().clone() else { return Ok(()) };
-        let holds = || self.leader_until().is_some_and(|until| until > self.clock.now());
-        let what = if primary.is_some() { "Route" } else { "Withdraw" };
-        match passing(what, routing.publish_if(primary, holds)).await {
+        let still_leader = || self.leader_until().is_some_and(|until| until > self.clock.now());
+        let failpoint = if primary.is_some() { "Route" } else { "Withdraw" };
+        match passing(failpoint, routing.publish_if(primary, still_leader)).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(JournalError::Unavailable("leadership is not sure any more".to_owned())),
             Err(error) => Err(JournalError::Unavailable(error.to_string())),
@@ -227,7 +227,7 @@ impl Journal for ClusterWorld {
     }
 }
 
-impl Jobs for ClusterWorld {
+impl Jobs for ClusterPorts {
     fn job_for(&self, record: &str, request: &str) -> Option<String> {
         self.jobs.as_ref().map(|jobs| jobs.name(record, request))
     }
@@ -246,13 +246,13 @@ impl Jobs for ClusterWorld {
     }
 }
 
-impl Leadership for ClusterWorld {
+impl Leadership for ClusterPorts {
     fn leader_until(&self) -> Option<Mono> {
-        self.right.leader_until()
+        self.leadership.leader_until()
     }
 }
 
-impl Clock for ClusterWorld {
+impl Clock for ClusterPorts {
     fn now(&self) -> Mono {
         self.clock.now()
     }
@@ -276,20 +276,20 @@ mod tests {
 
     #[tokio::test]
     async fn statement_without_a_response_stays_pending() {
-        let ending = Ending::default();
-        ending.count(async { Ok(()) }).await.unwrap();
+        let shutdown = Shutdown::default();
+        shutdown.track(async { Ok(()) }).await.unwrap();
         let refused = ActionError::Precondition { server: addr("r1"), reason: "too late".to_owned() };
-        assert!(ending.count(async { Err::<(), _>(refused) }).await.is_err());
-        assert!(!ending.unanswered());
+        assert!(shutdown.track(async { Err::<(), _>(refused) }).await.is_err());
+        assert!(!shutdown.has_pending_statement());
         {
-            let mut waits = std::pin::pin!(ending.count(std::future::pending::<Result<(), _>>()));
+            let mut waits = std::pin::pin!(shutdown.track(std::future::pending::<Result<(), _>>()));
             assert!(futures::poll!(waits.as_mut()).is_pending());
         }
-        assert!(ending.unanswered(), "nobody waited for the answer");
-        let silent = Ending::default();
+        assert!(shutdown.has_pending_statement(), "nobody waited for the answer");
+        let silent = Shutdown::default();
         let failure = Failure { at: Mono(1), kind: FailureKind::Silent, message: String::new() };
         let contact = ActionError::Contact { server: addr("r1"), failure };
-        assert!(silent.count(async { Err::<(), _>(contact) }).await.is_err());
-        assert!(silent.unanswered());
+        assert!(silent.track(async { Err::<(), _>(contact) }).await.is_err());
+        assert!(silent.has_pending_statement());
     }
 }

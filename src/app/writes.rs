@@ -12,7 +12,7 @@ use futures::{FutureExt, future::BoxFuture};
 use kube::{Client, Config, client::ClientBuilder};
 use tower::{Layer, Service, buffer::BufferLayer};
 
-use super::order::Order;
+use super::order::PriorityLayer;
 use crate::{
     engine::{clock::SystemClock, ports::Clock},
     telemetry::{
@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Capacity of the buffer for requests that have been admitted but not sent yet.
-const UNDER_WAY: usize = 1024;
+const BUFFERED: usize = 1024;
 
 /// Creates an API client whose requests are prioritized and whose writes are counted.
 ///
@@ -30,7 +30,7 @@ const UNDER_WAY: usize = 1024;
 /// [`kube::Error`] when certificates or credentials in `config` cannot be used.
 pub(super) fn client(config: Config, counter: &Counter) -> Result<Client, kube::Error> {
     let counted = ClientBuilder::try_from(config)?.with_layer(counter);
-    Ok(counted.with_layer(&BufferLayer::new(UNDER_WAY)).with_layer(&Order::default()).build())
+    Ok(counted.with_layer(&BufferLayer::new(BUFFERED)).with_layer(&PriorityLayer::default()).build())
 }
 
 /// Tower layer that counts writes.
@@ -71,9 +71,9 @@ where
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let reads = request.method() == Method::GET;
         let write = (!reads).then(|| Write::new(&self.counter, request.uri().path()));
-        let answer = self.inner.call(request);
+        let response = self.inner.call(request);
         async move {
-            let result = answer.await;
+            let result = response.await;
             if let (Some(mut write), Ok(response)) = (write, &result) {
                 write.outcome = match response.status().as_u16() {
                     200..300 => WriteOutcome::Applied,
@@ -81,7 +81,7 @@ where
                     400..500 if response.status().as_u16() != 429 => WriteOutcome::Refused,
                     _ => WriteOutcome::Failed,
                 };
-                write.said = format!("the api server answers {}", response.status());
+                write.response_text = format!("the api server answers {}", response.status());
             }
             result
         }
@@ -97,15 +97,23 @@ struct Write {
     started: Instant,
     at_unix_ms: u64,
     outcome: WriteOutcome,
-    said: String,
+    response_text: String,
 }
 
 impl Write {
     fn new(counter: &Counter, path: &str) -> Self {
-        let (kind, object) = about(path);
-        let (at_unix_ms, said) = (counter.clock.wall_ms(), "no answer".to_owned());
+        let (kind, object) = kind_and_name(path);
+        let (at_unix_ms, response_text) = (counter.clock.wall_ms(), "no answer".to_owned());
         let started = Instant::now();
-        Self { counter: counter.clone(), kind, object, started, at_unix_ms, outcome: WriteOutcome::Failed, said }
+        Self {
+            counter: counter.clone(),
+            kind,
+            object,
+            started,
+            at_unix_ms,
+            outcome: WriteOutcome::Failed,
+            response_text,
+        }
     }
 }
 
@@ -113,7 +121,7 @@ impl Drop for Write {
     fn drop(&mut self) {
         let Self { kind, object, outcome, at_unix_ms, .. } = &*self;
         let took_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let error = if *outcome == WriteOutcome::Applied { "" } else { &self.said };
+        let error = if *outcome == WriteOutcome::Applied { "" } else { &self.response_text };
         let (outcome, at_unix_ms) = (*outcome, *at_unix_ms);
         if *kind == "Lease" {
             LeaseWritten { lease: object, outcome, took_ms, at_unix_ms, error }.emit(&self.counter.metrics);
@@ -124,9 +132,9 @@ impl Drop for Write {
 }
 
 /// Returns the kind and `namespace/name` of the object in a request path. Unlisted kinds are reported as `Other`.
-fn about(path: &str) -> (&'static str, String) {
-    let mut words = path.split('/').skip_while(|word| *word != "namespaces").skip(1);
-    let (namespace, plural, name) = (words.next(), words.next(), words.next());
+fn kind_and_name(path: &str) -> (&'static str, String) {
+    let mut segments = path.split('/').skip_while(|segment| *segment != "namespaces").skip(1);
+    let (namespace, plural, name) = (segments.next(), segments.next(), segments.next());
     let kind = match plural {
         Some("mysqlclusters") => "MysqlCluster",
         Some("mysqlfailovers") => "MysqlFailover",
@@ -157,7 +165,7 @@ mod tests {
             ("/apis/batch/v1/namespaces/prod/jobs", "Job", "prod/"),
             ("/api/v1/nodes/a", "Other", "/"),
         ] {
-            assert_eq!(about(path), (kind, object.to_owned()), "{path}");
+            assert_eq!(kind_and_name(path), (kind, object.to_owned()), "{path}");
         }
     }
 
@@ -165,14 +173,14 @@ mod tests {
     async fn only_writes_are_counted_including_canceled_ones() {
         let metrics = Arc::new(Metrics::new("1").unwrap());
         let counter = Counter { metrics: Arc::clone(&metrics), clock: SystemClock::start() };
-        let answer = |request: Request<()>| async move {
+        let response = |request: Request<()>| async move {
             if request.method() == Method::DELETE {
                 std::future::pending::<()>().await;
             }
             let status = if request.method() == Method::PUT { 409 } else { 200 };
             Ok::<_, Infallible>(Response::builder().status(status).body(()).unwrap())
         };
-        let mut service = counter.layer(service_fn(answer));
+        let mut service = counter.layer(service_fn(response));
         let path = "/apis/mysql.baton.dev/v1alpha1/namespaces/prod/mysqlclusters/shop";
         for method in [Method::GET, Method::PATCH, Method::PUT, Method::DELETE] {
             let request = Request::builder().method(method).uri(path).body(()).unwrap();

@@ -49,7 +49,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest problem in the status, in bytes. An error of the API server can quote the whole template.
 const PROBLEM_LEN_MAX: usize = 2048;
 /// Condition reasons of transient failures, which can clear without user action.
-const PASSING: [Reason; 2] = [Reason::SourceFailed, Reason::ApiUnavailable];
+const TRANSIENT_REASONS: [Reason; 2] = [Reason::SourceFailed, Reason::ApiUnavailable];
 /// The CA certificate's key in a source's Secret. For an HTTP source, all other keys are sent as headers.
 const CA: &str = "ca.crt";
 
@@ -351,8 +351,9 @@ fn status(found: Option<&Found>, before: &MysqlFleetStatus, generation: Option<i
     let short = |text: &String| conditions::cut(text, PROBLEM_LEN_MAX).to_owned();
     let message = found.problems.first().or(found.warnings.first()).map(short).unwrap_or_default();
     let condition = |type_, holds: bool| Wanted::new(type_, Truth::from(holds), found.reason, &message);
-    let (well, passes) = (found.problems.is_empty(), PASSING.iter().any(|reason| reason.is(found.reason)));
-    let stalled = !well && !passes;
+    let (healthy, transient) =
+        (found.problems.is_empty(), TRANSIENT_REASONS.iter().any(|reason| reason.is(found.reason)));
+    let stalled = !healthy && !transient;
     let read = found.clusters.is_some();
     MysqlFleetStatus {
         observed_generation: generation,
@@ -360,7 +361,11 @@ fn status(found: Option<&Found>, before: &MysqlFleetStatus, generation: Option<i
         missing: number(found.missing).filter(|_| read).or(before.missing),
         problems: found.problems.iter().take(PROBLEMS_MAX).map(short).collect(),
         warnings: found.warnings.iter().map(short).collect(),
-        conditions: render([condition("Ready", well), condition("Reconciling", passes), condition("Stalled", stalled)]),
+        conditions: render([
+            condition("Ready", healthy),
+            condition("Reconciling", transient),
+            condition("Stalled", stalled),
+        ]),
     }
 }
 
@@ -415,9 +420,9 @@ mod tests {
     use crate::testing::api_server::{ApiServer, Fault, Verb};
 
     /// Returns `type status reason` for each condition.
-    fn told(status: &MysqlFleetStatus) -> Vec<String> {
-        let told = |one: &Condition| format!("{} {} {}", one.type_, one.status, one.reason);
-        status.conditions.iter().map(told).collect()
+    fn summary(status: &MysqlFleetStatus) -> Vec<String> {
+        let summary = |one: &Condition| format!("{} {} {}", one.type_, one.status, one.reason);
+        status.conditions.iter().map(summary).collect()
     }
 
     #[test]
@@ -430,16 +435,20 @@ mod tests {
             reason,
         };
         let reading = status(None, &MysqlFleetStatus::default(), Some(1));
-        assert_eq!(told(&reading), ["Ready Unknown Reading", "Reconciling True Reading", "Stalled False Reading"]);
-        let well = status(Some(&found(&[], "InStep")), &reading, Some(1));
-        assert_eq!(told(&well), ["Ready True InStep", "Reconciling False InStep", "Stalled False InStep"]);
-        let wrong = status(Some(&found(&["it has no name"], "Incomplete")), &well, Some(1));
-        assert_eq!(told(&wrong), ["Ready False Incomplete", "Reconciling False Incomplete", "Stalled True Incomplete"]);
+        assert_eq!(summary(&reading), ["Ready Unknown Reading", "Reconciling True Reading", "Stalled False Reading"]);
+        let healthy = status(Some(&found(&[], "InStep")), &reading, Some(1));
+        assert_eq!(summary(&healthy), ["Ready True InStep", "Reconciling False InStep", "Stalled False InStep"]);
+        let wrong = status(Some(&found(&["it has no name"], "Incomplete")), &healthy, Some(1));
+        assert_eq!(
+            summary(&wrong),
+            ["Ready False Incomplete", "Reconciling False Incomplete", "Stalled True Incomplete"]
+        );
         assert_eq!(wrong.conditions[2].message, "it has no name");
         for reason in ["SourceFailed", "ApiUnavailable"] {
-            let passes = status(Some(&found(&["no answer in time"], reason)), &well, Some(1));
-            let wanted = ["Ready False", "Reconciling True", "Stalled False"].map(|told| format!("{told} {reason}"));
-            assert_eq!(told(&passes), wanted, "who waits for the fleet goes on waiting");
+            let transient = status(Some(&found(&["no answer in time"], reason)), &healthy, Some(1));
+            let wanted =
+                ["Ready False", "Reconciling True", "Stalled False"].map(|summary| format!("{summary} {reason}"));
+            assert_eq!(summary(&transient), wanted, "who waits for the fleet goes on waiting");
         }
         let changed = status(None, &wrong, Some(2));
         assert_eq!((changed.observed_generation, changed.clusters, changed.problems.len()), (Some(2), Some(2), 1));

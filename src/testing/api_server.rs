@@ -172,7 +172,7 @@ impl ApiServer {
         let text = |path: &str| object.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
         let key = Key::new(resource, &text("/metadata/namespace"), &text("/metadata/name"));
         let (stored, change) = lock(&self.state.store).put(key, object.clone());
-        self.tell(change);
+        self.notify(change);
         stored
     }
 
@@ -180,7 +180,7 @@ impl ApiServer {
     pub fn remove(&self, resource: &str, namespace: &str, name: &str) {
         let removed = lock(&self.state.store).delete(&Key::new(resource, namespace, name), &Value::Null);
         if let Ok((_, change)) = removed {
-            self.tell(change);
+            self.notify(change);
         }
     }
 
@@ -195,7 +195,7 @@ impl ApiServer {
         *lock(&self.state.proxied) = Box::new(proxied);
     }
 
-    fn tell(&self, change: Change) {
+    fn notify(&self, change: Change) {
         // Sending fails only if no watch is open, which is harmless.
         drop(self.state.changes.send(change));
     }
@@ -213,25 +213,25 @@ impl ApiServer {
         lock(&self.state.calls).push(call.clone());
         let fault = lock(&self.state.faults)(&call);
         match fault {
-            None => self.answer(&parsed, body),
+            None => self.respond(&parsed, body),
             Some(Fault::Refuse(code)) => failure(&Failure::injected(code, "injected fault")),
             Some(Fault::DoneBut(code)) => {
-                drop(self.answer(&parsed, body));
+                drop(self.respond(&parsed, body));
                 failure(&Failure::injected(code, "injected fault after the fact"))
             }
             Some(Fault::Hang) => std::future::pending().await,
             Some(Fault::DoneButHang) => {
-                drop(self.answer(&parsed, body));
+                drop(self.respond(&parsed, body));
                 std::future::pending().await
             }
             Some(Fault::Delay(ms)) => {
                 tokio::time::sleep(Duration::from_millis(ms)).await;
-                self.answer(&parsed, body)
+                self.respond(&parsed, body)
             }
         }
     }
 
-    fn answer(&self, parsed: &Parsed, mut body: Value) -> Response {
+    fn respond(&self, parsed: &Parsed, mut body: Value) -> Response {
         match parsed.verb {
             // Reviews are answered, but not stored.
             Verb::Create if matches!(&*parsed.resource, "tokenreviews" | "subjectaccessreviews") => {
@@ -284,7 +284,7 @@ impl ApiServer {
         let changed = store.version() != before;
         drop(store);
         if changed {
-            self.tell(change);
+            self.notify(change);
         }
         let code = if parsed.verb == Verb::Create { StatusCode::CREATED } else { StatusCode::OK };
         Ok((code, object))
@@ -299,7 +299,7 @@ impl ApiServer {
             return Body::from(format!("{event}\n")).into_response();
         };
         drop(store);
-        let (wanted, cut) = (parsed.clone(), self.state.cuts.subscribe());
+        let (request, cut) = (parsed.clone(), self.state.cuts.subscribe());
         let live = stream::unfold((live, cut), |(mut live, mut cut)| async move {
             tokio::select! {
                 change = live.recv() => change.ok().map(|change| (change, (live, cut))),
@@ -309,7 +309,7 @@ impl ApiServer {
         let events = stream::iter(missed).chain(live).filter_map(move |change| {
             // Like the real API server, send the type first: the client can then parse the object without buffering it.
             let text = |event: Value| format!("{{\"type\":{},\"object\":{}}}\n", event["type"], event["object"]);
-            let line = change.event(&wanted).map(|event| Ok::<_, std::io::Error>(text(event)));
+            let line = change.event(&request).map(|event| Ok::<_, std::io::Error>(text(event)));
             std::future::ready(line)
         });
         Body::from_stream(events).into_response()

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Interval at which export Jobs are polled.
-const AGAIN: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Spec and quarantined servers to export. `None` if exports are not configured or this process is not the leader.
 type Work = Option<(Arc<Desired>, Vec<Quarantined>)>;
@@ -34,25 +34,25 @@ type Work = Option<(Arc<Desired>, Vec<Quarantined>)>;
 /// routing updates.
 pub(super) struct Exports {
     work: watch::Sender<Work>,
-    shown: watch::Receiver<BTreeMap<ServerAddr, Exported>>,
+    statuses: watch::Receiver<BTreeMap<ServerAddr, Exported>>,
     _task: Task,
 }
 
 impl Exports {
     pub(super) fn new(shared: Shared, key: ClusterKey) -> Self {
-        let (work, todo) = watch::channel(None);
-        let (sender, shown) = watch::channel(BTreeMap::new());
-        let task = ExportController { shared, key, known: BTreeMap::new(), shown: sender }.run(todo);
-        Self { work, shown, _task: spawn(task) }
+        let (work, work_receiver) = watch::channel(None);
+        let (sender, statuses) = watch::channel(BTreeMap::new());
+        let task = ExportController { shared, key, known: BTreeMap::new(), statuses: sender }.run(work_receiver);
+        Self { work, statuses, _task: spawn(task) }
     }
 
     /// Passes the current spec and list of quarantined servers to the export task.
-    pub(super) fn want(&self, desired: Option<&Arc<Desired>>, quarantined: &[Quarantined]) {
-        let wanted = desired.filter(|desired| desired.export.is_some());
-        let work = wanted.map(|desired| (Arc::clone(desired), quarantined.to_vec()));
+    pub(super) fn set_work(&self, desired: Option<&Arc<Desired>>, quarantined: &[Quarantined]) {
+        let enabled = desired.filter(|desired| desired.export.is_some());
+        let work = enabled.map(|desired| (Arc::clone(desired), quarantined.to_vec()));
         self.work.send_if_modified(|old| {
             let same = match (&*old, &work) {
-                (Some((desired, all)), Some((wanted, now))) => Arc::ptr_eq(desired, wanted) && all == now,
+                (Some((desired, all)), Some((enabled, now))) => Arc::ptr_eq(desired, enabled) && all == now,
                 (None, None) => true,
                 _ => false,
             };
@@ -63,18 +63,18 @@ impl Exports {
 
     /// Returns the export state of each server for the status. An export that the status already records as complete is
     /// reported as succeeded, even before its Job has been polled.
-    pub(super) fn shown(
+    pub(super) fn statuses(
         &self,
         key: &ClusterKey,
         desired: &Desired,
         all: &[Quarantined],
     ) -> BTreeMap<ServerAddr, Exported> {
-        let mut found = self.shown.borrow().clone();
-        let Some(wish) = &desired.export else { return found };
+        let mut found = self.statuses.borrow().clone();
+        let Some(spec) = &desired.export else { return found };
         for one in all {
-            let export = Export::of(key, &desired.uid, wish, one);
-            let saved = export.filter(|export| desired.saved.get(&one.server) == Some(&export.job));
-            found.extend(saved.map(|export| {
+            let export = Export::of(key, &desired.uid, spec, one);
+            let completed = export.filter(|export| desired.saved.get(&one.server) == Some(&export.job));
+            found.extend(completed.map(|export| {
                 let Export { job, place, .. } = export;
                 (one.server.clone(), Exported { job, place, progress: Progress::Succeeded })
             }));
@@ -88,59 +88,60 @@ struct ExportController {
     shared: Shared,
     key: ClusterKey,
     known: BTreeMap<ServerAddr, (Export, Progress, Instant)>,
-    shown: watch::Sender<BTreeMap<ServerAddr, Exported>>,
+    statuses: watch::Sender<BTreeMap<ServerAddr, Exported>>,
 }
 
 impl ExportController {
-    async fn run(mut self, mut todo: watch::Receiver<Work>) {
+    async fn run(mut self, mut work_receiver: watch::Receiver<Work>) {
         loop {
-            let work = todo.borrow_and_update().clone();
+            let work = work_receiver.borrow_and_update().clone();
             match &work {
-                Some((desired, quarantined)) => Box::pin(self.round(desired, quarantined)).await,
+                Some((desired, quarantined)) => Box::pin(self.reconcile(desired, quarantined)).await,
                 None => self.known.clear(),
             }
-            send_if_changed(&self.shown, self.known.iter().map(shown).collect());
+            send_if_changed(&self.statuses, self.known.iter().map(status).collect());
             let done = self.known.values().all(|(_, progress, _)| *progress == Progress::Succeeded);
-            if !next_round(&mut todo, if done { Duration::MAX } else { AGAIN }).await {
+            if !next_round(&mut work_receiver, if done { Duration::MAX } else { POLL_INTERVAL }).await {
                 return;
             }
         }
     }
 
-    async fn round(&mut self, desired: &Desired, quarantined: &[Quarantined]) {
-        let Some(wish) = &desired.export else { return };
+    async fn reconcile(&mut self, desired: &Desired, quarantined: &[Quarantined]) {
+        let Some(spec) = &desired.export else { return };
         self.known.retain(|addr, _| quarantined.iter().any(|one| one.server == *addr));
         for one in quarantined {
-            let Some(export) = Export::of(&self.key, &desired.uid, wish, one) else {
+            let Some(export) = Export::of(&self.key, &desired.uid, spec, one) else {
                 self.known.remove(&one.server);
                 continue;
             };
             let known = self.known.get(&one.server).filter(|(known, ..)| *known == export);
-            let rests = |progress: &Progress, at: &Instant| *progress == Progress::Succeeded || at.elapsed() < AGAIN;
-            if known.is_some_and(|(_, progress, at)| rests(progress, at)) {
+            let is_current =
+                |progress: &Progress, at: &Instant| *progress == Progress::Succeeded || at.elapsed() < POLL_INTERVAL;
+            if known.is_some_and(|(_, progress, at)| is_current(progress, at)) {
                 continue;
             }
             let progress = match () {
                 // The status records the export as complete. Do not query the Job, which may have been deleted.
                 () if desired.saved.get(&one.server) == Some(&export.job) => Progress::Succeeded,
                 () if !self.shared.leads() => return,
-                () => progress(&self.shared, &self.key, &desired.uid, wish, &export, one).await,
+                () => progress(&self.shared, &self.key, &desired.uid, spec, &export, one).await,
             };
             self.known.insert(one.server.clone(), (export, progress, Instant::now()));
         }
     }
 }
 
-fn shown((addr, (export, progress, _)): (&ServerAddr, &(Export, Progress, Instant))) -> (ServerAddr, Exported) {
-    let shown = Exported { job: export.job.clone(), place: export.place.clone(), progress: progress.clone() };
-    (addr.clone(), shown)
+fn status((addr, (export, progress, _)): (&ServerAddr, &(Export, Progress, Instant))) -> (ServerAddr, Exported) {
+    let status = Exported { job: export.job.clone(), place: export.place.clone(), progress: progress.clone() };
+    (addr.clone(), status)
 }
 
 async fn progress(
     shared: &Shared,
     key: &ClusterKey,
     uid: &str,
-    wish: &Wish,
+    spec: &Wish,
     export: &Export,
     one: &Quarantined,
 ) -> Progress {
@@ -153,7 +154,7 @@ async fn progress(
         );
     };
     let jobs = Jobs::new(&shared.client, jobs.setup.clone());
-    match jobs.ensure(&export.task(key, uid, wish, one)).await {
+    match jobs.ensure(&export.task(key, uid, spec, one)).await {
         Ok(Outcome::Pending) => Progress::Pending,
         Ok(Outcome::Running) => Progress::Running,
         Ok(Outcome::Succeeded) => Progress::Succeeded,

@@ -5,26 +5,26 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::sleep;
 
-use super::super::pictures::Pictures;
+use super::super::pictures::ClusterRegistry;
 use crate::{core::id::ClusterKey, telemetry::metrics::Metrics};
 
 /// Update interval of the metric. Prometheus usually scrapes less often than this.
-const PACE: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Updates the lag metric until the task is aborted.
-pub(super) async fn measure(pictures: Pictures, metrics: Arc<Metrics>, key: ClusterKey) {
+pub(super) async fn measure(registry: ClusterRegistry, metrics: Arc<Metrics>, key: ClusterKey) {
     loop {
-        match pictures.door(&key) {
-            Some(door) => {
+        match registry.handle(&key) {
+            Some(handle) => {
                 // If the cluster task is too busy to respond, keep the previous value. Removing the series would reset
                 // the `for` timer of a pending alert.
-                if let Some(picture) = door.picture().await {
+                if let Some(picture) = handle.query().await {
                     metrics.replica_lag(&key, picture.worst_lag());
                 }
             }
             None => metrics.replica_lag(&key, None),
         }
-        sleep(PACE).await;
+        sleep(INTERVAL).await;
     }
 }
 
@@ -34,7 +34,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        app::{feed::Wanted, pictures::Door, tasks::spawn},
+        app::{feed::ClusterResources, pictures::ClusterHandle, tasks::spawn},
         engine::{
             facts::History,
             picture::{Ask, Picture},
@@ -44,28 +44,28 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn lag_metric_is_exported_only_while_the_cluster_task_runs() {
-        let (pictures, metrics) = (Pictures::default(), Arc::new(Metrics::new("1").unwrap()));
+        let (registry, metrics) = (ClusterRegistry::default(), Arc::new(Metrics::new("1").unwrap()));
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.server("r1").observation.channels[0].seconds_behind = Some(7200);
         let picture = Arc::new(Picture::new(cluster.look(), policy(), History::default(), None));
-        let (shown, view) = watch::channel(None);
-        let (asks, mut asked) = mpsc::channel::<Ask>(4);
-        pictures.open(&key, Door::new(view, asks, watch::channel(Wanted::default()).1));
+        let (view_sender, view) = watch::channel(None);
+        let (queries, mut asked) = mpsc::channel::<Ask>(4);
+        registry.open(&key, ClusterHandle::new(view, queries, watch::channel(ClusterResources::default()).1));
         tokio::spawn(async move {
             while let Some(ask) = asked.recv().await {
                 drop(ask.send(picture.clone()));
             }
         });
-        let _measuring = spawn(measure(pictures, Arc::clone(&metrics), key));
-        let told = || {
+        let _task = spawn(measure(registry, Arc::clone(&metrics), key));
+        let series = || {
             let text = metrics.text().unwrap();
             text.lines().find(|line| line.starts_with("baton_cluster_replica_lag_seconds{")).map(str::to_owned)
         };
-        sleep(PACE / 2).await;
-        assert_eq!(told().as_deref(), Some(r#"baton_cluster_replica_lag_seconds{cluster="prod/shop"} 7200"#));
-        drop(shown);
-        sleep(PACE).await;
-        assert_eq!(told(), None);
+        sleep(INTERVAL / 2).await;
+        assert_eq!(series().as_deref(), Some(r#"baton_cluster_replica_lag_seconds{cluster="prod/shop"} 7200"#));
+        drop(view_sender);
+        sleep(INTERVAL).await;
+        assert_eq!(series(), None);
     }
 }

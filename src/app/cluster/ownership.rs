@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::{ROUND, Wanted};
+use super::{ClusterResources, ROUND};
 use crate::{
     app::tasks::next_round,
     core::{id::ClusterKey, status::ClusterView},
@@ -57,8 +57,8 @@ pub(super) fn visible(view: &ClusterView, ownership: &Ownership) -> bool {
 }
 
 /// The state of an object in conflict, in the form that the HTTP API has for refused objects.
-pub(super) fn refused(wanted: &Wanted, ownership: &Ownership) -> Option<Wanted> {
-    let (Ownership::Conflict(conflict), Some(desired)) = (ownership, &wanted.desired) else { return None };
+pub(super) fn refused(resources: &ClusterResources, ownership: &Ownership) -> Option<ClusterResources> {
+    let (Ownership::Conflict(conflict), Some(desired)) = (ownership, &resources.desired) else { return None };
     let refusal = Refusal {
         generation: desired.generation,
         cluster_name: desired.policy.cluster_name.clone(),
@@ -66,7 +66,7 @@ pub(super) fn refused(wanted: &Wanted, ownership: &Ownership) -> Option<Wanted> 
         stop: true,
         changes: desired.registered.changes.clone(),
     };
-    Some(Wanted { desired: None, refusal: Some(refusal), objects: wanted.objects.clone() })
+    Some(ClusterResources { desired: None, refusal: Some(refusal), objects: resources.objects.clone() })
 }
 
 /// Logs the start and the end of a conflict once, and keeps the condition metrics in step with the status.

@@ -28,9 +28,9 @@ pub(super) async fn relay(
     to: mpsc::Sender<(ServerAddr, Look)>,
 ) {
     let mut failing = BTreeMap::new();
-    while let Some((addr, look)) = from.recv().await {
-        tell(&key, &metrics, &mut failing, &addr, &look);
-        if to.send((addr, look)).await.is_err() {
+    while let Some((addr, result)) = from.recv().await {
+        report(&key, &metrics, &mut failing, &addr, &result);
+        if to.send((addr, result)).await.is_err() {
             return;
         }
     }
@@ -39,12 +39,12 @@ pub(super) async fn relay(
 /// Unresponsive servers, each with the kind of its latest failure and the time of its first.
 type Failing = BTreeMap<ServerAddr, (FailureKind, Mono)>;
 
-fn tell(cluster: &ClusterKey, metrics: &Metrics, failing: &mut Failing, server: &ServerAddr, look: &Look) {
-    match look {
-        Ok(seen) => {
-            Probed { cluster, server, took_ms: seen.took_ms }.emit(metrics);
+fn report(cluster: &ClusterKey, metrics: &Metrics, failing: &mut Failing, server: &ServerAddr, result: &Look) {
+    match result {
+        Ok(observation) => {
+            Probed { cluster, server, took_ms: observation.took_ms }.emit(metrics);
             if let Some((_, since)) = failing.remove(server) {
-                ServerBack { cluster, server, down_ms: seen.at.since_ms(since) }.emit(metrics);
+                ServerBack { cluster, server, down_ms: observation.at.since_ms(since) }.emit(metrics);
             }
         }
         Err(failure) => {

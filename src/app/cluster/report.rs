@@ -12,11 +12,11 @@ use super::{
         orphans,
         tasks::{Task, send_if_changed, spawn},
     },
-    Engine, Wanted,
+    ClusterResources, Engine,
     exports::Exports,
     ownership::{ConflictLog, visible},
-    seldom::Seldom,
-    tend::Tending,
+    seldom::EventRateLimiter,
+    tend::GarbageCollector,
 };
 use crate::{
     core::{
@@ -38,76 +38,81 @@ use crate::{
 };
 
 /// Interval at which the primary Service is read back and compared with the spec.
-const ROUTING: Duration = Duration::from_secs(30);
+const ROUTING_CHECK: Duration = Duration::from_secs(30);
 /// Retry interval after a failed routing update.
 const ROUTING_RETRY: Duration = Duration::from_secs(2);
 
 /// Time for which new analyses are not reported during a recovery, because the recovery itself causes them. Most
 /// recoveries finish sooner.
-const STEADY: Duration = Duration::from_secs(30);
+const ANALYSES_FREEZE: Duration = Duration::from_secs(30);
 /// Time for which a cluster may be unmanaged before pending requests for it are refused.
-const UNSERVED: Duration = Duration::from_secs(3);
+const UNMANAGED_GRACE: Duration = Duration::from_secs(3);
 
 /// Writes the status, routing, Events and metrics of one cluster.
-pub(super) struct Report {
+pub(super) struct StatusReporter {
     shared: Shared,
     key: ClusterKey,
-    shown: watch::Sender<Option<Shown>>,
-    led: bool,
-    tending: Tending,
+    status: watch::Sender<Option<Shown>>,
+    was_leader: bool,
+    collector: GarbageCollector,
     /// Objects at the time when record progress was last copied into the MysqlSwitchover statuses.
-    followed: Option<Objects>,
+    synced: Option<Objects>,
     ensured: Option<(Arc<Routing>, Instant)>,
     failed: Option<(Problem, Instant)>,
     /// View that was last reported in logs, metrics and Events.
-    told: Option<ClusterView>,
+    reported: Option<ClusterView>,
     /// Time at which the reported view last entered or left a recovery.
-    turned: Instant,
-    often: Seldom,
+    recovery_changed_at: Instant,
+    event_limiter: EventRateLimiter,
     /// Time since which the cluster has been unmanaged, because its spec is invalid or it conflicts with another
     /// cluster.
-    unserved: Option<Instant>,
+    unmanaged_since: Option<Instant>,
     /// UIDs of the requests that were last refused because the cluster is unmanaged.
     refused: Vec<String>,
     exports: Exports,
     conflict: ConflictLog,
-    _shower: Task,
+    _status_writer: Task,
 }
 
-impl Report {
+impl StatusReporter {
     pub(super) fn new(shared: Shared, key: ClusterKey) -> Self {
-        let (shown, receiver) = watch::channel(None);
-        let asked = shared.clone();
-        let shower = Shower::new(&shared.showing, &key)
+        let (status, receiver) = watch::channel(None);
+        let leadership = shared.clone();
+        let writer = Shower::new(&shared.low_priority_client, &key)
             .with_permits(shared.status_writes.clone())
-            .run(receiver, move || asked.leads());
+            .run(receiver, move || leadership.leads());
         Self {
-            tending: Tending::new(shared.client.clone(), key.clone()),
+            collector: GarbageCollector::new(shared.client.clone(), key.clone()),
             exports: Exports::new(shared.clone(), key.clone()),
             shared,
             key,
-            shown,
-            led: false,
-            followed: None,
+            status,
+            was_leader: false,
+            synced: None,
             ensured: None,
             failed: None,
-            told: None,
-            turned: Instant::now(),
-            often: Seldom::default(),
-            unserved: None,
+            reported: None,
+            recovery_changed_at: Instant::now(),
+            event_limiter: EventRateLimiter::default(),
+            unmanaged_since: None,
             refused: Vec::new(),
             conflict: ConflictLog::default(),
-            _shower: spawn(shower),
+            _status_writer: spawn(writer),
         }
     }
 
     /// Runs one iteration: performs the leader's pending writes, and passes the current view to the status writer.
-    pub(super) async fn round(&mut self, wanted: &Wanted, engine: Option<&Engine>, ownership: &Ownership) {
+    pub(super) async fn reconcile(
+        &mut self,
+        resources: &ClusterResources,
+        engine: Option<&Engine>,
+        ownership: &Ownership,
+    ) {
         let view = engine.and_then(|engine| engine.view.borrow().clone()).filter(|view| visible(view, ownership));
         let conflict = self.conflict.update(&self.key, ownership, &self.shared.metrics);
         if conflict.is_some() {
             // The metrics are set again when this object takes over.
-            self.told = None;
+            self.reported = None;
         }
         let routing = engine.and_then(|engine| engine.routing.borrow().clone());
         let leads = self.shared.leads();
@@ -115,40 +120,43 @@ impl Report {
             self.route(routing.as_ref(), view.as_ref(), engine).await;
             // Delete old records only after every MysqlSwitchover shows its outcome. An unfinished switchover whose
             // record is gone would be started again.
-            if self.follow(wanted).await {
-                self.tending.tend(wanted).await;
+            if self.sync_switchovers(resources).await {
+                self.collector.collect(resources).await;
             }
-            let refusal = wanted.refusal.as_ref().filter(|_| engine.is_none()).map(|refusal| &refusal.problem);
-            self.refuse_unserved(wanted, refusal.or(conflict.as_ref())).await;
-        } else if self.led {
+            let refusal = resources.refusal.as_ref().filter(|_| engine.is_none()).map(|refusal| &refusal.problem);
+            self.refuse_requests(resources, refusal.or(conflict.as_ref())).await;
+        } else if self.was_leader {
             if let Some(routing) = &routing {
                 routing.forget().await;
             }
-            (self.ensured, self.failed, self.followed) = (None, None, None);
-            self.tending.forget();
+            (self.ensured, self.failed, self.synced) = (None, None, None);
+            self.collector.forget();
         }
-        self.led = leads;
+        self.was_leader = leads;
         let quarantined = view.as_ref().map_or(&[][..], |view| &view.quarantined);
-        self.exports.want(wanted.desired.as_ref().filter(|_| leads), quarantined);
+        self.exports.set_work(resources.desired.as_ref().filter(|_| leads), quarantined);
         if let Some(view) = &view {
-            self.tell(wanted, view, leads);
+            self.emit_changes(resources, view, leads);
         }
         let routes = engine.filter(|_| leads).and_then(|engine| engine.routes.problem());
-        self.show(wanted, view, routes, conflict);
+        self.publish_status(resources, view, routes, conflict);
     }
 
     /// Logs the changes in the view and updates the metrics. The leader also publishes Events on the MysqlCluster.
-    fn tell(&mut self, wanted: &Wanted, view: &ClusterView, leads: bool) {
-        if self.told.as_ref().and_then(|told| told.recovering) != view.recovering {
-            self.turned = Instant::now();
+    fn emit_changes(&mut self, resources: &ClusterResources, view: &ClusterView, leads: bool) {
+        if self.reported.as_ref().and_then(|reported| reported.recovering) != view.recovering {
+            self.recovery_changed_at = Instant::now();
         }
-        let view = &*steady(view, self.told.as_ref().filter(|_| self.turned.elapsed() < STEADY));
-        if self.told.as_ref() == Some(view) {
+        let view = &*freeze_analyses(
+            view,
+            self.reported.as_ref().filter(|_| self.recovery_changed_at.elapsed() < ANALYSES_FREEZE),
+        );
+        if self.reported.as_ref() == Some(view) {
             return;
         }
-        let before = self.told.replace(view.clone());
+        let before = self.reported.replace(view.clone());
         let (analyses, quarantined) =
-            before.as_ref().map_or((&[][..], &[][..]), |told| (&told.analyses[..], &told.quarantined[..]));
+            before.as_ref().map_or((&[][..], &[][..]), |reported| (&reported.analyses[..], &reported.quarantined[..]));
         let mut events = Vec::new();
         let fact = AnalysisChanged { cluster: &self.key, epoch: view.epoch, before: analyses, now: &view.analyses };
         if analyses != view.analyses {
@@ -160,44 +168,50 @@ impl Report {
             fact.emit(&self.shared.metrics);
             events.extend(fact.kubernetes());
         }
-        if let Some(desired) = wanted.desired.as_ref().filter(|_| leads) {
-            for event in events.iter().filter(|event| self.often.admits(event)) {
+        if let Some(desired) = resources.desired.as_ref().filter(|_| leads) {
+            for event in events.iter().filter(|event| self.event_limiter.admits(event)) {
                 self.shared.events.cluster(&self.key, &desired.uid, event);
             }
         }
         ClusterShown { cluster: &self.key, view, before: before.as_ref() }.emit(&self.shared.metrics);
     }
 
-    fn show(&self, wanted: &Wanted, view: Option<ClusterView>, routes: Option<Problem>, conflict: Option<Problem>) {
-        let problem = conflict.or_else(|| wanted.refusal.as_ref().map(|refusal| refusal.problem.clone()));
+    fn publish_status(
+        &self,
+        resources: &ClusterResources,
+        view: Option<ClusterView>,
+        routes: Option<Problem>,
+        conflict: Option<Problem>,
+    ) {
+        let problem = conflict.or_else(|| resources.refusal.as_ref().map(|refusal| refusal.problem.clone()));
         if view.is_none() && problem.is_none() {
             // There is no view yet. Keep the status that an earlier process wrote, which is more informative.
             return;
         }
-        let told = wanted.desired.as_ref();
-        let name = told.map(|told| told.policy.cluster_name.clone());
-        let refused = wanted.refusal.as_ref();
-        let exports = told.zip(view.as_ref());
-        let exports = exports.map(|(desired, view)| self.exports.shown(&self.key, desired, &view.quarantined));
+        let spec = resources.desired.as_ref();
+        let name = spec.map(|spec| spec.policy.cluster_name.clone());
+        let refused = resources.refusal.as_ref();
+        let exports = spec.zip(view.as_ref());
+        let exports = exports.map(|(desired, view)| self.exports.statuses(&self.key, desired, &view.quarantined));
         let exports = exports.unwrap_or_default();
-        let invalid_name = told.and_then(|told| told.invalid_name.clone());
+        let invalid_name = spec.and_then(|spec| spec.invalid_name.clone());
         let routes = invalid_name.map(|message| Problem { category: "InvalidSpec".to_owned(), message }).or(routes);
-        let shown = Shown {
-            generation: refused.map_or_else(|| told.and_then(|told| told.generation), |refused| refused.generation),
+        let status = Shown {
+            generation: refused.map_or_else(|| spec.and_then(|spec| spec.generation), |refused| refused.generation),
             cluster_name: name
                 .or_else(|| refused.map(|refused| refused.cluster_name.clone()))
                 .unwrap_or_else(|| self.key.name.clone()),
-            domain: told.and_then(|told| told.domain.clone()),
+            domain: spec.and_then(|spec| spec.domain.clone()),
             instructions: view.as_ref().map(|view| instructions(view, &exports)).unwrap_or_default(),
             exports,
             view,
-            last_failover: summary(&wanted.objects.records, &self.key.name, false),
-            last_switchover: summary(&wanted.objects.records, &self.key.name, true),
+            last_failover: summary(&resources.objects.records, &self.key.name, false),
+            last_switchover: summary(&resources.objects.records, &self.key.name, true),
             problem,
             routing: self.failed.as_ref().map(|(problem, _)| problem.clone()),
             routes,
         };
-        send_if_changed(&self.shown, Some(shown));
+        send_if_changed(&self.status, Some(status));
     }
 
     /// Keeps the primary Service pointing to the writable primary while no recovery is running. If the primary is not
@@ -220,12 +234,12 @@ impl Report {
         }
         let primary = view.primary.as_ref().filter(|_| view.writable.value == Some(true));
         let newest = engine.map(|engine| engine.view.clone());
-        let holds = move || {
-            let shown = newest.as_ref().map(|newest| newest.borrow());
-            let shown = shown.as_ref().and_then(|shown| shown.as_ref());
-            shown.is_some_and(|shown| shown.recovering.is_none() && shown.primary.as_ref() == primary)
+        let still_primary = move || {
+            let view = newest.as_ref().map(|newest| newest.borrow());
+            let view = view.as_ref().and_then(|view| view.as_ref());
+            view.is_some_and(|view| view.recovering.is_none() && view.primary.as_ref() == primary)
         };
-        match self.routed(routing, primary, &holds).await {
+        match self.ensure_routing(routing, primary, &still_primary).await {
             Ok(()) => self.failed = None,
             Err(problem) => {
                 if self.failed.as_ref().is_none_or(|(before, _)| *before != problem) {
@@ -236,20 +250,20 @@ impl Report {
         }
     }
 
-    async fn routed(
+    async fn ensure_routing(
         &mut self,
         routing: &Arc<Routing>,
         primary: Option<&ServerAddr>,
-        holds: &(impl Fn() -> bool + Send + Sync),
+        still_primary: &(impl Fn() -> bool + Send + Sync),
     ) -> Result<(), Problem> {
         let known = self.ensured.as_ref();
-        if known.is_none_or(|(known, at)| !Arc::ptr_eq(known, routing) || at.elapsed() >= ROUTING) {
+        if known.is_none_or(|(known, at)| !Arc::ptr_eq(known, routing) || at.elapsed() >= ROUTING_CHECK) {
             routing.ensure().await.map_err(|error| problem(&error))?;
             self.ensured = Some((Arc::clone(routing), Instant::now()));
         }
         match primary {
             Some(primary) => {
-                routing.publish_if(Some(primary), holds).await.map(|_| ()).map_err(|error| problem(&error))
+                routing.publish_if(Some(primary), still_primary).await.map(|_| ()).map_err(|error| problem(&error))
             }
             None => Ok(()),
         }
@@ -257,37 +271,37 @@ impl Report {
 
     /// Refuses pending requests for a cluster that cannot be managed, unless the problem clears within a short grace
     /// period.
-    async fn refuse_unserved(&mut self, wanted: &Wanted, problem: Option<&Problem>) {
+    async fn refuse_requests(&mut self, resources: &ClusterResources, problem: Option<&Problem>) {
         let Some(problem) = problem else {
-            self.unserved = None;
+            self.unmanaged_since = None;
             return;
         };
-        let since = *self.unserved.get_or_insert_with(Instant::now);
+        let since = *self.unmanaged_since.get_or_insert_with(Instant::now);
         // This excludes requests that are scheduled for later. They are refused when they become due, if the cluster is
         // still unmanaged.
-        let asked_for = feed::history(&wanted.objects, &self.key);
-        let requests = asked_for.requests.iter().map(|request| request.uid.clone());
-        let operations = asked_for.operations.iter().flatten().map(|operation| operation.uid.clone());
+        let history = feed::history(&resources.objects, &self.key);
+        let requests = history.requests.iter().map(|request| request.uid.clone());
+        let operations = history.operations.iter().flatten().map(|operation| operation.uid.clone());
         let open: Vec<_> = requests.chain(operations).collect();
-        if since.elapsed() < UNSERVED || self.refused == open {
+        if since.elapsed() < UNMANAGED_GRACE || self.refused == open {
             return;
         }
         let reason = format!("{} is not served: {}", self.key, problem.message);
-        if orphans::refuse(&self.shared, &self.key, &asked_for, &reason).await {
+        if orphans::refuse(&self.shared, &self.key, &history, &reason).await {
             self.refused = open;
         }
     }
 
     /// Copies the progress of records into the status of their MysqlSwitchover objects. Returns false if a write
     /// failed.
-    async fn follow(&mut self, wanted: &Wanted) -> bool {
-        let now = &wanted.objects;
-        if self.followed.as_ref().is_some_and(|before| before.same(now)) {
+    async fn sync_switchovers(&mut self, resources: &ClusterResources) -> bool {
+        let now = &resources.objects;
+        if self.synced.as_ref().is_some_and(|before| before.same(now)) {
             return true;
         }
         let switchovers = Switchovers::new(&self.shared.client, &self.key.namespace);
         match switchovers.follow(&now.switchovers, &now.records).await {
-            Ok(()) => self.followed = Some(now.clone()),
+            Ok(()) => self.synced = Some(now.clone()),
             Err(error) => {
                 tracing::warn!(cluster = %self.key, "{}: switchovers are not told of: {error}", self.key);
                 return false;
@@ -299,10 +313,10 @@ impl Report {
 
 /// Returns the view with its analyses frozen at the start of the running recovery. Later analyses are either side
 /// effects of the recovery, such as a dead primary losing its replicas, or are reported once the recovery has ended.
-fn steady<'a>(view: &'a ClusterView, told: Option<&ClusterView>) -> Cow<'a, ClusterView> {
-    match told.filter(|told| told.recovering.is_some() && told.recovering == view.recovering) {
-        Some(told) if told.analyses != view.analyses => {
-            Cow::Owned(ClusterView { analyses: told.analyses.clone(), ..view.clone() })
+fn freeze_analyses<'a>(view: &'a ClusterView, reported: Option<&ClusterView>) -> Cow<'a, ClusterView> {
+    match reported.filter(|reported| reported.recovering.is_some() && reported.recovering == view.recovering) {
+        Some(reported) if reported.analyses != view.analyses => {
+            Cow::Owned(ClusterView { analyses: reported.analyses.clone(), ..view.clone() })
         }
         _ => Cow::Borrowed(view),
     }
@@ -311,14 +325,14 @@ fn steady<'a>(view: &'a ClusterView, told: Option<&ClusterView>) -> Cow<'a, Clus
 /// Returns the manual repair commands for each quarantined server.
 fn instructions(view: &ClusterView, exports: &BTreeMap<ServerAddr, Exported>) -> BTreeMap<ServerAddr, Vec<String>> {
     let Some(primary) = &view.primary else { return BTreeMap::new() };
-    let told = |one: &Quarantined| {
+    let for_server = |one: &Quarantined| {
         let extra = one.extra.as_ref()?;
         let saved = exports.get(&one.server).filter(|export| export.progress == Progress::Succeeded);
         let place = saved.map(|export| export.place.as_str());
-        let told = quarantine::instructions(one.version, &one.server, primary, extra, place);
-        Some((one.server.clone(), told))
+        let commands = quarantine::instructions(one.version, &one.server, primary, extra, place);
+        Some((one.server.clone(), commands))
     };
-    view.quarantined.iter().filter_map(told).collect()
+    view.quarantined.iter().filter_map(for_server).collect()
 }
 
 fn problem(error: &crate::k8s::routing::RoutingError) -> Problem {

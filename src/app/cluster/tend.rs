@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use kube::{Api, Client};
 
-use super::{super::feed::Objects, Wanted};
+use super::{super::feed::Objects, ClusterResources};
 use crate::{
     api::MysqlFailover,
     core::{id::ClusterKey, policy::Failover},
@@ -17,13 +17,13 @@ use crate::{
 };
 
 /// Runs the housekeeping for one cluster whenever its objects change.
-pub(super) struct Tending {
+pub(super) struct GarbageCollector {
     client: Client,
     key: ClusterKey,
     done: Option<Objects>,
 }
 
-impl Tending {
+impl GarbageCollector {
     pub(super) const fn new(client: Client, key: ClusterKey) -> Self {
         Self { client, key, done: None }
     }
@@ -33,22 +33,22 @@ impl Tending {
         self.done = None;
     }
 
-    pub(super) async fn tend(&mut self, wanted: &Wanted) {
-        if self.done.as_ref().is_some_and(|done| done.same(&wanted.objects)) {
+    pub(super) async fn collect(&mut self, resources: &ClusterResources) {
+        if self.done.as_ref().is_some_and(|done| done.same(&resources.objects)) {
             return;
         }
-        let Some(desired) = &wanted.desired else { return };
-        let tended = self.tended(&wanted.objects, &desired.policy.failover).await;
-        if let Err(error) = &tended {
+        let Some(desired) = &resources.desired else { return };
+        let result = self.sweep(&resources.objects, &desired.policy.failover).await;
+        if let Err(error) = &result {
             tracing::warn!(cluster = %self.key, "{}: old objects not tended: {error}", self.key);
         }
         // Do not retry after a 4xx rejection, which the API server would only repeat.
-        if tended.as_ref().err().is_none_or(CallError::is_refusal) {
-            self.done = Some(wanted.objects.clone());
+        if result.as_ref().err().is_none_or(CallError::is_refusal) {
+            self.done = Some(resources.objects.clone());
         }
     }
 
-    async fn tended(&self, objects: &Objects, policy: &Failover) -> Result<(), CallError> {
+    async fn sweep(&self, objects: &Objects, policy: &Failover) -> Result<(), CallError> {
         let Objects { records, switchovers, operations } = objects;
         let Failover { keep_records: keep, block_ms, .. } = *policy;
         let now = Timestamp::now();
@@ -97,7 +97,7 @@ mod tests {
         let all = async || api.list(&kube::api::ListParams::default()).await.unwrap().items;
         let objects = Objects { switchovers: Arc::new(all().await), ..Objects::default() };
         let policy = Failover { keep_records: 1, ..policy().failover };
-        Tending::new(server.client(), key).tended(&objects, &policy).await.unwrap();
+        GarbageCollector::new(server.client(), key).sweep(&objects, &policy).await.unwrap();
         let left: Vec<_> = all().await.iter().map(kube::ResourceExt::name_any).collect();
         assert_eq!(left, ["shop-3"]);
     }

@@ -9,8 +9,8 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::{
     app::{
-        leading::finish,
-        supervisor::{follow, supervise},
+        leading::drain_recoveries,
+        supervisor::{dispatch, supervise},
     },
     core::{election::Timing, recovery::SWITCHOVER, step::Action, time::Mono},
     engine::ports::{Journal, JournalError, Servers},
@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Returns a spec with one server, at an address where nothing listens.
-async fn wanted() -> Arc<validate::Desired> {
+async fn unreachable_spec() -> Arc<validate::Desired> {
     Arc::new(desired(json!({ "servers": [{ "host": "127.0.0.1", "port": 1 }] })).await.unwrap())
 }
 
@@ -38,11 +38,11 @@ fn shared() -> Shared {
 
 #[tokio::test]
 async fn dead_engine_is_dropped_so_that_it_can_restart() {
-    let wanted = wanted().await;
-    let started = Engine::start(&shared(), &wanted.key, &wanted, &Wanted::default());
+    let spec = unreachable_spec().await;
+    let started = Engine::start(&shared(), &spec.key, &spec, &ClusterResources::default());
     // A closed view channel simulates an engine task that has died.
     let mut engine = Some(Engine { view: watch::channel(None).1, ..started });
-    viewed(&mut engine, &wanted.key).await;
+    view_changed(&mut engine, &spec.key).await;
     assert!(engine.is_none());
 }
 
@@ -60,17 +60,17 @@ async fn endpoint_is_terminating_while_the_primary_pod_is_being_deleted() {
         slice["endpoints"][0]["conditions"]["terminating"].clone()
     };
     let [stays_on, leaving] = [&stays, &leaves].map(|desired| Arc::new(desired.clone()));
-    let mut engine = Engine::start(&shared, &stays.key, &stays_on, &Wanted::default());
+    let mut engine = Engine::start(&shared, &stays.key, &stays_on, &ClusterResources::default());
     assert_eq!(terminating(&engine).await, false);
-    engine.update(&shared, &stays.key, &leaving, &Wanted::default());
+    engine.update(&shared, &stays.key, &leaving, &ClusterResources::default());
     assert_eq!(terminating(&engine).await, true);
-    let engine = Engine::start(&shared, &stays.key, &leaving, &Wanted::default());
+    let engine = Engine::start(&shared, &stays.key, &leaving, &ClusterResources::default());
     assert_eq!(terminating(&engine).await, true, "it was being deleted before");
 }
 
 #[tokio::test]
 async fn probe_task_is_restarted_after_a_panic() {
-    let (_options, options) = watch::channel(Arc::new(feed::options(&wanted().await.connect)));
+    let (_options, options) = watch::channel(Arc::new(feed::options(&unreachable_spec().await.connect)));
     let defect = Arc::new(AtomicBool::new(true));
     let fails = Arc::clone(&defect);
     let now: Arc<dyn Fn() -> Mono + Send + Sync> = Arc::new(move || {
@@ -81,9 +81,9 @@ async fn probe_task_is_restarted_after_a_panic() {
     let addr: ServerAddr = "127.0.0.1:1".parse().unwrap();
     let watching = Watching { servers: [(addr.clone(), 100)].into(), answer_ms: 100, ..Watching::default() };
     let (_watching, watching) = watch::channel(watching);
-    let (looks, mut seen) = mpsc::channel(LOOKS);
+    let (probes, mut seen) = mpsc::channel(PROBE_QUEUE);
     let newest = watch::Sender::new(Epoch(0));
-    let _watches = spawn(watches(watching, options, looks, now, servers, newest));
+    let _probing = spawn(run_probes(watching, options, probes, now, servers, newest));
     assert!(timeout(ROUND, seen.recv()).await.is_err(), "its watch fails");
     defect.store(false, Ordering::Relaxed);
     let (server, _) = timeout(Duration::from_secs(5), seen.recv()).await.unwrap().unwrap();
@@ -92,14 +92,14 @@ async fn probe_task_is_restarted_after_a_panic() {
 
 #[tokio::test]
 async fn lists_omit_a_cluster_only_if_it_is_rejected_and_unmanaged() {
-    let (shared, wanted) = (shared(), wanted().await);
+    let (shared, spec) = (shared(), unreachable_spec().await);
     let refused = |category: &str| {
         let problem = Problem { category: category.to_owned(), message: String::new() };
         let (cluster_name, changes) = ("shop".to_owned(), Vec::new());
         Change::Invalid(Refusal { generation: None, cluster_name, problem, stop: false, changes })
     };
-    let served = || Change::Desired(Box::new(validate::Desired::clone(&wanted)));
-    for (told, without) in [
+    let served = || Change::Desired(Box::new(validate::Desired::clone(&spec)));
+    for (updates, without) in [
         (vec![refused("InvalidSpec")], true),
         (vec![refused("ApiUnavailable")], false),
         (vec![served(), refused("InvalidSpec")], false),
@@ -107,20 +107,20 @@ async fn lists_omit_a_cluster_only_if_it_is_rejected_and_unmanaged() {
         (vec![refused("InvalidSpec"), Change::Gone], false),
     ] {
         let (sender, changes) = mpsc::channel(2);
-        let case = format!("{told:?}");
-        for what in told {
-            sender.send(ClusterChange { key: wanted.key.clone(), what }).await.unwrap();
+        let case = format!("{updates:?}");
+        for what in updates {
+            sender.send(ClusterChange { key: spec.key.clone(), what }).await.unwrap();
         }
         drop(sender);
         let (synced, ready) = (watch::channel(false).1, watch::Sender::new(false));
-        follow(&shared, changes, synced, &ready, &CancellationToken::new()).await;
-        assert_eq!(shared.pictures.refused(&wanted.key).is_some(), without, "{case}");
+        dispatch(&shared, changes, synced, &ready, &CancellationToken::new()).await;
+        assert_eq!(shared.registry.refused(&spec.key).is_some(), without, "{case}");
     }
 }
 
 /// Returns the shared state of a leader, and the view of a cluster with a running recovery.
 async fn leading(server: &ApiServer) -> (Shared, watch::Sender<Option<ClusterView>>) {
-    let (shared, key) = (shared(), wanted().await.key.clone());
+    let (shared, key) = (shared(), unreachable_spec().await.key.clone());
     let metadata = json!({ "name": "baton", "namespace": "default" });
     let free = json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata,
         "spec": { "holderIdentity": "", "leaseDurationSeconds": 1 } });
@@ -133,17 +133,17 @@ async fn leading(server: &ApiServer) -> (Shared, watch::Sender<Option<ClusterVie
     while !shared.leads() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let (shown, view) = watch::channel(Some(ClusterView { recovering: Some(Epoch(7)), ..status::tests::view() }));
-    let (asks, wanted) = (mpsc::channel(1).0, watch::channel(Wanted::default()).1);
-    shared.pictures.open(&key, Door::new(view, asks, wanted));
-    (shared, shown)
+    let (view_sender, view) = watch::channel(Some(ClusterView { recovering: Some(Epoch(7)), ..status::tests::view() }));
+    let (queries, resources) = (mpsc::channel(1).0, watch::channel(ClusterResources::default()).1);
+    shared.registry.open(&key, ClusterHandle::new(view, queries, resources));
+    (shared, view_sender)
 }
 
 /// If the switchover were interrupted, writes would stay blocked until the next leader resumed it.
 #[tokio::test]
 async fn graceful_shutdown_waits_for_a_running_switchover() {
     let server = ApiServer::new();
-    let (shared, shown) = leading(&server).await;
+    let (shared, view_sender) = leading(&server).await;
     let (stop, ready, (sender, changes)) = (CancellationToken::new(), watch::Sender::new(false), mpsc::channel(1));
     let controller = Controller::new(&server.client(), Scope::All, sender);
     let mut ends = std::pin::pin!(supervise(&shared, controller, changes, &ready, &stop));
@@ -154,26 +154,26 @@ async fn graceful_shutdown_waits_for_a_running_switchover() {
         "metadata": { "name": "crm", "namespace": "default" } });
     server.put("mysqlclusters", &crm);
     let crm = ClusterKey { namespace: "default".to_owned(), name: "crm".to_owned() };
-    let told = async {
-        while shared.pictures.refused(&crm).is_none() {
+    let rejected = async {
+        while shared.registry.refused(&crm).is_none() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     // Changes to MysqlCluster objects are still processed during the shutdown.
     tokio::select! {
         () = ends.as_mut() => panic!("it is under way"),
-        () = told => {}
+        () = rejected => {}
     }
-    shown.send_replace(None);
+    view_sender.send_replace(None);
     timeout(Duration::from_secs(2), ends).await.unwrap();
 }
 
 /// Builds the ports of a cluster task.
-async fn acts(shared: &Shared) -> Arc<ClusterWorld> {
-    let desired = wanted().await;
+async fn cluster_ports(shared: &Shared) -> Arc<ClusterPorts> {
+    let desired = unreachable_spec().await;
     let (key, client) = (desired.key.clone(), &shared.client);
     let options = watch::channel(Arc::new(feed::options(&desired.connect))).1;
-    let hooks = Hooks::new(hooks::Means {
+    let hooks = Hooks::new(hooks::HookContext {
         shared: shared.clone(),
         records: Records::new(client, key.clone()),
         switchovers: Switchovers::new(client, &key.namespace),
@@ -182,13 +182,13 @@ async fn acts(shared: &Shared) -> Arc<ClusterWorld> {
         view: watch::channel(None).1,
     });
     let servers = Arc::new(MysqlServers::new(options, Arc::new(|| Mono(1))));
-    world(shared, &key, &desired.uid, servers, watch::channel(None).1, hooks)
+    ports(shared, &key, &desired.uid, servers, watch::channel(None).1, hooks)
 }
 
 /// A server that is cloned from the primary has no replication channel, and so no replication account of its own.
 #[tokio::test]
 async fn rebuild_can_use_the_replication_account_read_from_a_replica() {
-    let unnamed = Options { replication: None, ..feed::options(&wanted().await.connect) };
+    let unnamed = Options { replication: None, ..feed::options(&unreachable_spec().await.connect) };
     let servers = MysqlServers::new(watch::channel(Arc::new(unnamed)).1, Arc::new(|| Mono(1)));
     assert!(!servers.has_account());
     let mut beside = Beside::default();
@@ -202,10 +202,10 @@ async fn rebuild_can_use_the_replication_account_read_from_a_replica() {
 async fn no_recovery_starts_during_shutdown() {
     let server = ApiServer::new();
     let shared = Shared { client: server.client(), ..shared() };
-    let world = acts(&shared).await;
-    let waits = timeout(Duration::from_millis(50), finish(&shared)).await;
+    let ports = cluster_ports(&shared).await;
+    let waits = timeout(Duration::from_millis(50), drain_recoveries(&shared)).await;
     assert!(waits.is_ok(), "nothing is under way");
-    let begun = world.begin(&recovery(7, "baton-0", &addr("p"))).await;
+    let begun = ports.begin(&recovery(7, "baton-0", &addr("p"))).await;
     assert!(matches!(&begun, Err(JournalError::Unavailable(why)) if why.contains("about to stop")), "{begun:?}");
     assert_eq!(server.calls().len(), 0, "nothing was asked or written");
 }
@@ -214,15 +214,15 @@ async fn no_recovery_starts_during_shutdown() {
 #[tokio::test]
 async fn blocked_failover_ends_the_shutdown_wait_for_a_running_recovery() {
     let server = ApiServer::new();
-    let (shared, _shown) = leading(&server).await;
-    let world = acts(&shared).await;
-    let mut ends = std::pin::pin!(finish(&shared));
+    let (shared, _view_sender) = leading(&server).await;
+    let ports = cluster_ports(&shared).await;
+    let mut ends = std::pin::pin!(drain_recoveries(&shared));
     assert!(timeout(Duration::from_millis(10), ends.as_mut()).await.is_err(), "it is under way");
     let failover = recovery(7, "baton-0", &addr("p"));
     let mut switchover = failover.clone();
     SWITCHOVER.clone_into(&mut switchover.cause.analysis);
     for (begun, waits) in [(switchover, true), (failover, false)] {
-        world.begin(&begun).await.unwrap_err();
+        ports.begin(&begun).await.unwrap_err();
         let ended = timeout(Duration::from_millis(300), ends.as_mut()).await;
         assert_eq!(ended.is_err(), waits, "{}", begun.cause.analysis);
     }
@@ -233,9 +233,9 @@ async fn blocked_failover_ends_the_shutdown_wait_for_a_running_recovery() {
 #[tokio::test]
 async fn unanswered_write_block_prevents_releasing_the_lease() {
     let (shared, server) = (shared(), "127.0.0.1:1".parse().unwrap());
-    let world = acts(&shared).await;
+    let ports = cluster_ports(&shared).await;
     for (action, counts) in [(Action::Look, false), (Action::BlockWrites, true)] {
-        world.act(&server, action, 1000).await.unwrap_err();
-        assert_eq!(shared.ending.unanswered(), counts);
+        ports.act(&server, action, 1000).await.unwrap_err();
+        assert_eq!(shared.shutdown.has_pending_statement(), counts);
     }
 }

@@ -16,12 +16,12 @@ use secrecy::{ExposeSecret, SecretString};
 use sha2::{Digest, Sha256};
 use tokio::{fs::File, io::AsyncReadExt};
 
-use super::{Manifest, Order, SaveError, at, digits};
+use super::{Manifest, Order, SaveError, at, hex};
 use crate::mysql::options::Pem;
 
 /// Size of the parts in which a file is uploaded and read back, in bytes. S3 allows 10,000 parts, which is more than
 /// can be sent within a Job's deadline.
-const PIECE: u64 = 16 << 20;
+const PART_SIZE: u64 = 16 << 20;
 /// Timeout of one request, which transfers at most one part.
 const REQUEST: Duration = Duration::from_secs(120);
 /// Maximum size of a manifest in bytes. The GTID set that is passed to a Job is much smaller.
@@ -63,7 +63,7 @@ impl Bucket {
     /// # Errors
     /// [`SaveError::Bucket`] if the settings or credentials are malformed.
     pub(super) fn open(&self) -> Result<Store<'_>, SaveError> {
-        let fault = |reason: String| SaveError::Bucket { place: format!("s3://{}", self.name), reason };
+        let bucket_error = |reason: String| SaveError::Bucket { place: format!("s3://{}", self.name), reason };
         // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
         drop(ring::default_provider().install_default());
         let http = self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
@@ -71,12 +71,12 @@ impl Bucket {
         if let Some(Pem(pem)) = &self.ca {
             let found = Certificate::from_pem_bundle(pem).unwrap_or_default();
             if found.is_empty() {
-                return Err(fault("ca.crt of the Secret has no certificate".to_owned()));
+                return Err(bucket_error("ca.crt of the Secret has no certificate".to_owned()));
             }
             client = found.into_iter().fold(client, ClientOptions::with_root_certificate);
             client = client.with_no_system_certificates(true);
         }
-        let secret = |name, value| plain(name, value).map_err(fault);
+        let secret = |name, value| credential(name, value).map_err(bucket_error);
         let mut builder = AmazonS3Builder::new()
             .with_client_options(client)
             .with_bucket_name(&self.name)
@@ -89,14 +89,14 @@ impl Bucket {
         if let Some(token) = &self.token {
             builder = builder.with_token(secret("session-token", token)?);
         }
-        let store = builder.build().map_err(|error| fault(words(&error)))?;
+        let store = builder.build().map_err(|error| bucket_error(short_message(&error)))?;
         Ok(Store { store, bucket: self })
     }
 }
 
 /// Trims a credential, which often ends in a newline, and checks that it is printable ASCII. The value goes into a
 /// request header, and `object_store` panics on an invalid header value.
-fn plain(name: &str, secret: &SecretString) -> Result<String, String> {
+fn credential(name: &str, secret: &SecretString) -> Result<String, String> {
     let text = secret.expose_secret().trim();
     let usable = !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic());
     usable.then(|| text.to_owned()).ok_or_else(|| format!("{name} of the Secret is empty or no key"))
@@ -104,7 +104,7 @@ fn plain(name: &str, secret: &SecretString) -> Result<String, String> {
 
 /// Returns a short error message. The library's own message repeats the whole response, including parts of the request
 /// signature.
-fn words(error: &Error) -> String {
+fn short_message(error: &Error) -> String {
     let text = error.to_string();
     let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
     if let Some(code) = element("Code") {
@@ -131,11 +131,11 @@ impl Store<'_> {
     ///
     /// # Errors
     /// [`SaveError::Bucket`].
-    pub(super) async fn saved(&self, order: &Order) -> Result<Option<Manifest>, SaveError> {
-        let Some(manifest) = self.manifest(order).await?.filter(|manifest| order.is_told_by(manifest)) else {
+    pub(super) async fn existing(&self, order: &Order) -> Result<Option<Manifest>, SaveError> {
+        let Some(manifest) = self.manifest(order).await?.filter(|manifest| order.matches(manifest)) else {
             return Ok(None);
         };
-        Ok(self.holds(&manifest).await?.then_some(manifest))
+        Ok(self.verify(&manifest).await?.then_some(manifest))
     }
 
     /// Uploads the binary log and the manifest from the directory of `order`, and verifies both.
@@ -143,9 +143,9 @@ impl Store<'_> {
     /// # Errors
     /// [`SaveError::Bucket`], [`SaveError::File`].
     pub(super) async fn put(&self, order: &Order, manifest: &Manifest) -> Result<(), SaveError> {
-        let differs = |name: &str| self.fault(name, "what arrived is not what was sent".to_owned());
+        let differs = |name: &str| self.bucket_error(name, "what arrived is not what was sent".to_owned());
         self.upload(&order.folder.join(&manifest.file), &manifest.file).await?;
-        if !self.holds(manifest).await? {
+        if !self.verify(manifest).await? {
             return Err(differs(&manifest.file));
         }
         let name = order.file("json");
@@ -154,7 +154,7 @@ impl Store<'_> {
         self.store
             .put(&self.bucket.object(&name), text.into())
             .await
-            .map_err(|error| self.fault(&name, words(&error)))?;
+            .map_err(|error| self.bucket_error(&name, short_message(&error)))?;
         if self.manifest(order).await?.as_ref() != Some(manifest) {
             return Err(differs(&name));
         }
@@ -173,12 +173,12 @@ impl Store<'_> {
             // Only a missing key means that there is no manifest. A missing bucket or account would make the upload
             // fail too, so it is an error.
             Err(Error::NotFound { source, .. }) if source.to_string().contains("<Code>NoSuchKey<") => Ok(None),
-            Err(error) => Err(self.fault(&name, words(&error))),
+            Err(error) => Err(self.bucket_error(&name, short_message(&error))),
         }
     }
 
     /// Checks whether the bucket has the binary log of `manifest`, with the expected size and SHA-256.
-    async fn holds(&self, manifest: &Manifest) -> Result<bool, SaveError> {
+    async fn verify(&self, manifest: &Manifest) -> Result<bool, SaveError> {
         let key = self.bucket.object(&manifest.file);
         let read = async {
             let mut hash = Sha256::new();
@@ -187,24 +187,24 @@ impl Store<'_> {
                 return Ok(false);
             }
             while start < manifest.bytes {
-                let end = manifest.bytes.min(start + PIECE);
+                let end = manifest.bytes.min(start + PART_SIZE);
                 hash.update(self.store.get_range(&key, start..end).await?);
                 start = end;
             }
-            Ok(digits(hash) == manifest.sha256)
+            Ok(hex(hash) == manifest.sha256)
         };
         match read.await {
             Err(Error::NotFound { .. }) => Ok(false),
-            read => read.map_err(|error: Error| self.fault(&manifest.file, words(&error))),
+            read => read.map_err(|error: Error| self.bucket_error(&manifest.file, short_message(&error))),
         }
     }
 
     /// Uploads a file with a multipart upload, so that the object appears only when it is complete.
     async fn upload(&self, path: &Path, name: &str) -> Result<(), SaveError> {
-        let fault = |error: Error| self.fault(name, words(&error));
+        let bucket_error = |error: Error| self.bucket_error(name, short_message(&error));
         let mut file = File::open(path).await.map_err(at(path))?;
-        let mut upload = self.store.put_multipart(&self.bucket.object(name)).await.map_err(fault)?;
-        let sent = send(&mut file, path, upload.as_mut(), fault).await;
+        let mut upload = self.store.put_multipart(&self.bucket.object(name)).await.map_err(bucket_error)?;
+        let sent = send(&mut file, path, upload.as_mut(), bucket_error).await;
         if sent.is_err() {
             // Abort the upload, because incomplete parts are billed. If that fails, they are left to the bucket's
             // lifecycle rules.
@@ -213,7 +213,7 @@ impl Store<'_> {
         sent
     }
 
-    fn fault(&self, name: &str, reason: String) -> SaveError {
+    fn bucket_error(&self, name: &str, reason: String) -> SaveError {
         SaveError::Bucket { place: self.bucket.place(name), reason }
     }
 }
@@ -222,15 +222,15 @@ async fn send(
     file: &mut File,
     path: &Path,
     upload: &mut dyn MultipartUpload,
-    fault: impl Fn(Error) -> SaveError,
+    bucket_error: impl Fn(Error) -> SaveError,
 ) -> Result<(), SaveError> {
     loop {
-        let mut piece = Vec::new();
-        file.take(PIECE).read_to_end(&mut piece).await.map_err(at(path))?;
-        if piece.is_empty() {
-            return upload.complete().await.map(drop).map_err(fault);
+        let mut part = Vec::new();
+        file.take(PART_SIZE).read_to_end(&mut part).await.map_err(at(path))?;
+        if part.is_empty() {
+            return upload.complete().await.map(drop).map_err(bucket_error);
         }
-        upload.put_part(piece.into()).await.map_err(&fault)?;
+        upload.put_part(part.into()).await.map_err(&bucket_error)?;
     }
 }
 
@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn credentials_are_trimmed_and_must_be_printable_ascii() {
-        let key = |text: &str| plain("session-token", &text.into());
+        let key = |text: &str| credential("session-token", &text.into());
         assert_eq!(key(" IQoJb3JpZ2lu/+=\n").as_deref(), Ok("IQoJb3JpZ2lu/+="));
         for text in ["", "\n", "one\ntwo", "one two", "schl\u{fc}ssel"] {
             assert_eq!(key(text), Err("session-token of the Secret is empty or no key".to_owned()), "{text:?}");

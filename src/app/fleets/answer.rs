@@ -11,7 +11,7 @@ use super::{
 use crate::core::fleet::{COLUMNS, Inventory, Reader, column};
 
 /// Maximum size of a response, in bytes.
-pub const ANSWER_MAX: usize = 16 << 20;
+pub const RESPONSE_MAX: usize = 16 << 20;
 /// Maximum number of columns in a row. MySQL has the same limit.
 const COLUMNS_MAX: usize = 4096;
 
@@ -34,20 +34,20 @@ pub(super) struct Page {
     pub(super) warning: Option<String>,
 }
 
-/// Returns the error for a response above [`ANSWER_MAX`].
+/// Returns the error for a response above [`RESPONSE_MAX`].
 pub(super) fn too_long() -> String {
     format!(
         "the response is larger than the limit of {} MiB; serve it in pages, or with fewer columns",
-        ANSWER_MAX >> 20
+        RESPONSE_MAX >> 20
     )
 }
 
 /// Adds the rows of one response to `reader`. `charset` is the parameter of its `Content-Type`.
 pub(super) fn read(body: &[u8], charset: Option<&str>, pointer: &str, reader: &mut Reader) -> Result<Page, String> {
-    if body.len() > ANSWER_MAX {
+    if body.len() > RESPONSE_MAX {
         return Err(too_long());
     }
-    let (document, warning) = encoding::decode(body, charset, ANSWER_MAX).ok_or_else(too_long)?;
+    let (document, warning) = encoding::decode(body, charset, RESPONSE_MAX).ok_or_else(too_long)?;
     let root: &RawValue = serde_json::from_str(&document).map_err(|error| format!("the answer is no JSON: {error}"))?;
     let mut hints = Hints::default();
     let rows = find_rows(root, pointer, &mut hints)?;

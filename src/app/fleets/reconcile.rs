@@ -14,7 +14,7 @@ use crate::{
     engine::ports::Clock,
     k8s::fleets::{
         Fleet, Fleets, Found,
-        members::{Member, Members, misread, twice},
+        members::{Member, Members, twice, yaml_boolean_problem},
     },
 };
 
@@ -142,7 +142,7 @@ fn validate(fleet: &Fleet) -> Result<(), String> {
     if let Some(field) = twice(fleet.template()) {
         return Err(format!("template.{field}: the inventory tells it"));
     }
-    misread(fleet.template()).map_or(Ok(()), |problem| Err(problem.to_owned()))
+    yaml_boolean_problem(fleet.template()).map_or(Ok(()), |problem| Err(problem.to_owned()))
 }
 
 fn failure(reason: &'static str, problem: String) -> Found {

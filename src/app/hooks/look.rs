@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use super::{Means, unrecorded::mark};
+use super::{HookContext, unrecorded::event_id};
 use crate::{
     core::{
         hook::{self, Run, variables::About},
@@ -25,16 +25,16 @@ use crate::{
 };
 
 /// Interval at which the pods of a non-blocking hook are queried.
-pub(super) const AGAIN: Duration = Duration::from_secs(2);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// State of one hook run.
 #[derive(Debug, Clone)]
-pub(super) struct Known {
+pub(super) struct RunState {
     pub(super) ran: Ran,
-    /// Time at which the pods were last queried. `why` keeps the reason why they failed or do not start, because the
+    /// Time at which the pods were last queried. `pod_message` keeps the reason why they failed or do not start, because the
     /// pods may be gone by the time the Job fails.
-    asked: Instant,
-    why: Option<String>,
+    pods_polled_at: Instant,
+    pod_message: Option<String>,
     /// Whether the Job ever had a pod. `refused` holds the reason why pod creation was rejected.
     had_pod: bool,
     refused: Option<String>,
@@ -42,9 +42,9 @@ pub(super) struct Known {
     unread: Option<Log>,
 }
 
-impl Known {
+impl RunState {
     pub(super) fn new(ran: Ran) -> Self {
-        Self { ran, asked: Instant::now(), why: None, had_pod: false, refused: None, unread: None }
+        Self { ran, pods_polled_at: Instant::now(), pod_message: None, had_pod: false, refused: None, unread: None }
     }
 
     /// Returns whether the run succeeded, or `None` if it has not finished.
@@ -54,107 +54,112 @@ impl Known {
 
     /// Marks the run as failed.
     pub(super) fn fail(&mut self, reason: &str) {
-        self.ran.outcome = Outcome::Failed(self.because(reason));
+        self.ran.outcome = Outcome::Failed(self.explain(reason));
     }
 
     /// Extends a failure reason with the pods' own message, or with the reason why no pod could be created.
-    fn because(&self, reason: &str) -> String {
-        let why = if self.had_pod { &self.why } else { &self.refused };
-        why.as_ref().map_or_else(|| reason.to_owned(), |said| in_short(said, reason))
+    fn explain(&self, reason: &str) -> String {
+        let pod_message = if self.had_pod { &self.pod_message } else { &self.refused };
+        pod_message.as_ref().map_or_else(|| reason.to_owned(), |said| combine(said, reason))
     }
 
     /// Reads the output of a successful run from its log, with passwords redacted. No recovery waits for this.
-    pub(super) async fn read_log(&mut self, means: &Means) {
-        if let (Some(log), Some(settings)) = (&self.unread, &means.shared.jobs) {
-            let jobs = Jobs::new(&means.shared.client, settings.setup.clone());
-            if let Some(said) = jobs.read(&means.key.namespace, log).await {
-                (self.ran.said, self.unread) = (Some(means.desired.borrow().connect.redact(&said)), None);
+    pub(super) async fn read_log(&mut self, context: &HookContext) {
+        if let (Some(log), Some(settings)) = (&self.unread, &context.shared.jobs) {
+            let jobs = Jobs::new(&context.shared.client, settings.setup.clone());
+            if let Some(said) = jobs.read(&context.key.namespace, log).await {
+                (self.ran.said, self.unread) = (Some(context.desired.borrow().connect.redact(&said)), None);
             }
         }
     }
 
-    /// Creates the run's Job if necessary, and updates the outcome. `news_at` is the time at which the operator learned
+    /// Creates the run's Job if necessary, and updates the outcome. `updated_at` is the time at which the operator learned
     /// of the hook's event, and is only logged.
-    pub(super) async fn look(mut self, means: &Means, recovery: &Recovery, news_at: Instant) -> Self {
-        (self.ran.job, self.ran.outcome) = self.find(means, recovery, news_at).await;
+    pub(super) async fn poll(mut self, context: &HookContext, recovery: &Recovery, updated_at: Instant) -> Self {
+        (self.ran.job, self.ran.outcome) = self.find(context, recovery, updated_at).await;
         self
     }
 
-    async fn find(&mut self, means: &Means, recovery: &Recovery, news_at: Instant) -> (Option<String>, Outcome) {
-        let (desired, run) = (Arc::clone(&means.desired.borrow()), self.ran.run.clone());
+    async fn find(
+        &mut self,
+        context: &HookContext,
+        recovery: &Recovery,
+        updated_at: Instant,
+    ) -> (Option<String>, Outcome) {
+        let (desired, run) = (Arc::clone(&context.desired.borrow()), self.ran.run.clone());
         let Some(hook) = desired.hooks.iter().find(|hook| hook.name == run.hook) else {
             return (None, Outcome::Failed("the cluster does not have it any more".to_owned()));
         };
         if let Some(reason) = refusal(hook) {
             return (None, Outcome::Failed(reason));
         }
-        let Some(settings) = &means.shared.jobs else {
+        let Some(settings) = &context.shared.jobs else {
             let reason =
                 "the operator was started without --job-image (jobs.enabled of the chart): it cannot make Jobs";
             return (None, Outcome::Failed(reason.to_owned()));
         };
-        let (record, mark) = match (recovery.record.as_str(), &recovery.switchover) {
-            ("", Some(asked)) => (asked.name.as_str(), mark(recovery)),
-            ("", None) => (means.key.name.as_str(), mark(recovery)),
+        let (record, event_id) = match (recovery.record.as_str(), &recovery.switchover) {
+            ("", Some(request)) => (request.name.as_str(), event_id(recovery)),
+            ("", None) => (context.key.name.as_str(), event_id(recovery)),
             (record, _) => (record, recovery.epoch.to_string()),
         };
-        let occasion = Occasion { key: &means.key, uid: &desired.uid, record, mark: &mark, run: &run };
-        let jobs = Jobs::new(&means.shared.client, settings.setup.clone());
+        let occasion = Occasion { key: &context.key, uid: &desired.uid, record, mark: &event_id, run: &run };
+        let jobs = Jobs::new(&context.shared.client, settings.setup.clone());
         // A hook runs at most once (I10). Do not create the Job if it is known to have existed, or if the event is so
         // old that the Job may have been deleted.
-        let had = self.ran.job.is_some() || outlived(recovery, run.on, means.shared.clock.wall_ms());
-        let made = async || {
-            let pod = template(&means.shared.client, &means.key, hook).await?;
-            let told = variables(means, &desired, recovery, &run);
-            jobs.create(&occasion.task(hook, &told, pod)).await
+        let existed = self.ran.job.is_some() || outlived(recovery, run.on, context.shared.clock.wall_ms());
+        let create = async || {
+            let pod = template(&context.shared.client, &context.key, hook).await?;
+            let variables = variables(context, &desired, recovery, &run);
+            jobs.create(&occasion.task(hook, &variables, pod)).await
         };
         // Create the Job without reading it first. It almost never exists yet, and the read would add latency.
-        let made = if had { Ok(false) } else { made().await };
-        let found = match made {
+        let created = if existed { Ok(false) } else { create().await };
+        let found = match created {
             Ok(true) => {
-                begins(means, recovery, &run, &occasion.job(), news_at);
+                log_start(context, recovery, &run, &occasion.job(), updated_at);
                 return (Some(occasion.job()), Outcome::Pending);
             }
             // Even if the creation failed now, an earlier leader may have created the Job.
-            made => match jobs.find(&occasion.task(hook, &[], None)).await {
+            created => match jobs.find(&occasion.task(hook, &[], None)).await {
                 Ok(Some((outcome, uid))) => Ok((outcome, Some(uid))),
-                Ok(None) if had => {
+                Ok(None) if existed => {
                     Ok((Outcome::Failed("its Job was removed before its end was seen".to_owned()), None))
                 }
-                Ok(None) => made.map(|_| (Outcome::Pending, None)),
+                Ok(None) => created.map(|_| (Outcome::Pending, None)),
                 Err(error) => Err(error),
             },
         };
         match found {
             Ok((outcome, uid)) => {
-                let gates = hook::gates(&desired.policy.hooks, &run);
-                let redacted = |told: Told| Told { said: told.said.map(|said| desired.connect.redact(&said)), ..told };
-                let pods = async { Some(jobs.told(&means.key.namespace, uid.as_deref()?).await?.map(redacted)) };
-                (Some(occasion.job()), self.explained(outcome, gates, pods).await)
+                let blocking = hook::gates(&desired.policy.hooks, &run);
+                let redacted = |pods: Told| Told { said: pods.said.map(|said| desired.connect.redact(&said)), ..pods };
+                let pods = async { Some(jobs.told(&context.key.namespace, uid.as_deref()?).await?.map(redacted)) };
+                (Some(occasion.job()), self.refine(outcome, blocking, pods).await)
             }
             Err(error) if error.is_refusal() => (None, Outcome::Failed(error.to_string())),
             Err(error) => {
-                tracing::warn!(cluster = %means.key, recovery = recovery.record, "hook {} waits: {error}", run.hook);
+                tracing::warn!(cluster = %context.key, recovery = recovery.record, "hook {} waits: {error}", run.hook);
                 (self.ran.job.clone(), Outcome::Pending)
             }
         }
     }
 
     /// Refines the Job's outcome with the state of its pods, which finish about a second before the Job reports it.
-    /// `gates` is true for a blocking hook, whose pods are queried on every poll while it runs.
-    async fn explained(
+    /// `blocking` is true for a blocking hook, whose pods are queried on every poll while it runs.
+    async fn refine(
         &mut self,
         outcome: Outcome,
-        gates: bool,
+        blocking: bool,
         pods: impl Future<Output = Option<Result<Told, String>>>,
     ) -> Outcome {
         // A running Job has a pod, even if that pod is deleted before it is queried.
         self.had_pod |= outcome == Outcome::Running;
-        let soon = gates && outcome == Outcome::Running;
-        if ended(&outcome).is_none() && !soon && self.asked.elapsed() < AGAIN {
+        let soon = blocking && outcome == Outcome::Running;
+        if ended(&outcome).is_none() && !soon && self.pods_polled_at.elapsed() < POLL_INTERVAL {
             return outcome;
         }
-        self.asked = Instant::now();
+        self.pods_polled_at = Instant::now();
         match pods.await {
             Some(Ok(Told { succeeded: true, said, log })) if ended(&outcome) != Some(false) => {
                 self.unread = log.filter(|_| said.is_none());
@@ -163,29 +168,29 @@ impl Known {
             }
             Some(Ok(Told { said, .. })) => {
                 self.had_pod = true;
-                self.why = said.or(self.why.take());
+                self.pod_message = said.or(self.pod_message.take());
             }
             Some(Err(refused)) => self.refused = Some(refused),
             None => {}
         }
         match outcome {
-            Outcome::Failed(reason) => Outcome::Failed(self.because(&reason)),
+            Outcome::Failed(reason) => Outcome::Failed(self.explain(&reason)),
             outcome => outcome,
         }
     }
 }
 
-fn begins(means: &Means, recovery: &Recovery, run: &Run, job: &str, news_at: Instant) {
-    let (cluster, after_ms) = (&means.key, news_at.elapsed().as_millis());
+fn log_start(context: &HookContext, recovery: &Recovery, run: &Run, job: &str, updated_at: Instant) {
+    let (cluster, after_ms) = (&context.key, updated_at.elapsed().as_millis());
     let (record, Run { hook, on }) = (&recovery.record, run);
     tracing::info!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} begins, {after_ms} ms after the news");
 }
 
 /// Combines the pods' message with the Job's failure reason. "Backoff limit" is omitted, because it only means that the
 /// pods failed.
-fn in_short(said: &str, reason: &str) -> String {
-    let said = said.trim_start_matches("error: ");
-    if reason.contains("backoff limit") { said.to_owned() } else { format!("{said} ({reason})") }
+fn combine(message: &str, reason: &str) -> String {
+    let message = message.trim_start_matches("error: ");
+    if reason.contains("backoff limit") { message.to_owned() } else { format!("{message} ({reason})") }
 }
 
 fn ended(outcome: &Outcome) -> Option<bool> {
@@ -197,24 +202,24 @@ fn ended(outcome: &Outcome) -> Option<bool> {
 }
 
 /// Returns the hook variables for a run, from the current state of the cluster.
-fn variables(means: &Means, desired: &Desired, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
-    let view = means.view.borrow();
+fn variables(context: &HookContext, desired: &Desired, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
+    let view = context.view.borrow();
     let view = view.as_ref();
     let servers = || view.iter().flat_map(|view| &view.servers);
     let replicas = servers().filter(|server| server.source.as_ref() == Some(&recovery.old_primary));
     let replicas: Vec<ServerAddr> = replicas.map(|server| server.addr.clone()).collect();
     let new = recovery.new_primary.as_ref().or(recovery.candidate.as_ref());
     let successor = servers().find(|server| Some(&server.addr) == new).and_then(|server| server.alias.clone());
-    let asked = view.and_then(|view| view.domain.as_deref());
+    let queried = view.and_then(|view| view.domain.as_deref());
     let about = About {
-        namespace: &means.key.namespace,
-        cluster: &means.key.name,
-        domain: desired.domain.as_deref().or(asked).unwrap_or_default(),
+        namespace: &context.key.namespace,
+        cluster: &context.key.name,
+        domain: desired.domain.as_deref().or(queried).unwrap_or_default(),
         policy: &desired.policy,
-        operator: &means.shared.identity,
+        operator: &context.shared.identity,
         replicas: &replicas,
         successor: successor.as_deref().unwrap_or_default(),
-        requested_by: recovery.switchover.as_ref().map_or("", |asked| &asked.requested_by),
+        requested_by: recovery.switchover.as_ref().map_or("", |request| &request.requested_by),
         time: &Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
     };
     hook::variables::variables(&about, recovery, run)
@@ -232,18 +237,18 @@ mod tests {
     async fn pod_creation_error_is_reported_only_if_the_job_never_had_a_pod() {
         let late = || Outcome::Failed("too late".to_owned());
         let pod = |said: Option<&str>| Some(Ok(Told { succeeded: false, said: said.map(str::to_owned), log: None }));
-        for (job, pod, wanted) in [
+        for (job, pod, expected) in [
             (Outcome::Pending, None, "exceeded quota (too late)"),
             (Outcome::Running, None, "too late"),
             (late(), pod(None), "too late"),
             (late(), pod(Some("no such host")), "no such host (too late)"),
         ] {
             let run = Run { hook: "ask".to_owned(), on: hook::Event::PreFailover };
-            let mut known = Known::new(Ran::fresh(run));
-            known.explained(job.clone(), true, ready(pod.clone())).await;
+            let mut state = RunState::new(Ran::fresh(run));
+            state.refine(job.clone(), true, ready(pod.clone())).await;
             let refused = ready(Some(Err("exceeded quota".to_owned())));
-            let outcome = known.explained(late(), true, refused).await;
-            assert_eq!(outcome, Outcome::Failed(wanted.to_owned()), "{job:?} {pod:?}");
+            let outcome = state.refine(late(), true, refused).await;
+            assert_eq!(outcome, Outcome::Failed(expected.to_owned()), "{job:?} {pod:?}");
         }
     }
 }

@@ -28,21 +28,21 @@ use crate::{
 const LONG_MS: u64 = 90_000_000;
 
 /// Hook runner of one cluster, in a process that is not the leader yet.
-struct Stage {
+struct Fixture {
     server: ApiServer,
     hooks: Hooks,
     elector: Elector<SystemClock>,
     view: watch::Sender<Option<ClusterView>>,
 }
 
-impl Stage {
+impl Fixture {
     /// Creates the fixture with one hook, `ask`, which can veto a failover.
     async fn new() -> Self {
-        Self::patient("60s").await
+        Self::with_timeout("60s").await
     }
 
     /// Creates the fixture with the given timeout for the hook.
-    async fn patient(timeout: &str) -> Self {
+    async fn with_timeout(timeout: &str) -> Self {
         let server = ApiServer::new();
         let client = server.client();
         let (shared, elector) = Shared::standby(&client);
@@ -62,16 +62,16 @@ impl Stage {
             "job": { "image": "localhost/tools" } });
         let desired = desired(json!({ "servers": [{ "host": "p" }], "hooks": [ask] })).await.unwrap();
         let key = desired.key.clone();
-        let (view, shown) = watch::channel(None);
-        let means = Means {
+        let (view, view_receiver) = watch::channel(None);
+        let context = HookContext {
             shared,
             records: Records::new(&client, key.clone()),
             switchovers: Switchovers::new(&client, &key.namespace),
             key,
             desired: watch::channel(Arc::new(desired)).1,
-            view: shown,
+            view: view_receiver,
         };
-        Self { server, hooks: Hooks::new(means), elector, view }
+        Self { server, hooks: Hooks::new(context), elector, view }
     }
 
     /// Makes this process the leader. Returns the fake API server and the hook runner.
@@ -93,7 +93,7 @@ fn failover(on: &[Event]) -> Recovery {
 }
 
 /// Waits for `count` requests for Jobs with this verb, and returns the Job name in the last one.
-async fn asked(server: &ApiServer, verb: Verb, count: usize) -> String {
+async fn wait_for_calls(server: &ApiServer, verb: Verb, count: usize) -> String {
     let found = async {
         loop {
             let calls = server.calls().into_iter().filter(|call| call.resource == "jobs" && call.verb == verb);
@@ -138,55 +138,55 @@ fn end_pod(server: &ApiServer, job: &str, uid: &str, message: &str) {
 /// A hook's Job is deleted a day after it finishes, and must not be created again after that.
 #[tokio::test]
 async fn hook_is_not_rerun_if_the_failover_outlives_its_job() {
-    let (server, hooks) = Stage::new().await.lead();
+    let (server, hooks) = Fixture::new().await.lead();
     let mut long = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
     long.phase = Phase::Completing;
     long.began_ms = Some(SystemClock::start().wall_ms() - LONG_MS);
     // The new primary became writable just now.
     long.timings.writable = Some(LONG_MS);
     let mut outcomes = hooks.follow(&long.record, &long, None);
-    asked(&server, Verb::Create, 1).await;
+    wait_for_calls(&server, Verb::Create, 1).await;
     let gone = Outcome::Failed("its Job was removed before its end was seen".to_owned());
-    let wanted = [gone, Outcome::Pending];
-    timeout(Duration::from_secs(10), outcomes.wait_for(|now| *now == wanted)).await.unwrap().unwrap();
+    let expected = [gone, Outcome::Pending];
+    timeout(Duration::from_secs(10), outcomes.wait_for(|now| *now == expected)).await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn jobs_for_simultaneous_events_are_created_concurrently() {
-    let (server, hooks) = Stage::new().await.lead();
+    let (server, hooks) = Fixture::new().await.lead();
     server.set_faults(|call| (call.resource == "jobs" && call.verb == Verb::Create).then_some(Fault::Hang));
-    hooks.told(&failover(&[Event::OnFailureDetection, Event::PreFailover]));
-    asked(&server, Verb::Create, 1).await;
-    let both = timeout(Duration::from_secs(1), asked(&server, Verb::Create, 2)).await;
+    hooks.recorded(&failover(&[Event::OnFailureDetection, Event::PreFailover]));
+    wait_for_calls(&server, Verb::Create, 1).await;
+    let both = timeout(Duration::from_secs(1), wait_for_calls(&server, Verb::Create, 2)).await;
     assert!(both.is_ok(), "one waits for the other");
 }
 
 #[tokio::test]
 async fn hanging_job_request_does_not_delay_the_job_of_a_later_event() {
     for hangs in [Verb::Create, Verb::Get] {
-        let (server, hooks) = Stage::new().await.lead();
+        let (server, hooks) = Fixture::new().await.lead();
         server.set_faults(move |call| (call.resource == "jobs" && call.verb == hangs).then_some(Fault::Hang));
         let mut failover = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
-        hooks.told(&failover);
-        asked(&server, hangs, 1).await;
+        hooks.recorded(&failover);
+        wait_for_calls(&server, hangs, 1).await;
         failover.phase = Phase::Writable;
-        hooks.told(&failover);
-        let both = timeout(Duration::from_secs(1), asked(&server, Verb::Create, 2)).await;
+        hooks.recorded(&failover);
+        let both = timeout(Duration::from_secs(1), wait_for_calls(&server, Verb::Create, 2)).await;
         assert!(both.is_ok(), "it waits for a {hangs:?}");
     }
 }
 
 #[tokio::test]
 async fn hanging_poll_does_not_delay_the_outcome_of_another_hook() {
-    let (server, hooks) = Stage::new().await.lead();
+    let (server, hooks) = Fixture::new().await.lead();
     let mut failover = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
-    hooks.told(&failover);
-    let other = asked(&server, Verb::Create, 1).await;
+    hooks.recorded(&failover);
+    let other = wait_for_calls(&server, Verb::Create, 1).await;
     server.set_faults(move |call| (call.verb == Verb::Get && call.name == other).then_some(Fault::Hang));
-    asked(&server, Verb::Get, 1).await;
+    wait_for_calls(&server, Verb::Get, 1).await;
     failover.phase = Phase::Writable;
     let mut outcomes = hooks.follow(&failover.record, &failover, None);
-    let job = asked(&server, Verb::Create, 2).await;
+    let job = wait_for_calls(&server, Verb::Create, 2).await;
     succeed(&server, &job);
     let seen = outcomes.wait_for(|now| now.get(1) == Some(&Outcome::Succeeded));
     assert!(matches!(timeout(Duration::from_secs(1), seen).await, Ok(Ok(_))), "it waits for the other");
@@ -194,9 +194,9 @@ async fn hanging_poll_does_not_delay_the_outcome_of_another_hook() {
 
 #[tokio::test]
 async fn hanging_hook_vetoes_the_failover_at_its_timeout() {
-    let (_server, hooks) = Stage::patient("1s").await.lead();
+    let (_server, hooks) = Fixture::with_timeout("1s").await.lead();
     let began = Instant::now();
-    let refused = hooks.ask(&failover(&[Event::PreFailover])).await;
+    let refused = hooks.await_pre_failover(&failover(&[Event::PreFailover])).await;
     assert_eq!(refused, Err("hook ask refuses it: it did not end in time".to_owned()));
     assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
 }
@@ -204,81 +204,81 @@ async fn hanging_hook_vetoes_the_failover_at_its_timeout() {
 /// The Job reports completion about a second after its pod, and a failover should not wait for that.
 #[tokio::test]
 async fn hook_succeeds_as_soon_as_its_pod_does() {
-    let (server, hooks) = Stage::new().await.lead();
-    let asking = failover(&[Event::PreFailover]);
-    hooks.told(&asking);
-    let job = asked(&server, Verb::Create, 1).await;
+    let (server, hooks) = Fixture::new().await.lead();
+    let pending = failover(&[Event::PreFailover]);
+    hooks.recorded(&pending);
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
     end_pod(&server, &job, &uid(&server, &job), "");
-    let answer = timeout(Duration::from_secs(10), hooks.ask(&asking)).await;
-    assert_eq!(answer.unwrap(), Ok(()));
+    let result = timeout(Duration::from_secs(10), hooks.await_pre_failover(&pending)).await;
+    assert_eq!(result.unwrap(), Ok(()));
 }
 
 /// Otherwise any user who can create pods could approve a failover in place of the hook.
 #[tokio::test]
 async fn pod_not_owned_by_the_job_is_ignored() {
-    let (server, hooks) = Stage::patient("2s").await.lead();
-    let asking = failover(&[Event::PreFailover]);
-    hooks.told(&asking);
-    let job = asked(&server, Verb::Create, 1).await;
+    let (server, hooks) = Fixture::with_timeout("2s").await.lead();
+    let pending = failover(&[Event::PreFailover]);
+    hooks.recorded(&pending);
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
     end_pod(&server, &job, "another", "");
-    assert_eq!(hooks.ask(&asking).await, Err("hook ask refuses it: it did not end in time".to_owned()));
+    assert_eq!(hooks.await_pre_failover(&pending).await, Err("hook ask refuses it: it did not end in time".to_owned()));
 }
 
 #[tokio::test]
 async fn new_leader_restarts_the_hook_timeout() {
-    let stage = Stage::new().await;
-    let asking = failover(&[Event::PreFailover]);
-    stage.hooks.told(&asking);
+    let fixture = Fixture::new().await;
+    let pending = failover(&[Event::PreFailover]);
+    fixture.hooks.recorded(&pending);
     // Another process is the leader for an hour.
     pause();
     advance(Duration::from_secs(3600)).await;
     resume();
-    let (server, hooks) = stage.lead();
-    let job = asked(&server, Verb::Create, 1).await;
+    let (server, hooks) = fixture.lead();
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
     succeed(&server, &job);
-    assert_eq!(hooks.ask(&asking).await, Ok(()));
+    assert_eq!(hooks.await_pre_failover(&pending).await, Ok(()));
 }
 
 #[tokio::test]
 async fn hook_stays_pending_if_its_job_may_exist() {
-    let (server, hooks) = Stage::new().await.lead();
+    let (server, hooks) = Fixture::new().await.lead();
     server.set_faults(|call| match (call.resource.as_str(), call.verb) {
         ("jobs", Verb::Create) => Some(Fault::Refuse(403)),
         ("jobs", Verb::Get) => Some(Fault::Refuse(503)),
         _ => None,
     });
-    hooks.told(&failover(&[Event::PreFailover]));
+    hooks.recorded(&failover(&[Event::PreFailover]));
     // The run is still pending, so the Job is read again.
-    asked(&server, Verb::Get, 2).await;
+    wait_for_calls(&server, Verb::Get, 2).await;
 }
 
 /// The Job has the same name each time, so the API server keeps one Job however often it is created.
 #[tokio::test]
 async fn blocked_failover_runs_the_detection_hook_once() {
-    let stage = Stage::new().await;
-    let view = stage.view.clone();
+    let fixture = Fixture::new().await;
+    let view = fixture.view.clone();
     let show = |code: Option<&str>| {
         let held_back =
             code.map(|code| AnalysisView { code: code.to_owned(), server: addr("p"), message: String::new() });
         view.send_replace(Some(ClusterView { held_back, ..status::view() }));
     };
-    let (server, hooks) = stage.lead();
-    tokio::spawn(hooks.clone().detections());
+    let (server, hooks) = fixture.lead();
+    tokio::spawn(hooks.clone().run_detection_hooks());
     show(Some("DeadPrimary"));
-    let job = asked(&server, Verb::Create, 1).await;
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
     succeed(&server, &job);
     show(Some("DeadPrimaryAndSomeReplicas"));
     sleep(Duration::from_millis(300)).await;
     show(None);
     sleep(Duration::from_millis(50)).await;
-    hooks.read(&Objects::default());
+    hooks.observe(&Objects::default());
     show(Some("DeadPrimary"));
-    assert_eq!(asked(&server, Verb::Create, 2).await, job);
+    assert_eq!(wait_for_calls(&server, Verb::Create, 2).await, job);
 }
 
 #[tokio::test]
 async fn refused_switchover_runs_the_unsuccessful_failover_hook() {
-    let (server, hooks) = Stage::new().await.lead();
+    let (server, hooks) = Fixture::new().await.lead();
     let stalled = json!({ "type": "Stalled", "status": "True", "reason": "Refused", "message": "",
         "lastTransitionTime": jiff::Timestamp::now().to_string() });
     let asked_for = server.put(
@@ -288,16 +288,16 @@ async fn refused_switchover_runs_the_unsuccessful_failover_hook() {
             "status": { "phase": "Refused", "from": "p:3306", "message": "it lags", "conditions": [stalled] } }),
     );
     let switchovers = Arc::new(vec![serde_json::from_value(asked_for).unwrap()]);
-    hooks.read(&Objects { switchovers, ..Objects::default() });
-    let job = asked(&server, Verb::Create, 1).await;
+    hooks.observe(&Objects { switchovers, ..Objects::default() });
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
     end_pod(&server, &job, &uid(&server, &job), "ticket 42 for hunter2\n");
     succeed(&server, &job);
-    let told = async {
+    let recorded = async {
         while server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"]["hooks"].is_null() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(10), told).await.unwrap();
+    timeout(Duration::from_secs(10), recorded).await.unwrap();
     let hook = server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"]["hooks"][0].clone();
     assert_eq!(
         (&hook["job"], &hook["message"]),

@@ -22,14 +22,14 @@ use crate::{
 impl Hooks {
     /// Runs the `PreSwitchover` hooks for a switchover that has passed its checks, and adds their verdict as another
     /// check.
-    pub(in crate::app) async fn check(&self, asked: &Request, mut checked: Checked) -> Checked {
-        let dry_run = asked.switchover.is_none_or(|wish| wish.dry_run);
+    pub(in crate::app) async fn check(&self, request: &Request, mut checked: Checked) -> Checked {
+        let dry_run = request.switchover.is_none_or(|spec| spec.dry_run);
         let Some((from, to)) = checked.servers().filter(|_| !dry_run) else { return checked };
-        let intent = self.switchover(asked, from, Some(to), Event::PreSwitchover);
+        let intent = self.switchover(request, from, Some(to), Event::PreSwitchover);
         if intent.hooks.is_empty() {
             return checked;
         }
-        let found = self.gate(&asked.uid, &intent, Event::PreSwitchover).await;
+        let found = self.await_blocking(&request.uid, &intent, Event::PreSwitchover).await;
         let passed = found.is_ok();
         let detail = found.map_or_else(|reason| reason, |()| "no hook refuses it".to_owned());
         checked.checks.push(Check { name: "HooksAgree", passed, detail });
@@ -38,16 +38,16 @@ impl Hooks {
 
     /// Runs the `PostUnsuccessfulFailover` hooks for refused switchovers, because `PreSwitchover` hooks may already
     /// have announced them. Returns the names of the hook tasks.
-    pub(super) fn refused(&self, read: &Objects) -> BTreeSet<String> {
-        let primary = self.means.view.borrow().as_ref().and_then(|view| view.primary.clone());
+    pub(super) fn refused(&self, objects: &Objects) -> BTreeSet<String> {
+        let primary = self.context.view.borrow().as_ref().and_then(|view| view.primary.clone());
         let mut followed = BTreeSet::new();
-        for asked in switchovers::untold(&read.switchovers, &self.means.key.name, Timestamp::now()) {
-            let Some(from) = asked.from.clone().or_else(|| primary.clone()) else { continue };
+        for refused in switchovers::untold(&objects.switchovers, &self.context.key.name, Timestamp::now()) {
+            let Some(from) = refused.from.clone().or_else(|| primary.clone()) else { continue };
             let mut recovery =
-                self.switchover(&asked.request, &from, asked.to.as_ref(), Event::PostUnsuccessfulFailover);
-            (recovery.phase, recovery.message) = (Phase::Refused, asked.message);
+                self.switchover(&refused.request, &from, refused.to.as_ref(), Event::PostUnsuccessfulFailover);
+            (recovery.phase, recovery.message) = (Phase::Refused, refused.message);
             if !recovery.hooks.is_empty() {
-                let name = format!("{}/refused", asked.request.uid);
+                let name = format!("{}/refused", refused.request.uid);
                 self.follow(&name, &recovery, None);
                 followed.insert(name);
             }
@@ -55,36 +55,36 @@ impl Hooks {
         followed
     }
 
-    fn switchover(&self, asked: &Request, from: &ServerAddr, to: Option<&ServerAddr>, on: Event) -> Recovery {
-        let cause = Cause { analysis: SWITCHOVER.to_owned(), server: from.clone(), reason: asked.reason.clone() };
+    fn switchover(&self, request: &Request, from: &ServerAddr, to: Option<&ServerAddr>, on: Event) -> Recovery {
+        let cause = Cause { analysis: SWITCHOVER.to_owned(), server: from.clone(), reason: request.reason.clone() };
         let switchover = Switchover {
-            name: asked.record.clone(),
-            uid: asked.uid.clone(),
+            name: request.record.clone(),
+            uid: request.uid.clone(),
             max_block_ms: 0,
-            requested_by: asked.requested_by.clone(),
+            requested_by: refused.requested_by.clone(),
         };
         Recovery { candidate: to.cloned(), switchover: Some(switchover), ..self.unrecorded(cause, on) }
     }
 
     fn unrecorded(&self, cause: Cause, on: Event) -> Recovery {
-        let desired = self.means.desired.borrow();
+        let desired = self.context.desired.borrow();
         let hooks = hook::runs(&desired.policy.hooks, |event| event == on);
-        Recovery { hooks, ..Recovery::intent(Part::Primary, desired.epoch, &self.means.shared.identity, cause) }
+        Recovery { hooks, ..Recovery::intent(Part::Primary, desired.epoch, &self.context.shared.identity, cause) }
     }
 
     /// Runs the `OnFailureDetection` hooks for each failure whose failover is blocked by the spec or by the cooldown.
     /// Returns when the cluster's engine stops.
-    pub(in crate::app) async fn detections(self) {
-        let mut view = self.means.view.clone();
-        let mut told: Option<(ServerAddr, String)> = None;
+    pub(in crate::app) async fn run_detection_hooks(self) {
+        let mut view = self.context.view.clone();
+        let mut current: Option<(ServerAddr, String)> = None;
         loop {
-            let held = view.borrow_and_update().as_ref().and_then(|view| view.held_back.clone());
+            let blocked = view.borrow_and_update().as_ref().and_then(|view| view.held_back.clone());
             // Compare only the server. A different analysis code for the same server is still the same failure.
-            if told.as_ref().map(|(server, _)| server) != held.as_ref().map(|held| &held.server) {
-                if let Some((_, name)) = told.take() {
+            if current.as_ref().map(|(server, _)| server) != blocked.as_ref().map(|blocked| &blocked.server) {
+                if let Some((_, name)) = current.take() {
                     self.forget(&name);
                 }
-                told = held.map(|held| (held.server.clone(), self.detected(&held)));
+                current = blocked.map(|blocked| (blocked.server.clone(), self.detected(&blocked)));
             }
             if view.changed().await.is_err() {
                 return;
@@ -92,10 +92,10 @@ impl Hooks {
         }
     }
 
-    fn detected(&self, held: &AnalysisView) -> String {
-        let cause = Cause { analysis: held.code.clone(), server: held.server.clone(), reason: String::new() };
+    fn detected(&self, blocked: &AnalysisView) -> String {
+        let cause = Cause { analysis: blocked.code.clone(), server: blocked.server.clone(), reason: String::new() };
         let recovery = self.unrecorded(cause, Event::OnFailureDetection);
-        let name = mark(&recovery);
+        let name = event_id(&recovery);
         if !recovery.hooks.is_empty() {
             self.follow(&name, &recovery, None);
         }
@@ -105,16 +105,16 @@ impl Hooks {
     /// Drops the hook task of a failure that has ended, so that a standby does not start its hooks after becoming the
     /// leader. The current leader keeps the task, to track running hooks to their end.
     fn forget(&self, name: &str) {
-        if !self.means.shared.leads() {
+        if !self.context.shared.leads() {
             self.lock().remove(name);
         }
     }
 }
 
 /// Returns an identifier for the hook runs of an event without a record. Every leader computes the same value.
-pub(super) fn mark(recovery: &Recovery) -> String {
+pub(super) fn event_id(recovery: &Recovery) -> String {
     match &recovery.switchover {
-        Some(asked) => asked.uid.clone(),
+        Some(request) => request.uid.clone(),
         // Omit the analysis code, so that all the codes for a dead server count as one failure. Only `StalledPrimary`
         // is a separate failure.
         None => {

@@ -62,12 +62,12 @@ fn failover_writes_are_classified_as_urgent() {
         (Method::PUT, RECORD, Class::Urgent),
         (Method::POST, JOB, Class::Urgent),
         (Method::PUT, CLUSTER, Class::Urgent),
-        (Method::POST, EVENT, Class::Calm),
+        (Method::POST, EVENT, Class::Informational),
     ] {
         let mut asked = request(method.clone(), path);
         assert_eq!(Class::of(&asked), class, "{method} {path}");
-        asked.extensions_mut().insert(Shows);
-        let shown = if class == Class::Urgent { Class::Calm } else { class };
+        asked.extensions_mut().insert(LowPriority);
+        let shown = if class == Class::Urgent { Class::Informational } else { class };
         assert_eq!(Class::of(&asked), shown, "{method} {path}");
     }
 }
@@ -77,15 +77,15 @@ fn failover_writes_are_classified_as_urgent() {
 #[tokio::test(start_paused = true)]
 async fn events_do_not_delay_the_records_of_1000_failovers() {
     let server = Arc::new(Semaphore::new(1));
-    let answer = move |_: Request<()>| {
+    let respond = move |_: Request<()>| {
         let server = Arc::clone(&server);
         async move {
-            let _turn = server.acquire().await.unwrap();
+            let _permit = server.acquire().await.unwrap();
             sleep(Duration::from_millis(20)).await;
             Ok::<_, Infallible>(Response::new(()))
         }
     };
-    let service = Order::default().layer(service_fn(answer));
+    let service = PriorityLayer::default().layer(service_fn(respond));
     let started = Instant::now();
     let send = |method, path| {
         let service = service.clone();
@@ -118,11 +118,11 @@ async fn requests_of_one_namespace_do_not_queue_behind_those_of_another() {
     // Each request takes 100 ms. The last column is the time until the other namespace has its answer.
     for (method, path, limit_ms) in [(Method::PUT, RECORD, 100), (Method::POST, EVENT, 200), (Method::GET, SECRET, 200)]
     {
-        let answer = |_: Request<()>| async {
+        let respond = |_: Request<()>| async {
             sleep(Duration::from_millis(100)).await;
             Ok::<_, Infallible>(Response::new(()))
         };
-        let service = Order::default().layer(service_fn(answer));
+        let service = PriorityLayer::default().layer(service_fn(respond));
         let send = |path: &str| tokio::spawn(service.clone().oneshot(request(method.clone(), path)));
         let flood: Vec<_> = (0..2000).map(|_| send(path)).collect();
         sleep(Duration::from_millis(10)).await;
@@ -135,12 +135,12 @@ async fn requests_of_one_namespace_do_not_queue_behind_those_of_another() {
 
 #[tokio::test(start_paused = true)]
 async fn low_priority_writes_pause_after_a_429_response() {
-    let answer = |request: Request<()>| async move {
+    let respond = |request: Request<()>| async move {
         let full = request.uri().path() == RECORD;
         let response = Response::builder().status(if full { 429 } else { 200 }).header(RETRY_AFTER, "3");
         Ok::<_, Infallible>(response.body(()).unwrap())
     };
-    let service = Order::default().layer(service_fn(answer));
+    let service = PriorityLayer::default().layer(service_fn(respond));
     let started = Instant::now();
     for (path, waited) in [(EVENT, 0), (RECORD, 0), (RECORD, 0), (EVENT, 3), (EVENT, 3)] {
         service.clone().oneshot(request(Method::POST, path)).await.unwrap();
@@ -155,7 +155,7 @@ const SERVERS: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
 
 /// Measurements across all clusters.
 #[derive(Default)]
-struct Seen {
+struct Measurements {
     /// Clusters in the order in which they requested a recovery permit. `recovered` lists them in the order in which
     /// they were routed to a new primary, with the milliseconds since the failure.
     wanted: Mutex<Vec<usize>>,
@@ -166,17 +166,17 @@ struct Seen {
 }
 
 /// Ports of one cluster, with fake MySQL servers.
-struct World {
+struct FakePorts {
     number: usize,
     start: Instant,
     servers: Mutex<snapshot::Cluster>,
     records: Records,
     routing: Routing,
     turns: Turns,
-    seen: Arc<Seen>,
+    seen: Arc<Measurements>,
 }
 
-impl Clock for World {
+impl Clock for FakePorts {
     fn now(&self) -> Mono {
         Mono(100_000 + u64::try_from(self.start.elapsed().as_millis()).unwrap())
     }
@@ -188,15 +188,15 @@ impl Clock for World {
     }
 }
 
-impl Leadership for World {
+impl Leadership for FakePorts {
     fn leader_until(&self) -> Option<Mono> {
         Some(self.now().plus_ms(2000))
     }
 }
 
-impl NoJobs for World {}
+impl NoJobs for FakePorts {}
 
-impl Servers for World {
+impl Servers for FakePorts {
     async fn act(&self, addr: &ServerAddr, action: Action, _: u64) -> Result<Box<Observation>, ActionError> {
         sleep(Duration::from_millis(5)).await;
         let mut servers = self.servers.lock().unwrap();
@@ -225,7 +225,7 @@ impl Servers for World {
     }
 }
 
-impl Journal for World {
+impl Journal for FakePorts {
     fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<Turn> {
         let mut wanted = self.seen.wanted.lock().unwrap();
         if !wanted.contains(&self.number) {
@@ -263,17 +263,17 @@ impl Journal for World {
 /// Returns a client with request prioritization, connected to an API server that handles one write at a time.
 fn client(server: &ApiServer) -> Client {
     let (one, api) = (Arc::new(Semaphore::new(1)), server.client());
-    let answer = move |request: Request<Body>| {
+    let respond = move |request: Request<Body>| {
         let (one, api) = (Arc::clone(&one), api.clone());
         async move {
             if request.method() != Method::GET {
-                let _turn = one.acquire().await.unwrap();
+                let _permit = one.acquire().await.unwrap();
                 sleep(WRITE).await;
             }
             Ok::<_, Infallible>(api.send(request).await.unwrap())
         }
     };
-    Client::new(Order::default().layer(service_fn(answer)), "default")
+    Client::new(PriorityLayer::default().layer(service_fn(respond)), "default")
 }
 
 fn servers() -> snapshot::Cluster {
@@ -290,9 +290,9 @@ fn servers() -> snapshot::Cluster {
 }
 
 /// Creates a cluster whose primary has just died, and starts its engine, status writer and probes.
-fn cluster(server: &ApiServer, client: &Client, world: World) {
-    let key = ClusterKey { namespace: "default".to_owned(), name: format!("c{:02}", world.number) };
-    let (name, uid) = (&key.name, format!("u{}", world.number));
+fn cluster(server: &ApiServer, client: &Client, ports: FakePorts) {
+    let key = ClusterKey { namespace: "default".to_owned(), name: format!("c{:02}", ports.number) };
+    let (name, uid) = (&key.name, format!("u{}", ports.number));
     let spec = json!({ "credentials": { "secretName": "s" }, "servers": [{ "host": SERVERS[0] }] });
     server.put(
         "mysqlclusters",
@@ -317,11 +317,11 @@ fn cluster(server: &ApiServer, client: &Client, world: World) {
         asks: mpsc::channel(1).1,
     };
     let (shown, shown_receiver) = watch::channel(None);
-    let shower = Shower::new(&showing(client), &key);
+    let shower = Shower::new(&low_priority_client(client), &key);
     tokio::spawn(shower.run(shown_receiver, || true));
-    let world = Arc::new(world);
+    let ports = Arc::new(ports);
     let outputs = Outputs { view: view_sender, watching, picture: watch::Sender::default() };
-    tokio::spawn(Cluster::new(key.clone(), "baton-0", Arc::clone(&world), inputs, outputs).run());
+    tokio::spawn(Cluster::new(key.clone(), "baton-0", Arc::clone(&ports), inputs, outputs).run());
     tokio::spawn(async move {
         while view.changed().await.is_ok() {
             let view = view.borrow_and_update().clone();
@@ -331,9 +331,9 @@ fn cluster(server: &ApiServer, client: &Client, world: World) {
     tokio::spawn(async move {
         let _open = (desired, history);
         loop {
-            let snapshot = world.servers.lock().unwrap().look();
+            let snapshot = ports.servers.lock().unwrap().look();
             for (server, state) in snapshot.servers {
-                let at = world.now();
+                let at = ports.now();
                 let look = match (state.failure, state.last) {
                     (Some(failure), _) => Err(Failure { at, ..failure }),
                     (None, Some(seen)) => Ok(Box::new(Observation { at, ..seen })),
@@ -365,12 +365,12 @@ fn status(key: &ClusterKey, view: crate::core::status::ClusterView) -> Shown {
 #[tokio::test(start_paused = true)]
 async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order_and_in_time() {
     let server = ApiServer::new();
-    let (client, turns, seen) = (client(&server), Turns::default(), Arc::new(Seen::default()));
+    let (client, turns, seen) = (client(&server), Turns::default(), Arc::new(Measurements::default()));
     let start = Instant::now();
     for number in 0..CLUSTERS {
         let key = ClusterKey { namespace: "default".to_owned(), name: format!("c{number:02}") };
         let wish = Wish { service: format!("s{number}"), port: 3306, part: Part::Primary };
-        let world = World {
+        let ports = FakePorts {
             number,
             start,
             servers: Mutex::new(servers()),
@@ -379,7 +379,7 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
             turns: turns.clone(),
             seen: Arc::clone(&seen),
         };
-        cluster(&server, &client, world);
+        cluster(&server, &client, ports);
     }
     let succeeded = || {
         let record = |number| server.object("mysqlfailovers", "default", &format!("c{number:02}-7"));
@@ -391,17 +391,17 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
     }
     let (took, writes) = (start.elapsed(), server.writes());
     let (wanted, recovered) = (seen.wanted.lock().unwrap().clone(), seen.recovered.lock().unwrap().clone());
-    let made = writes.iter().filter(|call| call.verb == Verb::Create && call.resource == "mysqlfailovers").count();
-    let told = format!("{took:?}, {} writes, {made} records made, {recovered:?}", writes.len());
-    assert_eq!((succeeded(), made, recovered.len()), (CLUSTERS, CLUSTERS, CLUSTERS), "each once: {told}");
-    assert!(took < Duration::from_secs(15), "{told}");
+    let created = writes.iter().filter(|call| call.verb == Verb::Create && call.resource == "mysqlfailovers").count();
+    let summary = format!("{took:?}, {} writes, {created} records made, {recovered:?}", writes.len());
+    assert_eq!((succeeded(), created, recovered.len()), (CLUSTERS, CLUSTERS, CLUSTERS), "each once: {summary}");
+    assert!(took < Duration::from_secs(15), "{summary}");
     let most = seen.most.load(Ordering::SeqCst);
-    assert!(most <= AT_ONCE, "{most} at once: {told}");
+    assert!(most <= AT_ONCE, "{most} at once: {summary}");
     // The first clusters must not be delayed by all the others, and no cluster may be overtaken by many that asked
     // later.
-    assert!(recovered[0].1 < 4000, "{told}");
+    assert!(recovered[0].1 < 4000, "{summary}");
     for (place, (number, _)) in recovered.iter().enumerate() {
         let asked = wanted.iter().position(|other| other == number).unwrap();
-        assert!(place <= asked + AT_ONCE, "{number} asked as number {asked} and was number {place}: {told}");
+        assert!(place <= asked + AT_ONCE, "{number} asked as number {asked} and was number {place}: {summary}");
     }
 }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use super::Served;
+use super::ApiBackend;
 use crate::{
     core::{
         id::{ClusterKey, ServerAddr},
@@ -17,45 +17,47 @@ use crate::{
     k8s::controller::validate::{cluster_name, told},
 };
 
-impl Served {
+impl ApiBackend {
     /// Returns the current state of the clusters that exactly match `name`. Fails if one of them does not respond or is
     /// unmanaged. If none matches exactly, returns all clusters that respond.
     pub(super) async fn named(&self, name: &str) -> Result<Vec<Cluster>, String> {
-        let Some((by, meant)) = self.meant(name) else { return Ok(Clusters::all(self).await) };
-        let (unserved, served): (Vec<_>, Vec<_>) =
-            meant.into_iter().partition(|key| self.pictures.refused(key).is_some());
-        if let Some(key) = unserved.iter().find(|key| served.is_empty() || !self.yields(key, by, name, &served)) {
-            if served.iter().any(|other| other.namespace != key.namespace) {
-                return Err(ambiguous(name, served.iter().chain([key])));
+        let Some((by, keys)) = self.matching(name) else { return Ok(Clusters::all(self).await) };
+        let (unserved, managed): (Vec<_>, Vec<_>) =
+            keys.into_iter().partition(|key| self.registry.refused(key).is_some());
+        if let Some(key) =
+            unserved.iter().find(|key| managed.is_empty() || !self.is_overridden(key, by, name, &managed))
+        {
+            if managed.iter().any(|other| other.namespace != key.namespace) {
+                return Err(ambiguous(name, managed.iter().chain([key])));
             }
             return Err(format!("the MysqlCluster {key} is not served: its conditions tell why"));
         }
-        let doors = served.iter().filter_map(|key| Some((key.clone(), self.pictures.door(key)?))).collect();
-        let clusters = self.ask_all(doors, false).await;
-        match served.iter().find(|key| clusters.iter().all(|one| one.key != **key)) {
+        let handles = managed.iter().filter_map(|key| Some((key.clone(), self.registry.handle(key)?))).collect();
+        let clusters = self.query_all(handles, false).await;
+        match managed.iter().find(|key| clusters.iter().all(|one| one.key != **key)) {
             Some(key) => Err(format!("{key} does not answer now: ask again")),
             None => Ok(clusters),
         }
     }
 
-    /// Checks whether `name` should resolve to the `served` clusters instead of the unmanaged one. That is the case if
+    /// Checks whether `name` should resolve to the `managed` clusters instead of the unmanaged one. That is the case if
     /// the name is a server address, if the unmanaged cluster was rejected for a duplicate name, or if an older managed
     /// cluster has that name.
-    fn yields(&self, unserved: &ClusterKey, by: By, name: &str, served: &[ClusterKey]) -> bool {
-        let refusal = self.pictures.refused(unserved).and_then(|wanted| wanted.refusal);
+    fn is_overridden(&self, unserved: &ClusterKey, by: By, name: &str, managed: &[ClusterKey]) -> bool {
+        let refusal = self.registry.refused(unserved).and_then(|resources| resources.refusal);
         let duplicate = refusal.is_some_and(|refusal| Reason::DuplicateClusterName.is(&refusal.problem.category));
         let known = self.known.borrow();
         let created = |key| known.get(key).and_then(|object| object.metadata.creation_timestamp.as_ref());
-        let is_called = |key| known.get(key).is_some_and(|object| cluster_name(object) == name);
-        let older = |key| created(key).zip(created(unserved)).is_some_and(|(served, other)| served.0 < other.0);
-        by == By::Server || duplicate || served.iter().any(|key| is_called(key) && older(key))
+        let has_name = |key| known.get(key).is_some_and(|object| cluster_name(object) == name);
+        let older = |key| created(key).zip(created(unserved)).is_some_and(|(managed, other)| managed.0 < other.0);
+        by == By::Server || duplicate || managed.iter().any(|key| has_name(key) && older(key))
     }
 
     /// Returns the most specific kind of match for `name`, with the clusters that match in that way. `None` if no
     /// cluster matches.
-    fn meant(&self, name: &str) -> Option<(By, Vec<ClusterKey>)> {
+    fn matching(&self, name: &str) -> Option<(By, Vec<ClusterKey>)> {
         let known = self.known.borrow();
-        let by = |key: &ClusterKey, object| self.named_by(key, cluster_name(object) == name, || told(object), name);
+        let by = |key: &ClusterKey, object| self.match_kind(key, cluster_name(object) == name, || told(object), name);
         let named = known.iter().filter_map(|(key, object)| Some((by(key, object)?, key.clone())));
         // A MysqlCluster that cannot be parsed can only match by its object name.
         let unreadable = self.unserved().into_iter().map(|(key, ..)| key);
@@ -63,13 +65,13 @@ impl Served {
         let mut found: Vec<_> = named.chain(unreadable.map(|key| (By::Name, key))).collect();
         // An object that has never been served takes no name from a cluster of another namespace. One that has been served
         // keeps the name ambiguous, or its scripts would suddenly act on the other cluster.
-        let has_run = |key: &ClusterKey| {
+        let was_managed = |key: &ClusterKey| {
             known.get(key).is_some_and(|it| it.status.as_ref().is_some_and(|it| it.primary.is_some()))
         };
-        let is_served = |key: &ClusterKey| self.pictures.refused(key).is_none();
-        let served: Vec<_> =
-            found.iter().filter(|(_, key)| is_served(key)).map(|(_, key)| key.namespace.clone()).collect();
-        found.retain(|(_, key)| is_served(key) || has_run(key) || served.iter().all(|it| *it == key.namespace));
+        let is_managed = |key: &ClusterKey| self.registry.refused(key).is_none();
+        let managed: Vec<_> =
+            found.iter().filter(|(_, key)| is_managed(key)).map(|(_, key)| key.namespace.clone()).collect();
+        found.retain(|(_, key)| is_managed(key) || was_managed(key) || managed.iter().all(|it| *it == key.namespace));
         let best = found.iter().map(|(by, _)| *by).min()?;
         Some((best, found.into_iter().filter(|(by, _)| *by == best).map(|(_, key)| key).collect()))
     }
@@ -78,32 +80,32 @@ impl Served {
     pub(super) fn drop_taken_alias(&self, cluster: &mut Cluster) {
         let Some(alias) = cluster.registered.alias.as_deref() else { return };
         let taken = self.known.borrow().iter().any(|(key, object)| {
-            *key != cluster.key && cluster_name(object) == alias && self.pictures.refused(key).is_none()
+            *key != cluster.key && cluster_name(object) == alias && self.registry.refused(key).is_none()
         });
         if taken {
             Arc::make_mut(&mut cluster.registered).alias = None;
         }
     }
 
-    /// Returns how `name` matches one cluster. `called` is whether the MysqlCluster has that cluster name. `told`
+    /// Returns how `name` matches one cluster. `has_name` is whether the MysqlCluster has that cluster name. `listed_servers`
     /// returns the servers in its spec and status, which are used if the cluster has no view yet.
-    fn named_by(
+    fn match_kind(
         &self,
         key: &ClusterKey,
-        called: bool,
-        told: impl FnOnce() -> Vec<ServerAddr>,
+        has_name: bool,
+        listed_servers: impl FnOnce() -> Vec<ServerAddr>,
         name: &str,
     ) -> Option<By> {
-        let door = self.pictures.door(key);
-        let desired = door.as_ref().and_then(|door| door.wanted.borrow().desired.clone());
-        let called = called || desired.as_ref().is_some_and(|desired| desired.policy.cluster_name == name);
+        let handle = self.registry.handle(key);
+        let desired = handle.as_ref().and_then(|handle| handle.resources.borrow().desired.clone());
+        let has_name = has_name || desired.as_ref().is_some_and(|desired| desired.policy.cluster_name == name);
         let names = (key, desired.as_ref().and_then(|desired| desired.registered.alias.as_deref()));
-        let view = door.as_ref().map(|door| door.view.borrow());
+        let view = handle.as_ref().map(|handle| handle.view.borrow());
         match view.as_deref() {
             Some(Some(view)) => {
-                By::of_cluster(name, names, called, view.servers.iter().map(|one| &one.addr).chain(&view.primary))
+                By::of_cluster(name, names, has_name, view.servers.iter().map(|one| &one.addr).chain(&view.primary))
             }
-            _ => By::of_cluster(name, names, called, &told()),
+            _ => By::of_cluster(name, names, has_name, &listed_servers()),
         }
     }
 }

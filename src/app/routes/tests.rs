@@ -22,14 +22,14 @@ async fn write_routes_are_unchanged_while_no_primary_is_writable() {
     let desired = desired(spec).await.unwrap();
     let readers = BTreeSet::from([addr("db-2:3306")]);
     let writer = |sure| Some(Writer { server: addr("db-1:3306"), epoch: Epoch(3), sure });
-    let shown = ClusterView { writer: writer(true), readers: Some(readers.clone()), ..view() };
-    let led = |view: &ClusterView| routes(&desired, view).into_iter().collect::<BTreeMap<_, _>>();
-    let all = led(&shown);
+    let writable = ClusterView { writer: writer(true), readers: Some(readers.clone()), ..view() };
+    let targets = |view: &ClusterView| routes(&desired, view).into_iter().collect::<BTreeMap<_, _>>();
+    let all = targets(&writable);
     assert_eq!(all.keys().cloned().collect::<BTreeSet<_>>(), names(&desired), "each has its keeper");
     let Some(Route::Dns { to, epoch, .. }) = all.get("db.example") else { panic!("{all:?}") };
     assert_eq!((to, *epoch), (&addr("db-1:3306"), Epoch(3)));
     for during in [None, writer(false)] {
-        let during = led(&ClusterView { writer: during, ..shown.clone() });
+        let during = targets(&ClusterView { writer: during, ..writable.clone() });
         assert_eq!(during.keys().collect::<Vec<_>>(), ["Service shop-replicas", "proxy inner"]);
         let Some(Route::Hostgroups { groups, .. }) = during.get("proxy inner") else { panic!("{during:?}") };
         let reading = proxysql::Group { id: 20, members: proxysql::Members::Readers(readers.clone()) };
@@ -37,5 +37,5 @@ async fn write_routes_are_unchanged_while_no_primary_is_writable() {
         let Some(Route::Readers { to, .. }) = during.get("Service shop-replicas") else { panic!("{during:?}") };
         assert_eq!(*to, readers, "reading goes on");
     }
-    assert!(led(&view()).is_empty(), "nobody can say yet who may be read from");
+    assert!(targets(&view()).is_empty(), "nobody can say yet who may be read from");
 }

@@ -18,24 +18,24 @@ use crate::{
 struct Collector {
     /// Status codes of the next responses. `None` makes the request hang. When the list is empty, the collector returns
     /// 200.
-    answers: Arc<Mutex<VecDeque<Option<StatusCode>>>>,
-    heard: Arc<Mutex<Vec<(HeaderMap, Value)>>>,
+    responses: Arc<Mutex<VecDeque<Option<StatusCode>>>>,
+    received: Arc<Mutex<Vec<(HeaderMap, Value)>>>,
 }
 
 impl Collector {
-    async fn start(answers: &[Option<StatusCode>]) -> (Self, Settings) {
-        async fn hear(State(this): State<Collector>, headers: HeaderMap, body: Bytes) -> StatusCode {
-            this.heard.lock().unwrap().push((headers, serde_json::from_slice(&body).unwrap()));
-            let answer = this.answers.lock().unwrap().pop_front();
-            match answer.unwrap_or(Some(StatusCode::OK)) {
+    async fn start(responses: &[Option<StatusCode>]) -> (Self, Settings) {
+        async fn receive(State(this): State<Collector>, headers: HeaderMap, body: Bytes) -> StatusCode {
+            this.received.lock().unwrap().push((headers, serde_json::from_slice(&body).unwrap()));
+            let response = this.responses.lock().unwrap().pop_front();
+            match response.unwrap_or(Some(StatusCode::OK)) {
                 Some(status) => status,
                 None => std::future::pending().await,
             }
         }
-        let collector = Self { answers: Arc::new(Mutex::new(answers.to_vec().into())), ..Self::default() };
+        let collector = Self { responses: Arc::new(Mutex::new(responses.to_vec().into())), ..Self::default() };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let settings = settings(&listener.local_addr().unwrap().to_string());
-        let router = Router::new().route("/v1/traces", post(hear)).with_state(collector.clone());
+        let router = Router::new().route("/v1/traces", post(receive)).with_state(collector.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         (collector, settings)
     }
@@ -69,7 +69,7 @@ fn record() -> MysqlFailover {
 }
 
 /// Queues `count` traces. Returns the lost trace counter before any delivery, and after all deliveries.
-async fn told(settings: Settings, count: usize) -> (String, String) {
+async fn lost_counts(settings: Settings, count: usize) -> (String, String) {
     let metrics = Arc::new(Metrics::new("0").unwrap());
     let lost = || {
         let text = metrics.text().unwrap();
@@ -92,10 +92,10 @@ async fn told(settings: Settings, count: usize) -> (String, String) {
 #[tokio::test]
 async fn trace_is_retried_until_the_collector_recovers() {
     let (collector, settings) = Collector::start(&[None, Some(StatusCode::SERVICE_UNAVAILABLE)]).await;
-    assert_eq!(told(settings, 1).await, ("0".to_owned(), "0".to_owned()));
-    let heard = collector.heard.lock().unwrap().clone();
-    assert!(heard.len() > 2, "{heard:?}");
-    let (headers, sent) = heard.last().unwrap();
+    assert_eq!(lost_counts(settings, 1).await, ("0".to_owned(), "0".to_owned()));
+    let received = collector.received.lock().unwrap().clone();
+    assert!(received.len() > 2, "{received:?}");
+    let (headers, sent) = received.last().unwrap();
     assert_eq!([&headers["content-type"], &headers["x-scope"]], ["application/json", "databases"]);
     let span = &sent["resourceSpans"][0]["scopeSpans"][0]["spans"][0];
     assert_eq!(
@@ -107,11 +107,15 @@ async fn trace_is_retried_until_the_collector_recovers() {
 #[tokio::test]
 async fn undelivered_traces_are_counted_as_lost() {
     let (collector, settings_of_refuser) = Collector::start(&[Some(StatusCode::BAD_REQUEST)]).await;
-    assert_eq!(told(settings_of_refuser, 1).await.1, "1");
-    assert_eq!(collector.heard.lock().unwrap().len(), 1, "what is refused is not sent again");
+    assert_eq!(lost_counts(settings_of_refuser, 1).await.1, "1");
+    assert_eq!(collector.received.lock().unwrap().len(), 1, "what is refused is not sent again");
     // The listener is dropped immediately, so nothing listens on this port.
     let address = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
     let away = Settings { timeout: Duration::from_millis(10), ..settings(&address) };
-    assert_eq!(told(away, 1).await.1, "1");
-    assert_eq!(told(settings(&address), QUEUE + 3).await.0, "3", "telling never waits, and the queue is bounded");
+    assert_eq!(lost_counts(away, 1).await.1, "1");
+    assert_eq!(
+        lost_counts(settings(&address), QUEUE + 3).await.0,
+        "3",
+        "telling never waits, and the queue is bounded"
+    );
 }

@@ -27,7 +27,7 @@ use crate::{
 /// Field manager for the fields that a fleet sets. Fields that users add to a cluster keep their own manager.
 const MANAGER: &str = "baton-fleet";
 /// Spec fields that a template must not set, because the inventory determines them.
-const TOLD: [&str; 4] = ["clusterName", "domain", "servers", "podSelector"];
+const INVENTORY_FIELDS: [&str; 4] = ["clusterName", "domain", "servers", "podSelector"];
 
 /// Summary of an existing `MysqlCluster` in the fleet's namespace.
 #[derive(Debug, Clone)]
@@ -75,20 +75,20 @@ impl Members {
 
     fn member(&self, object: &DynamicObject) -> Member {
         let conditions = object.data.pointer("/status/conditions").and_then(Value::as_array);
-        let holds = |kind: &str| {
+        let is_true = |kind: &str| {
             let mut conditions = conditions.into_iter().flatten();
             conditions.any(|condition| condition["type"] == kind && condition["status"] == "True")
         };
         Member {
             ours: object.labels().get(LABEL_FLEET) == Some(&self.fleet),
-            ready: holds("Ready"),
-            recovering: holds("Reconciling"),
+            ready: is_true("Ready"),
+            recovering: is_true("Reconciling"),
             generation: object.metadata.generation,
             read: (object.uid(), object.resource_version()),
         }
     }
 
-    /// Creates or updates the `MysqlCluster` `name` from its inventory entry and the template. `there` is the existing
+    /// Creates or updates the `MysqlCluster` `name` from its inventory entry and the template. `existing` is the existing
     /// object, if any. Returns `false` if nothing has changed and no request was sent.
     ///
     /// # Errors
@@ -98,28 +98,28 @@ impl Members {
         name: &str,
         listed: &Listed,
         template: &Map<String, Value>,
-        there: Option<&Member>,
+        existing: Option<&Member>,
     ) -> Result<bool, CallError> {
-        let mut wanted = json!({
+        let mut manifest = json!({
             "apiVersion": format!("{GROUP}/{VERSION}"),
             "kind": "MysqlCluster",
             "metadata": { "name": name, "labels": { LABEL_FLEET: self.fleet } },
             "spec": spec(listed, template),
         });
-        let generation = there.and_then(|there| there.generation);
-        let sent = self.hasher.hash_one(&wanted);
-        if there.is_some() && self.applied.get(name) == Some(&(sent, generation)) {
+        let generation = existing.and_then(|existing| existing.generation);
+        let sent = self.hasher.hash_one(&manifest);
+        if existing.is_some() && self.applied.get(name) == Some(&(sent, generation)) {
             return Ok(false);
         }
         // Force only for an object that was listed. If a user has created one since, the apply must not overwrite its
         // fields.
         let mut params = PatchParams::apply(MANAGER);
-        params.force = there.is_some();
-        if let Some(uid) = there.and_then(|there| there.read.0.as_ref()) {
-            wanted["metadata"]["uid"] = json!(uid);
+        params.force = existing.is_some();
+        if let Some(uid) = existing.and_then(|existing| existing.read.0.as_ref()) {
+            manifest["metadata"]["uid"] = json!(uid);
         }
-        let made = call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(&wanted))).await?;
-        self.applied.insert(name.to_owned(), (sent, made.metadata.generation));
+        let applied = call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(&manifest))).await?;
+        self.applied.insert(name.to_owned(), (sent, applied.metadata.generation));
         Ok(true)
     }
 
@@ -127,8 +127,8 @@ impl Members {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn remove(&mut self, name: &str, there: &Member) -> Result<(), CallError> {
-        let (uid, resource_version) = there.read.clone();
+    pub async fn remove(&mut self, name: &str, existing: &Member) -> Result<(), CallError> {
+        let (uid, resource_version) = existing.read.clone();
         let same = Preconditions { uid, resource_version };
         let params = DeleteParams { preconditions: Some(same), ..DeleteParams::default() };
         self.applied.remove(name);
@@ -141,11 +141,11 @@ impl Members {
 
 /// Returns the first field of `template` that only the inventory may determine.
 pub fn twice(template: &Map<String, Value>) -> Option<&'static str> {
-    TOLD.into_iter().find(|field| template.contains_key(*field))
+    INVENTORY_FIELDS.into_iter().find(|field| template.contains_key(*field))
 }
 
 /// Returns the problem of a template in which YAML 1.1 turned a word into a boolean. The API server does not check templates.
-pub(crate) fn misread(template: &Map<String, Value>) -> Option<&'static str> {
+pub(crate) fn yaml_boolean_problem(template: &Map<String, Value>) -> Option<&'static str> {
     let mut hooks = template.get("hooks").and_then(Value::as_array).into_iter().flatten();
     if hooks.any(|hook| hook.get("true").is_some()) {
         return Some("template.hooks: YAML read an unquoted on as true; write events instead of on");
@@ -192,10 +192,10 @@ mod tests {
         let mut members = Members::new(&server.client(), &key);
         let template = json!({ "credentials": { "secretName": "s" } }).as_object().unwrap().clone();
         assert!(members.apply("shop", &listed("3306"), &template, None).await.unwrap());
-        let made = server.object("mysqlclusters", "default", "shop").unwrap();
-        assert_eq!(made["spec"]["servers"], json!([{ "host": "10.0.0.1", "port": 3306, "promotion": "MustNot" }]));
+        let applied = server.object("mysqlclusters", "default", "shop").unwrap();
+        assert_eq!(applied["spec"]["servers"], json!([{ "host": "10.0.0.1", "port": 3306, "promotion": "MustNot" }]));
         assert_eq!(
-            (&made["spec"]["clusterName"], &made["metadata"]["labels"][LABEL_FLEET]),
+            (&applied["spec"]["clusterName"], &applied["metadata"]["labels"][LABEL_FLEET]),
             (&json!("Shop"), &json!("all"))
         );
 
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn words_that_yaml_read_as_booleans_are_explained() {
-        let problem = |template: Value| misread(template.as_object().unwrap());
+        let problem = |template: Value| yaml_boolean_problem(template.as_object().unwrap());
         assert!(problem(json!({ "hooks": [{ "true": ["PostFailover"] }] })).unwrap().contains("write events"));
         assert!(problem(json!({ "detection": { "writeCanary": false } })).unwrap().contains("Enabled or Disabled"));
         assert_eq!(problem(json!({ "hooks": [{ "on": [] }], "detection": { "writeCanary": "On" } })), None);

@@ -111,17 +111,17 @@ impl Parsed {
     }
 
     /// Checks whether the object matches this list or watch request.
-    pub(super) fn wants(&self, key: &Key, object: &Value) -> bool {
+    pub(super) fn matches(&self, key: &Key, object: &Value) -> bool {
         let labels = labels(object);
         key.resource == self.resource
             && (self.namespace.is_empty() || key.namespace == self.namespace)
             && self.field_name.as_ref().is_none_or(|name| *name == key.name)
-            && self.requirements.iter().all(|requirement| requirement.holds(&labels))
+            && self.requirements.iter().all(|requirement| requirement.matches(&labels))
     }
 }
 
 impl Requirement {
-    fn holds(&self, labels: &BTreeMap<&str, &str>) -> bool {
+    fn matches(&self, labels: &BTreeMap<&str, &str>) -> bool {
         let among = |key: &String, values: &[String]| {
             labels.get(key.as_str()).is_some_and(|value| values.iter().any(|one| one == value))
         };

@@ -62,9 +62,9 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Returns the event, if any, that this change produces for the watch `wanted`.
-    pub(super) fn event(&self, wanted: &Parsed) -> Option<Value> {
-        let seen = |object: &&Value| wanted.wants(&self.key, object);
+    /// Returns the event, if any, that this change produces for the watch `requested`.
+    pub(super) fn event(&self, requested: &Parsed) -> Option<Value> {
+        let seen = |object: &&Value| requested.matches(&self.key, object);
         let (old, new) = (self.old.as_ref().filter(seen), self.new.as_ref().filter(seen));
         let (kind, object) = match (old, new) {
             (None, None) => return None,
@@ -76,7 +76,7 @@ impl Change {
                 ("DELETED", last)
             }
         };
-        (self.version > wanted.resource_version).then(|| json!({ "type": kind, "object": object }))
+        (self.version > requested.resource_version).then(|| json!({ "type": kind, "object": object }))
     }
 }
 
@@ -147,7 +147,7 @@ impl Store {
     }
 
     pub(super) fn list<'a>(&'a self, parsed: &'a Parsed) -> impl Iterator<Item = Value> + 'a {
-        self.objects.iter().filter(|(key, object)| parsed.wants(key, object)).map(|(_, object)| object.clone())
+        self.objects.iter().filter(|(key, object)| parsed.matches(key, object)).map(|(_, object)| object.clone())
     }
 
     /// Returns the changes after `version`, or `None` if they have been compacted.
@@ -218,8 +218,8 @@ impl Store {
     pub(super) fn create(&mut self, mut key: Key, mut object: Value) -> Changed {
         if key.name.is_empty() {
             // A real API server appends random characters to `generateName`.
-            let begun = meta(&object, "generateName").as_str().unwrap_or_default();
-            key.name = format!("{begun}{:05}", self.uids + 1);
+            let prefix = meta(&object, "generateName").as_str().unwrap_or_default();
+            key.name = format!("{prefix}{:05}", self.uids + 1);
         }
         if self.objects.contains_key(&key) {
             let message = format!("{} \"{}\" already exists", key.resource, key.name);
@@ -238,13 +238,13 @@ impl Store {
         if !version.is_null() && version != meta(&old, "resourceVersion") {
             return Err(Failure::conflict(key));
         }
-        let new = Self::side(&old, body, status_only);
+        let new = Self::after_write(&old, body, status_only);
         self.update(key, &old, new)
     }
 
     /// Returns the object after a write of `new`. A write to the status subresource changes only the status. A write to
     /// the main resource leaves a status subresource unchanged.
-    fn side(old: &Value, new: &Value, status_only: bool) -> Value {
+    fn after_write(old: &Value, new: &Value, status_only: bool) -> Value {
         let mut result = if status_only { old.clone() } else { new.clone() };
         if status_only {
             set_or_remove(&mut result, "status", new.get("status").cloned());
@@ -262,28 +262,32 @@ impl Store {
         }
         let mut new = old.clone();
         json_patch::merge(&mut new, patch);
-        let new = Self::side(&old, &new, status_only);
+        let new = Self::after_write(&old, &new, status_only);
         self.update(key, &old, new)
     }
 
-    pub(super) fn apply(&mut self, key: &Key, wanted: &Value, status_only: bool, manager: &str) -> Changed {
-        let side = if status_only { format!("{manager}/status") } else { manager.to_owned() };
-        let before = self.applied.insert((key.clone(), side), wanted.clone()).unwrap_or(Value::Null);
+    pub(super) fn apply(&mut self, key: &Key, requested: &Value, status_only: bool, manager: &str) -> Changed {
+        let scope = if status_only { format!("{manager}/status") } else { manager.to_owned() };
+        let before = self.applied.insert((key.clone(), scope), requested.clone()).unwrap_or(Value::Null);
         let Some(old) = self.get(key) else {
-            return if status_only { Err(Failure::not_found(key)) } else { self.create(key.clone(), wanted.clone()) };
+            return if status_only {
+                Err(Failure::not_found(key))
+            } else {
+                self.create(key.clone(), requested.clone())
+            };
         };
         let mut new = old.clone();
-        prune(&mut new, &before, wanted);
-        json_patch::merge(&mut new, wanted);
-        let new = Self::side(&old, &new, status_only);
+        prune(&mut new, &before, requested);
+        json_patch::merge(&mut new, requested);
+        let new = Self::after_write(&old, &new, status_only);
         self.update(key, &old, new)
     }
 
     pub(super) fn delete(&mut self, key: &Key, options: &Value) -> Changed {
         let old = self.get(key).ok_or_else(|| Failure::not_found(key))?;
         for field in ["uid", "resourceVersion"] {
-            let wanted = options.get("preconditions").and_then(|wanted| wanted.get(field));
-            if wanted.is_some_and(|wanted| wanted != meta(&old, field)) {
+            let requested = options.get("preconditions").and_then(|requested| requested.get(field));
+            if requested.is_some_and(|requested| requested != meta(&old, field)) {
                 return Err(Failure::conflict(key));
             }
         }

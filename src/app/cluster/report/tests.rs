@@ -14,8 +14,8 @@ fn key() -> ClusterKey {
     ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() }
 }
 
-fn report(server: &ApiServer) -> Report {
-    Report::new(Shared::standby(&server.client()).0, key())
+fn report(server: &ApiServer) -> StatusReporter {
+    StatusReporter::new(Shared::standby(&server.client()).0, key())
 }
 
 fn routing(server: &ApiServer) -> Arc<Routing> {
@@ -36,9 +36,9 @@ fn analyses_are_frozen_during_a_recovery() {
         ClusterView { analyses, recovering, ..view() }
     };
     let begun = wrong("DeadPrimary", Some(Epoch(1)));
-    let code = |epoch| steady(&wrong("Other", epoch), Some(&begun)).into_owned().analyses.swap_remove(0).code;
+    let code = |epoch| freeze_analyses(&wrong("Other", epoch), Some(&begun)).into_owned().analyses.swap_remove(0).code;
     assert_eq!([Some(Epoch(1)), Some(Epoch(2)), None].map(code), ["DeadPrimary", "Other", "Other"]);
-    assert_eq!(*steady(&begun, Some(&wrong("Other", None))), begun);
+    assert_eq!(*freeze_analyses(&begun, Some(&wrong("Other", None))), begun);
 }
 
 #[tokio::test]
@@ -46,7 +46,7 @@ async fn endpoints_changed_by_a_job_are_reread_after_its_failover() {
     let server = ApiServer::new();
     let (mut report, ours, job) = (report(&server), routing(&server), routing(&server));
     let primary: ServerAddr = "10.0.0.1:3306".parse().unwrap();
-    report.routed(&ours, Some(&primary), &|| true).await.unwrap();
+    report.ensure_routing(&ours, Some(&primary), &|| true).await.unwrap();
     assert_eq!(endpoints(&server), 1);
     let recovering = ClusterView { recovering: Some(Epoch(4)), ..view() };
     report.route(Some(&ours), Some(&recovering), None).await;
@@ -54,6 +54,6 @@ async fn endpoints_changed_by_a_job_are_reread_after_its_failover() {
     assert_eq!(endpoints(&server), 0);
     report.route(Some(&ours), Some(&recovering), None).await;
     // The failover is aborted, and the old primary accepts writes again.
-    report.routed(&ours, Some(&primary), &|| true).await.unwrap();
+    report.ensure_routing(&ours, Some(&primary), &|| true).await.unwrap();
     assert_eq!(endpoints(&server), 1);
 }

@@ -81,7 +81,7 @@ fn a_comment_in_gbk_or_latin_1_changes_no_cluster() {
 fn input_past_a_limit_is_refused_with_the_limit() {
     let rows = |count: usize| format!("[{}]", vec![r#"{"a":1}"#; count].join(","));
     assert!(parse(rows(1_000_000).as_bytes(), "").unwrap_err().contains("limit of 10000 rows"));
-    assert!(parse(&vec![b' '; ANSWER_MAX + 1], "").unwrap_err().contains("limit of 16 MiB"));
+    assert!(parse(&vec![b' '; RESPONSE_MAX + 1], "").unwrap_err().contains("limit of 16 MiB"));
     let wide = format!("[{{{}}}]", vec![r#""a":1"#; COLUMNS_MAX + 1].join(","));
     assert_eq!(parse(wide.as_bytes(), "").unwrap_err(), "row 1 has more than the limit of 4096 columns");
     let inventory = parse(rows(ROWS_MAX).as_bytes(), "").unwrap();

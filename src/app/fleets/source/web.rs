@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::super::{
-    answer::{self, ANSWER_MAX, Page, too_long},
+    answer::{self, Page, RESPONSE_MAX, too_long},
     paging::resolve,
 };
 use crate::{
@@ -32,8 +32,8 @@ static LARGE: Semaphore = Semaphore::const_new(2);
 
 /// Reads the page of `request` and, unless `single_page` is set, the pages that it links to.
 pub(super) async fn read(request: Request, pointer: &str, single_page: bool) -> Result<Inventory, String> {
-    let late = |_| format!("reading all pages took longer than the limit of {} s", ALL_PAGES_LIMIT.as_secs());
-    timeout(ALL_PAGES_LIMIT, pages(request, pointer, single_page)).await.map_err(late)?
+    let timed_out = |_| format!("reading all pages took longer than the limit of {} s", ALL_PAGES_LIMIT.as_secs());
+    timeout(ALL_PAGES_LIMIT, pages(request, pointer, single_page)).await.map_err(timed_out)?
 }
 
 async fn pages(mut request: Request, pointer: &str, single_page: bool) -> Result<Inventory, String> {
@@ -100,20 +100,20 @@ async fn fetch(request: &Request, pointer: &str, mut reader: Reader) -> Result<(
 }
 
 async fn download(mut response: Response) -> Result<(Vec<u8>, Option<SemaphorePermit<'static>>), String> {
-    if response.content_length().is_some_and(|length| length > ANSWER_MAX as u64) {
+    if response.content_length().is_some_and(|length| length > RESPONSE_MAX as u64) {
         return Err(too_long());
     }
     let (mut body, mut permit) = (Vec::new(), None);
     while let Some(chunk) = response.chunk().await.map_err(|error| http::words(&error))? {
         let length = body.len() + chunk.len();
-        if length > ANSWER_MAX {
+        if length > RESPONSE_MAX {
             return Err(too_long());
         }
         if length > SMALL_MAX && permit.is_none() {
             permit = Some(LARGE.acquire().await.map_err(|error| error.to_string())?);
             // Reserve the maximum at once. Untouched memory pages cost nothing, and growing in steps would fragment the
             // heap.
-            body.reserve_exact(ANSWER_MAX - body.len());
+            body.reserve_exact(RESPONSE_MAX - body.len());
         }
         body.extend_from_slice(&chunk);
     }
