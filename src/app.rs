@@ -136,16 +136,16 @@ pub struct JobSettings {
 #[derive(Debug, thiserror::Error)]
 pub enum AppError {
     /// The Kubernetes client configuration is missing or invalid.
-    #[error("cannot reach Kubernetes: {0}")]
+    #[error("failed to configure the Kubernetes client: {0}")]
     Kubernetes(String),
     /// A listen address cannot be bound.
-    #[error("cannot listen on {0}: {1}")]
+    #[error("failed to listen on {0}: {1}")]
     Listen(SocketAddr, String),
     /// The users file for basic authentication of the HTTP API cannot be used.
-    #[error("cannot serve the API: {0}")]
+    #[error("failed to set up authentication for the HTTP API: {0}")]
     Access(String),
     /// This process lost the Lease, so another operator replica may be acting now.
-    #[error("leadership lost: {0}")]
+    #[error("lost leadership: {0}")]
     Lost(#[from] Lost),
     /// The metrics registry cannot be created.
     #[error(transparent)]
@@ -298,7 +298,9 @@ async fn release_lease(
         // stays valid as long as the Lease would. Let the Lease expire, so that the next leader cannot act before that
         // statement.
         None if shared.shutdown.has_pending_statement() => {
-            tracing::warn!("stopped while a server was being opened or closed: the Lease is left to expire");
+            tracing::warn!(
+                "not releasing the Lease, because a statement that makes a server writable or read-only got no response; the next leader takes over when the Lease expires"
+            );
             election.abort();
         }
         // All tasks that act on servers have stopped, so the next leader can start immediately.
@@ -329,10 +331,10 @@ async fn serve(
 ) -> Result<JoinSet<()>, AppError> {
     let mut tasks = JoinSet::new();
     let open = settings.listen.iter().map(|address| match settings.metrics {
-        Some(metrics) if metrics != *address => ("probes", *address, http::open(endpoints)),
-        _ => ("probes and metrics", *address, http::open_with_metrics(endpoints)),
+        Some(metrics) if metrics != *address => ("health checks", *address, http::open(endpoints)),
+        _ => ("health checks and metrics", *address, http::open_with_metrics(endpoints)),
     });
-    let admin = [("the log level", settings.admin, http::admin(endpoints))];
+    let admin = [("the log level endpoint", settings.admin, http::admin(endpoints))];
     for (what, address, router) in open.chain(admin) {
         let server = Server::bind(address, None).await;
         let server = server.map_err(|error| AppError::Listen(address, error.to_string()))?;

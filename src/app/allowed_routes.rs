@@ -48,7 +48,7 @@ impl FromStr for AllowedRoutes {
         let mut entries = Vec::new();
         for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
             let invalid = |why: &str| format!("{entry:?} is not NAMESPACE=HOST:PORT[/TARGET]: {why}");
-            let (namespace, route) = entry.split_once('=').ok_or_else(|| invalid("it has no ="))?;
+            let (namespace, route) = entry.split_once('=').ok_or_else(|| invalid("the = is missing"))?;
             let (namespace, route) = (namespace.trim(), route.trim());
             if route.is_empty() {
                 continue;

@@ -35,11 +35,13 @@ fn respond(
     (namespace, name, server): (String, String, String),
     is_target: impl Fn(&ClusterView, &ServerAddr) -> bool,
 ) -> (StatusCode, &'static str) {
-    let Ok(server) = server.parse::<ServerAddr>() else { return (StatusCode::BAD_REQUEST, "not host:port\n") };
+    let Ok(server) = server.parse::<ServerAddr>() else {
+        return (StatusCode::BAD_REQUEST, "invalid server address: expected HOST:PORT\n");
+    };
     match registry.view(&ClusterKey { namespace, name }) {
         Some(view) if is_target(&view, &server) => (StatusCode::OK, "yes\n"),
         Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "no\n"),
-        None => (StatusCode::NOT_FOUND, "no such cluster is served\n"),
+        None => (StatusCode::NOT_FOUND, "cluster not found, or not managed by this operator\n"),
     }
 }
 
@@ -69,7 +71,7 @@ mod tests {
         let (sender, receiver) = watch::channel(None);
         let resources = watch::channel(ClusterResources::default()).1;
         registry.open(&key, ClusterHandle::new(receiver, mpsc::channel(1).0, resources));
-        assert_eq!(ask("db-1:3306"), (404, 404), "it has not looked yet");
+        assert_eq!(ask("db-1:3306"), (404, 404), "no server has been probed yet");
         let (one, other): (ServerAddr, ServerAddr) = ("db-1:3306".parse().unwrap(), "db-2:3306".parse().unwrap());
         let writer = Writer { server: one, epoch: Epoch(3), sure: false };
         let current = ClusterView { writer: Some(writer), readers: Some([other].into()), ..view() };

@@ -102,7 +102,7 @@ pub(super) async fn run(shared: Shared, key: ClusterKey, mut resources: watch::R
 async fn view_changed(engine: &mut Option<Engine>, key: &ClusterKey) {
     let Some(running) = engine else { return std::future::pending().await };
     if running.view.changed().await.is_err() {
-        tracing::error!(cluster = %key, "{key}: the task of this cluster has failed, and begins anew");
+        tracing::error!(cluster = %key, "the task that manages the cluster crashed; restarting it");
         *engine = None;
         tokio::time::sleep(ROUND).await;
     }
@@ -348,7 +348,7 @@ pub(super) async fn run_probes(
                     send_if_changed(sender, pace);
                     continue;
                 }
-                Some(_) => tracing::error!(server = %addr, "the watch of {addr} has failed, and begins anew"),
+                Some(_) => tracing::error!(server = %addr, "the task that probes the server crashed; restarting it"),
                 None => {}
             }
             let (sender, receiver) = watch::channel(pace);
@@ -385,7 +385,7 @@ fn keep_task_on<F: Future<Output = ()> + Send + 'static>(
 async fn warm(servers: Arc<MysqlServers>, addr: ServerAddr) {
     loop {
         if let Err(error) = servers.warm(&addr, 2000).await {
-            tracing::debug!(server = %addr, "no session for actions: {error}");
+            tracing::debug!(server = %addr, %error, "failed to open a MySQL session in advance for failover statements");
         }
         tokio::time::sleep(SESSION_CHECK).await;
     }

@@ -60,10 +60,10 @@ pub(super) async fn run(mut context: RouteContext) {
             match timeout(context.shared.leadership_left(), creation).await {
                 Ok(Ok(name)) => {
                     handled_pod = Some(pod.clone());
-                    tracing::info!(cluster = %context.key, "{}: the pod of {primary} is being deleted: {name}", context.key);
+                    tracing::info!(cluster = %context.key, server = %primary, switchover = %name, "requested a switchover, because the pod of the primary is being deleted");
                 }
                 Ok(Err(error)) => {
-                    tracing::warn!(cluster = %context.key, "{}: {primary} cannot hand over: {error}", context.key)
+                    tracing::warn!(cluster = %context.key, server = %primary, %error, "failed to create a MysqlSwitchover for a primary whose pod is being deleted; retrying")
                 }
                 Err(_) => {}
             }
@@ -112,8 +112,12 @@ mod tests {
     async fn deleting_a_labeled_primary_pod_triggers_a_switchover() {
         let first = ["db-1:3306"];
         assert_eq!(target(json!({}), "SwitchOver", true, &first).await.as_deref(), Some("db-2:3306"));
-        assert_eq!(target(json!({}), "SwitchOver", true, &["db-2:3306"]).await, None, "it stays");
-        assert_eq!(target(json!({}), "SwitchOver", false, &first).await, None, "it cannot");
+        assert_eq!(
+            target(json!({}), "SwitchOver", true, &["db-2:3306"]).await,
+            None,
+            "the pod of the primary is not being deleted"
+        );
+        assert_eq!(target(json!({}), "SwitchOver", false, &first).await, None, "the primary is not writable");
         assert_eq!(target(json!({}), "Nothing", true, &first).await, None);
         assert_eq!(target(json!({ "mode": "DetectOnly" }), "SwitchOver", true, &first).await, None);
     }

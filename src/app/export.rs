@@ -55,13 +55,13 @@ pub struct Order {
 #[derive(Debug, thiserror::Error)]
 pub enum SaveError {
     /// The connection to the server or a statement on it failed.
-    #[error("{0}: {1}")]
+    #[error("failed to read the binary logs of {0}: {1}")]
     Server(ServerAddr, SessionError),
     /// The transactions cannot be exported from the server's binary logs.
     #[error(transparent)]
     Export(ExportError),
     /// A file in the output directory cannot be read or written.
-    #[error("{path}: {error}")]
+    #[error("failed to read or write {path}: {error}")]
     File {
         /// Path of the file.
         path: PathBuf,
@@ -69,10 +69,10 @@ pub enum SaveError {
         error: io::Error,
     },
     /// The export timed out.
-    #[error("not done within {0:?}")]
+    #[error("the export timed out after {0:?}")]
     Late(Duration),
     /// The bucket cannot be accessed, or an upload failed.
-    #[error("{place}: {reason}")]
+    #[error("failed to export to {place}: {reason}")]
     Bucket {
         /// URL of the bucket or object.
         place: String,
@@ -80,7 +80,7 @@ pub enum SaveError {
         reason: String,
     },
     /// The base name is not a plain file name, so it could refer to a path outside the directory.
-    #[error("{0:?} is no file name")]
+    #[error("invalid file name {0:?}: use only letters, digits, '.', '_' and '-', and do not start with '.'")]
     Name(String),
 }
 

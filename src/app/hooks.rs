@@ -42,7 +42,7 @@ use crate::{
 const REPORT_MARGIN: Duration = Duration::from_millis(500);
 
 /// Failure reason of a blocking hook that timed out.
-const TIMED_OUT: &str = "it did not end in time";
+const TIMED_OUT: &str = "the hook did not finish within its timeout";
 
 /// Inputs and clients for running the hooks of one cluster.
 pub(super) struct HookContext {
@@ -155,14 +155,14 @@ impl Hooks {
             for index in &blocking {
                 let run = recovery.hooks.get(*index).map_or("", |run| run.hook.as_str());
                 match now.get(*index) {
-                    Some(Outcome::Failed(reason)) => return Err(format!("hook {run} refuses it: {reason}")),
+                    Some(Outcome::Failed(reason)) => return Err(format!("vetoed by hook {run}: {reason}")),
                     Some(Outcome::Succeeded) => {}
                     _ => open = open.or(Some(run)),
                 }
             }
             let Some(run) = open else { return Ok(()) };
             if !matches!(timeout_at(until, outcomes.changed()).await, Ok(Ok(()))) {
-                return Err(format!("hook {run} refuses it: {TIMED_OUT}"));
+                return Err(format!("vetoed by hook {run}: {TIMED_OUT}"));
             }
         }
     }

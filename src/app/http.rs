@@ -65,7 +65,7 @@ async fn set_level(State(endpoints): State<Endpoints>, text: String) -> (StatusC
     };
     match endpoints.level.set(&level) {
         Ok(()) => {
-            tracing::warn!(%level, "the log level is {level} from now on");
+            tracing::warn!(%level, "changed the log level");
             (StatusCode::OK, format!("{level}\n"))
         }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
@@ -76,7 +76,7 @@ async fn readyz(State(endpoints): State<Endpoints>) -> (StatusCode, &'static str
     if *endpoints.ready.borrow() {
         (StatusCode::OK, "ok\n")
     } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "resources are not read yet\n")
+        (StatusCode::SERVICE_UNAVAILABLE, "the initial list of resources has not been read yet\n")
     }
 }
 

@@ -87,7 +87,7 @@ pub enum Ended {
 #[derive(Debug, thiserror::Error)]
 pub enum JobError {
     /// The Kubernetes client configuration is missing or invalid.
-    #[error("cannot reach Kubernetes: {0}")]
+    #[error("failed to configure the Kubernetes client: {0}")]
     Kubernetes(String),
     /// The MysqlCluster, the record or a Secret cannot be read.
     #[error(transparent)]
@@ -96,7 +96,7 @@ pub enum JobError {
     #[error(transparent)]
     Journal(#[from] JournalError),
     /// The executor lease expired or was lost, so another executor continues the recovery.
-    #[error("the claim has ended: another executor goes on")]
+    #[error("this Job's executor lease on the MysqlFailover expired or was lost; the operator resumes the failover")]
     Lost(#[from] NotLeading),
     /// The metrics registry cannot be created.
     #[error(transparent)]
@@ -136,7 +136,11 @@ async fn read(client: &Client, settings: &Settings) -> Result<Desired, JobError>
     let backoff = ConstantBuilder::new().with_delay(FAST_POLL).with_max_times(ATTEMPTS - 1);
     let attempt = || Box::pin(of_record(client, &settings.namespace, &settings.record));
     let transient = |error: &ReadError| matches!(error, ReadError::Call(error) if !error.is_refusal());
-    Ok(attempt.retry(backoff).when(transient).notify(|error, _| tracing::warn!("{error}")).await?)
+    Ok(attempt
+        .retry(backoff)
+        .when(transient)
+        .notify(|error, _| tracing::warn!(%error, "failed to read the resources of the failover; retrying"))
+        .await?)
 }
 
 async fn work(
@@ -219,7 +223,9 @@ impl ExecutorLease {
                 Ok(Found::Left) => {
                     let started = self.clock.now();
                     match ports.claim(&self.record, &self.identity, None).await {
-                        Ok(recovery) if recovery.phase.finished() => return Ok(Err("it has ended".to_owned())),
+                        Ok(recovery) if recovery.phase.finished() => {
+                            return Ok(Err("the failover has already finished".to_owned()));
+                        }
                         Ok(recovery) => {
                             let right = Right::claimed(self.timing, started, self.clock.now());
                             until.send_replace(right.until());
@@ -232,7 +238,7 @@ impl ExecutorLease {
             };
             if let Some(error) = failed {
                 failures += 1;
-                tracing::warn!(recovery = self.record, "{error}");
+                tracing::warn!(recovery = self.record, %error, "failed to acquire the executor lease on the MysqlFailover");
                 if failures >= ATTEMPTS {
                     return Err(error.into());
                 }
@@ -244,7 +250,7 @@ impl ExecutorLease {
     fn log_acquired(&self, cluster: &ClusterKey, recovery: &Recovery) {
         let Recovery { record, phase, epoch, old_primary, .. } = recovery;
         let identity = &self.identity;
-        tracing::info!(%cluster, epoch = epoch.0, recovery = record, "{cluster}: {identity} goes on with the failover of {old_primary} from {phase:?}");
+        tracing::info!(%cluster, epoch = epoch.0, recovery = record, identity, server = %old_primary, ?phase, "acquired the executor lease; continuing the failover");
     }
 
     /// Renews the executor lease until it expires or is lost.
@@ -257,10 +263,12 @@ impl ExecutorLease {
                 match self.journal.renew(&self.record, &self.identity).await {
                     Ok(()) => right.renewed(started, self.clock.now()),
                     Err(JournalError::Lost(reason)) => {
-                        tracing::warn!(recovery = self.record, "the claim is lost: {reason}");
+                        tracing::warn!(recovery = self.record, reason, "lost the executor lease on the MysqlFailover");
                         right.lost();
                     }
-                    Err(error) => tracing::warn!(recovery = self.record, "the claim is not renewed: {error}"),
+                    Err(error) => {
+                        tracing::warn!(recovery = self.record, %error, "failed to renew the executor lease on the MysqlFailover")
+                    }
                 }
             }
             until.send_replace(right.until());

@@ -78,6 +78,10 @@ mod tests {
             assert_eq!(job["spec"]["template"]["spec"]["containers"][0]["args"][2], "drill");
         }
         assert_ne!(first, second);
-        assert_eq!(jobs.name("shop-7", ""), jobs::name("uid", "shop-7", PURPOSE), "as it always was");
+        assert_eq!(
+            jobs.name("shop-7", ""),
+            jobs::name("uid", "shop-7", PURPOSE),
+            "automatic failovers keep the Job names of earlier releases"
+        );
     }
 }

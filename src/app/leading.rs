@@ -46,7 +46,7 @@ pub(super) async fn step_down_requested(shared: &Shared) {
         }
     }
     drain_recoveries(shared).await;
-    tracing::info!("somebody wants another replica to lead: the Lease is given back");
+    tracing::info!("releasing the Lease, because a leader change was requested");
 }
 
 /// Blocks new failovers and switchovers, and waits for a limited time for the running ones. Interrupting one would keep
@@ -71,6 +71,6 @@ fn report(is_leader: bool, identity: &str, lease: &str, metrics: &Metrics) {
     if is_leader {
         LeadershipGained { identity, lease }.emit(metrics);
     } else {
-        LeadershipLost { identity, lease, reason: "it was not renewed in time, or given up" }.emit(metrics);
+        LeadershipLost { identity, lease, reason: "the Lease was released, or was not renewed in time" }.emit(metrics);
     }
 }

@@ -48,7 +48,9 @@ impl ApiBackend {
         let own = |handle: &ClusterHandle| {
             handle.resources.borrow().desired.as_ref().is_some_and(|desired| desired.uid == uid)
         };
-        handle.filter(own).ok_or_else(|| (StatusCode::NOT_FOUND, "no such cluster is served".to_owned()))
+        handle
+            .filter(own)
+            .ok_or_else(|| (StatusCode::NOT_FOUND, "cluster not found, or not managed by this operator".to_owned()))
     }
 
     fn envelope<T>(&self, what: T) -> Told<T> {
@@ -63,9 +65,9 @@ impl ApiBackend {
         match &node.leader {
             _ if node.leads => {}
             Some(leader) => {
-                notes.push(format!("{} tells this and stands by: {leader} leads, and sees for itself", node.name))
+                notes.push(format!("this prediction is from the standby operator replica {}; the leader {leader} decides from its own probes", node.name))
             }
-            None => notes.push("no replica of the operator leads now: nothing is done until one does".to_owned()),
+            None => notes.push("the operator has no leader, so no failover starts until one is elected".to_owned()),
         }
         if let Some(Recoveries::Disabled(why)) = &*self.recoveries.borrow() {
             notes.push(why.clone());
@@ -76,7 +78,9 @@ impl ApiBackend {
 
 async fn query(handle: &ClusterHandle) -> Result<Arc<Picture>, Refusal> {
     let state = handle.query().await;
-    state.ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, "the cluster is busy: ask again".to_owned()))
+    state.ok_or_else(|| {
+        (StatusCode::SERVICE_UNAVAILABLE, "the operator has no current state of the cluster; retry shortly".to_owned())
+    })
 }
 
 async fn live(
@@ -117,7 +121,7 @@ async fn recording(
 ) -> Result<Response, Refusal> {
     let state = query(&backend.authorize(namespace, name, &uid)?).await?;
     let recording = Recording::of(Arc::unwrap_or_clone(state), env!("CARGO_PKG_VERSION"));
-    let nothing = || (StatusCode::SERVICE_UNAVAILABLE, "nothing was seen of the cluster yet".to_owned());
+    let nothing = || (StatusCode::SERVICE_UNAVAILABLE, "the cluster has not been probed yet; retry shortly".to_owned());
     json_response(&recording.ok_or_else(nothing)?)
 }
 
@@ -125,7 +129,10 @@ fn json_response(recording: &impl Serialize) -> Result<Response, Refusal> {
     let internal = |error: serde_json::Error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
     let text = serde_json::to_string(recording).map_err(internal)?;
     if text.len() > RECORDING_MAX {
-        return Err((StatusCode::PAYLOAD_TOO_LARGE, format!("the recording is longer than {RECORDING_MAX} bytes")));
+        return Err((
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the recording exceeds the limit of {RECORDING_MAX} bytes"),
+        ));
     }
     Ok(([("content-type", "application/json")], text).into_response())
 }
@@ -200,7 +207,8 @@ mod tests {
             "{prediction}"
         );
         assert_eq!(prediction["clients"], json!(["the Service shop", "the name shop.example"]));
-        let notes = ["no replica of the operator leads now: nothing is done until one does", "all clusters are paused"];
+        let notes =
+            ["the operator has no leader, so no failover starts until one is elected", "all clusters are paused"];
         assert_eq!(prediction["notes"], json!(notes));
         let recording = value("shop/recording/u").await.to_string();
         let recording = Recording::read(&recording).unwrap();
@@ -211,7 +219,11 @@ mod tests {
     async fn wrong_uid_does_not_reveal_whether_the_cluster_exists() {
         let (routes, _view_sender) = shop().await;
         for path in ["shop/live/x", "shop/kill/x/p:3306", "shop/recording/x", "crm/live/u"] {
-            assert_eq!(asked(&routes, path).await, (404, "no such cluster is served".to_owned()), "{path}");
+            assert_eq!(
+                asked(&routes, path).await,
+                (404, "cluster not found, or not managed by this operator".to_owned()),
+                "{path}"
+            );
         }
         assert_eq!(asked(&routes, "shop/kill/u/p").await.0, 400);
         assert_eq!(asked(&routes, "shop/kill/u/x:3306").await, (422, "x:3306 is no server of the cluster".to_owned()));

@@ -102,7 +102,7 @@ async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objec
                 due.operations.iter_mut().for_each(|all| all.retain(|operation| waiting.contains(&operation.uid)));
                 refuse(&shared, &key, &due, &reason).await;
             }
-            Err(error) => tracing::debug!("{error}"),
+            Err(error) => tracing::debug!(cluster = %key, %error, "failed to check whether the MysqlCluster exists"),
         }
     }
 }

@@ -195,7 +195,7 @@ pub(super) mod tests {
         let registered = server.object("mysqlregistrations", "prod", "shop").unwrap();
         let entries = registered["spec"]["changes"].as_array().unwrap().iter();
         let entries: Vec<_> = entries.map(|audit_entry| audit_entry["what"].as_str().unwrap()).collect();
-        assert_eq!(entries, ["pause", "begin-maintenance", "end-maintenance"], "whoever asks for the audit is told");
+        assert_eq!(entries, ["pause", "begin-maintenance", "end-maintenance"], "every change has an audit entry");
     }
 
     #[tokio::test]
@@ -206,7 +206,7 @@ pub(super) mod tests {
         let (cluster_name, changes) = (key.name.clone(), vec![Deed::new(Timestamp::now(), "pause", None, "ann", "")]);
         let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: false, changes });
         backend.registry.refuse(&key, Some(ClusterResources { refusal, ..ClusterResources::default() }));
-        assert_eq!(Source::all(&backend).await[0].registered.changes.len(), 1, "on the page");
+        assert_eq!(Source::all(&backend).await[0].registered.changes.len(), 1, "the web page shows the audit entry");
         let request = Request::get("/api/audit").body(Body::empty()).unwrap();
         let response = router(Arc::new(backend)).oneshot(request).await.unwrap();
         let body: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap();

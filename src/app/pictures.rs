@@ -234,7 +234,7 @@ impl ApiBackend {
 
 /// Returns the name of the current API caller, for objects that have no field of their own for it.
 pub(super) fn caller_name() -> String {
-    caller::current().map_or_else(|| "somebody".to_owned(), |caller| caller.to_string())
+    caller::current().map_or_else(|| "unknown user".to_owned(), |caller| caller.to_string())
 }
 
 impl Clusters for ApiBackend {
@@ -246,11 +246,15 @@ impl Clusters for ApiBackend {
             // Before the initial sync no cluster is known, so the check for missing clusters would pass on an empty
             // list.
             if !*self.synced.borrow() {
-                return Err("the clusters are not read yet, and the list would lack them: ask again".to_owned());
+                return Err(
+                    "the operator is starting and has not listed the MysqlClusters yet; retry shortly".to_owned()
+                );
             }
             let clusters = self.query_all(self.registry.handles(), true).await;
             match self.missing(&clusters) {
-                Some(key) => Err(format!("{key} does not answer now, and the list would lack it: ask again")),
+                Some(key) => Err(format!(
+                    "the operator has no current state of MysqlCluster {key}, so the list would be incomplete; retry shortly"
+                )),
                 None => Ok(clusters),
             }
         })
@@ -286,11 +290,11 @@ impl Clusters for ApiBackend {
         errant: GtidSet,
     ) -> BoxFuture<'_, Result<Vec<String>, String>> {
         let desired = self.registry.handle(cluster).and_then(|handle| handle.resources.borrow().desired.clone());
-        let unserved = format!("{cluster} is not served any more");
+        let unserved = format!("MysqlCluster {cluster} is no longer managed by this operator");
         Box::pin(async move {
             let options = feed::options(&desired.ok_or(unserved)?.connect);
             let found = binlog::locate(&server, &options, &errant).await;
-            found.map_err(|error| format!("the binary logs of {server} cannot be read: {error}"))
+            found.map_err(|error| format!("failed to read the binary logs of {server}: {error}"))
         })
     }
 
@@ -342,9 +346,10 @@ impl Clusters for ApiBackend {
         let (handle, cluster) = (self.registry.handle(cluster), cluster.clone());
         Box::pin(async move {
             let ClusterHandle { mut resources, mut published, .. } =
-                handle.ok_or_else(|| format!("{cluster} is not served any more"))?;
+                handle.ok_or_else(|| format!("MysqlCluster {cluster} is no longer managed by this operator"))?;
             let uid = resources.borrow().desired.as_ref().map(|desired| desired.uid.clone());
-            let uid = uid.ok_or_else(|| format!("{cluster} is not served as it is now"))?;
+            let uid =
+                uid.ok_or_else(|| format!("the operator has rejected MysqlCluster {cluster}; check its conditions"))?;
             let written = registrations::register(&self.client, &cluster, &uid, &caller_name(), &change).await?;
             let in_effect =
                 |resources: &ClusterResources| resources.desired.as_ref().is_some_and(|now| *now.registered == written);

@@ -45,25 +45,31 @@ impl Files {
         let (files, file) = (self.clone(), name.to_owned());
         let read = spawn_blocking(move || (files.reader)(&files.text(&file)?)).await;
         let read = read.map_err(|error| error.to_string()).flatten();
-        let (spec, report) = read.map_err(|why| format!("{name} is not applied: {why}"))?;
+        let (spec, report) = read.map_err(|why| format!("failed to apply {name}: {why}"))?;
         let mut failed = Vec::new();
         for (cluster, uid) in clusters {
             match settings::apply(client, (cluster, uid), &spec, (name, user)).await {
-                Ok(()) => tracing::info!(%cluster, "{cluster} is given the settings of {name}, asked for by {user}"),
+                Ok(()) => {
+                    tracing::info!(%cluster, file = name, user, "applied an orchestrator configuration file to the MysqlCluster")
+                }
                 Err(error) => failed.push(format!("{cluster}: {error}")),
             }
         }
-        if failed.is_empty() { Ok(report) } else { Err(format!("{name}: {}", failed.join("; "))) }
+        if failed.is_empty() {
+            Ok(report)
+        } else {
+            Err(format!("failed to apply {name} to some clusters: {}", failed.join("; ")))
+        }
     }
 
     fn text(&self, name: &str) -> Result<String, String> {
         if name.starts_with('.') || name.contains(['/', '\\']) {
-            return Err("give the name of a file alone, without its folder".to_owned());
+            return Err("expected a file name without a directory or a leading dot".to_owned());
         }
         let (path, io_error) = (self.folder.join(name), |error: Error| error.to_string());
         let found = fs::metadata(&path).map_err(io_error)?;
         if !found.is_file() || found.len() > FILE_LEN_MAX {
-            return Err(format!("it is no file of {FILE_LEN_MAX} bytes at most"));
+            return Err(format!("not a regular file, or larger than {FILE_LEN_MAX} bytes"));
         }
         let mut text = String::new();
         // Limit the read too, because the file may have grown since the size check.
@@ -184,15 +190,15 @@ mod tests {
         let api = router(backend);
         let whole = format!("{}/beside.json", outer.path().display());
         for (name, why) in [
-            ("../beside.json", "the name of a file alone"),
-            ("..%2Fbeside.json", "the name of a file alone"),
-            ("%2E%2E", "the name of a file alone"),
-            (whole.as_str(), "the name of a file alone"),
-            ("inner/a.json", "the name of a file alone"),
-            (".hidden", "the name of a file alone"),
+            ("../beside.json", "a file name without a directory"),
+            ("..%2Fbeside.json", "a file name without a directory"),
+            ("%2E%2E", "a file name without a directory"),
+            (whole.as_str(), "a file name without a directory"),
+            ("inner/a.json", "a file name without a directory"),
+            (".hidden", "a file name without a directory"),
             ("missing.json", "No such file"),
-            ("inner", "it is no file of"),
-            ("long.json", "it is no file of"),
+            ("inner", "not a regular file, or larger than"),
+            ("long.json", "not a regular file, or larger than"),
             ("wrong.json", "is negative"),
         ] {
             let body = ask(&api, &format!("reload-configuration?config={name}")).await;

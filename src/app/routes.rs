@@ -122,7 +122,9 @@ async fn delete_leftovers(mut context: RouteContext) {
                 Box::pin(leftover::remove(&context.shared.low_priority_client, &context.key, &desired.uid, &specs));
             match timeout(SERVICE_TIMEOUT.min(context.shared.leadership_left()), work).await {
                 Ok(Ok(_)) => done = Some(specs),
-                Ok(Err(error)) => tracing::warn!(cluster = %context.key, "{}: {error}", context.key),
+                Ok(Err(error)) => {
+                    tracing::warn!(cluster = %context.key, %error, "failed to delete the objects of a Service that is no longer in spec.routing; retrying")
+                }
                 Err(_) => {}
             }
         }
@@ -331,7 +333,7 @@ impl RouteController {
             Route::Readers { spec, to, leaving } => {
                 match timeout(self.within(SERVICE_TIMEOUT), self.readers.lead(spec, to, leaving)).await {
                     Ok(result) => result.map_err(|error| problem(error.category(), &error)),
-                    Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the api server did not answer in time")),
+                    Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the API server did not respond in time")),
                 }
             }
         }

@@ -73,7 +73,7 @@ impl Traces {
             return;
         };
         if let Err(error) = queue.try_send(Ended { cluster: cluster.clone(), uid, began, recovery }) {
-            lost(&error.into_inner(), "too many are waiting", metrics);
+            lost(&error.into_inner(), "the queue of traces for the collector is full", metrics);
         }
     }
 }
@@ -115,7 +115,10 @@ async fn post(request: &Request) -> Result<(), Failure> {
         return Ok(());
     }
     let body: String = String::from_utf8_lossy(&body).trim().chars().take(200).collect();
-    Err(Failure { message: format!("answered with {status}: {body}"), retryable: RETRYABLE.contains(&status.as_u16()) })
+    Err(Failure {
+        message: format!("the collector responded with {status}: {body}"),
+        retryable: RETRYABLE.contains(&status.as_u16()),
+    })
 }
 
 #[cfg(test)]

@@ -81,7 +81,9 @@ impl Shutdown {
     /// wait for the next leader to resume it.
     fn check_running(&self) -> Result<(), JournalError> {
         if self.started.load(Ordering::SeqCst) {
-            return Err(JournalError::Unavailable("this replica of the operator is about to stop".to_owned()));
+            return Err(JournalError::Unavailable(
+                "this operator replica is shutting down or giving up leadership".to_owned(),
+            ));
         }
         Ok(())
     }
@@ -221,7 +223,10 @@ impl Journal for ClusterPorts {
         let failpoint = if primary.is_some() { "Route" } else { "Withdraw" };
         match passing(failpoint, routing.publish_if(primary, still_leader)).await {
             Ok(true) => Ok(()),
-            Ok(false) => Err(JournalError::Unavailable("leadership is not sure any more".to_owned())),
+            Ok(false) => Err(JournalError::Unavailable(
+                "the primary Service was not updated, because the leader Lease or executor lease may have expired"
+                    .to_owned(),
+            )),
             Err(error) => Err(JournalError::Unavailable(error.to_string())),
         }
     }
@@ -235,7 +240,10 @@ impl Jobs for ClusterPorts {
     async fn start_job(&self, recovery: &Recovery) -> Result<(), String> {
         match self.jobs.as_ref().zip(recovery.job.as_ref()) {
             Some((jobs, job)) => passing("StartJob", jobs.start(&job.name, &recovery.record)).await,
-            None => Err("there are no Jobs".to_owned()),
+            None => {
+                Err("Jobs are disabled; set jobs.enabled in the Helm chart, or start the operator with --job-image"
+                    .to_owned())
+            }
         }
     }
 
@@ -285,7 +293,7 @@ mod tests {
             let mut waits = std::pin::pin!(shutdown.track(std::future::pending::<Result<(), _>>()));
             assert!(futures::poll!(waits.as_mut()).is_pending());
         }
-        assert!(shutdown.has_pending_statement(), "nobody waited for the answer");
+        assert!(shutdown.has_pending_statement(), "an abandoned statement may still reach the server");
         let silent = Shutdown::default();
         let failure = Failure { at: Mono(1), kind: FailureKind::Silent, message: String::new() };
         let contact = ActionError::Contact { server: addr("r1"), failure };

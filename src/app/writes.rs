@@ -81,7 +81,7 @@ where
                     400..500 if response.status().as_u16() != 429 => WriteOutcome::Refused,
                     _ => WriteOutcome::Failed,
                 };
-                write.response_text = format!("the api server answers {}", response.status());
+                write.response_text = format!("the API server responded with {}", response.status());
             }
             result
         }
@@ -103,7 +103,7 @@ struct Write {
 impl Write {
     fn new(counter: &Counter, path: &str) -> Self {
         let (kind, object) = kind_and_name(path);
-        let (at_unix_ms, response_text) = (counter.clock.wall_ms(), "no answer".to_owned());
+        let (at_unix_ms, response_text) = (counter.clock.wall_ms(), "no response from the API server".to_owned());
         let started = Instant::now();
         Self {
             counter: counter.clone(),

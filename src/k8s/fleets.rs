@@ -335,7 +335,7 @@ impl Fleets {
         }
         object.status = Some(status);
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        call("write the MysqlFleet", api.replace_status(name, &params, &object)).await.map(drop)
+        call("write the status of the MysqlFleet", api.replace_status(name, &params, &object)).await.map(drop)
     }
 }
 
@@ -448,7 +448,7 @@ mod tests {
             let transient = status(Some(&found(&["no answer in time"], reason)), &healthy, Some(1));
             let wanted =
                 ["Ready False", "Reconciling True", "Stalled False"].map(|summary| format!("{summary} {reason}"));
-            assert_eq!(summary(&transient), wanted, "who waits for the fleet goes on waiting");
+            assert_eq!(summary(&transient), wanted, "a transient failure must not end a wait for the fleet");
         }
         let changed = status(None, &wrong, Some(2));
         assert_eq!((changed.observed_generation, changed.clusters, changed.problems.len()), (Some(2), Some(2), 1));
@@ -495,6 +495,6 @@ mod tests {
             async move { fleets.all().await }
         };
         assert_eq!(found(&["gone", "here"]).await.unwrap().len(), 1);
-        assert!(found(&["gone"]).await.unwrap_err().is_forbidden(), "an installation without fleets");
+        assert!(found(&["gone"]).await.unwrap_err().is_forbidden(), "an installation without fleets gets an error");
     }
 }

@@ -217,7 +217,7 @@ impl ApiServer {
             Some(Fault::Refuse(code)) => failure(&Failure::injected(code, "injected fault")),
             Some(Fault::DoneBut(code)) => {
                 drop(self.respond(&parsed, body));
-                failure(&Failure::injected(code, "injected fault after the fact"))
+                failure(&Failure::injected(code, "injected fault after the request was executed"))
             }
             Some(Fault::Hang) => std::future::pending().await,
             Some(Fault::DoneButHang) => {

@@ -150,7 +150,7 @@ async fn progress(
     }
     let Some(jobs) = &shared.jobs else {
         return Progress::Failed(
-            "the operator was started without --job-image (jobs.enabled of the chart): it cannot make Jobs".to_owned(),
+            "Jobs are disabled; set jobs.enabled in the Helm chart, or start the operator with --job-image".to_owned(),
         );
     };
     let jobs = Jobs::new(&shared.client, jobs.setup.clone());
@@ -158,9 +158,12 @@ async fn progress(
         Ok(Outcome::Pending) => Progress::Pending,
         Ok(Outcome::Running) => Progress::Running,
         Ok(Outcome::Succeeded) => Progress::Succeeded,
-        Ok(Outcome::Failed(reason)) => Progress::Failed(format!("{reason}: see kubectl logs job/{}", export.job)),
+        Ok(Outcome::Failed(reason)) => Progress::Failed(format!(
+            "{reason}; for details, run: kubectl -n {} logs job/{}",
+            key.namespace, export.job
+        )),
         Err(error) => {
-            tracing::warn!(cluster = %key, "{key}: what {} has alone is not being saved: {error}", one.server);
+            tracing::warn!(cluster = %key, server = %one.server, %error, "failed to create or read the Job that exports errant transactions; retrying");
             Progress::Failed(error.to_string())
         }
     }

@@ -243,7 +243,7 @@ impl StatusReporter {
             Ok(()) => self.failed = None,
             Err(problem) => {
                 if self.failed.as_ref().is_none_or(|(before, _)| *before != problem) {
-                    tracing::warn!(cluster = %self.key, "{}: clients are not routed: {}", self.key, problem.message);
+                    tracing::warn!(cluster = %self.key, error = %problem.message, "failed to update the primary Service; retrying");
                 }
                 self.failed = Some((problem, Instant::now()));
             }
@@ -286,7 +286,7 @@ impl StatusReporter {
         if since.elapsed() < UNMANAGED_GRACE || self.refused == open {
             return;
         }
-        let reason = format!("{} is not served: {}", self.key, problem.message);
+        let reason = format!("the operator has rejected MysqlCluster {}: {}", self.key, problem.message);
         if orphans::refuse(&self.shared, &self.key, &history, &reason).await {
             self.refused = open;
         }
@@ -303,7 +303,7 @@ impl StatusReporter {
         match switchovers.follow(&now.switchovers, &now.records).await {
             Ok(()) => self.synced = Some(now.clone()),
             Err(error) => {
-                tracing::warn!(cluster = %self.key, "{}: switchovers are not told of: {error}", self.key);
+                tracing::warn!(cluster = %self.key, %error, "failed to update the status of a MysqlSwitchover; retrying");
                 return false;
             }
         }

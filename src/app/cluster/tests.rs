@@ -65,7 +65,7 @@ async fn endpoint_is_terminating_while_the_primary_pod_is_being_deleted() {
     engine.update(&shared, &stays.key, &leaving, &ClusterResources::default());
     assert_eq!(terminating(&engine).await, true);
     let engine = Engine::start(&shared, &stays.key, &leaving, &ClusterResources::default());
-    assert_eq!(terminating(&engine).await, true, "it was being deleted before");
+    assert_eq!(terminating(&engine).await, true, "the pod was already being deleted when the engine started");
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn probe_task_is_restarted_after_a_panic() {
     let (probes, mut seen) = mpsc::channel(PROBE_QUEUE);
     let newest = watch::Sender::new(Epoch(0));
     let _probing = spawn(run_probes(watching, options, probes, now, servers, newest));
-    assert!(timeout(ROUND, seen.recv()).await.is_err(), "its watch fails");
+    assert!(timeout(ROUND, seen.recv()).await.is_err(), "the probe task panics");
     defect.store(false, Ordering::Relaxed);
     let (server, _) = timeout(Duration::from_secs(5), seen.recv()).await.unwrap().unwrap();
     assert_eq!(server, addr);
@@ -148,7 +148,10 @@ async fn graceful_shutdown_waits_for_a_running_switchover() {
     let controller = Controller::new(&server.client(), Scope::All, sender);
     let mut ends = std::pin::pin!(supervise(&shared, controller, changes, &ready, &stop));
     stop.cancel();
-    assert!(timeout(Duration::from_millis(300), ends.as_mut()).await.is_err(), "it is under way");
+    assert!(
+        timeout(Duration::from_millis(300), ends.as_mut()).await.is_err(),
+        "the shutdown must wait for the running recovery"
+    );
     let spec = json!({ "credentials": { "secretName": "none" }, "servers": [{ "host": "db-1" }] });
     let crm = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "spec": spec,
         "metadata": { "name": "crm", "namespace": "default" } });
@@ -161,7 +164,7 @@ async fn graceful_shutdown_waits_for_a_running_switchover() {
     };
     // Changes to MysqlCluster objects are still processed during the shutdown.
     tokio::select! {
-        () = ends.as_mut() => panic!("it is under way"),
+        () = ends.as_mut() => panic!("the shutdown must wait for the running recovery"),
         () = rejected => {}
     }
     view_sender.send_replace(None);
@@ -204,10 +207,10 @@ async fn no_recovery_starts_during_shutdown() {
     let shared = Shared { client: server.client(), ..shared() };
     let ports = cluster_ports(&shared).await;
     let waits = timeout(Duration::from_millis(50), drain_recoveries(&shared)).await;
-    assert!(waits.is_ok(), "nothing is under way");
+    assert!(waits.is_ok(), "no recovery is running");
     let begun = ports.begin(&recovery(7, "baton-0", &addr("p"))).await;
-    assert!(matches!(&begun, Err(JournalError::Unavailable(why)) if why.contains("about to stop")), "{begun:?}");
-    assert_eq!(server.calls().len(), 0, "nothing was asked or written");
+    assert!(matches!(&begun, Err(JournalError::Unavailable(why)) if why.contains("shutting down")), "{begun:?}");
+    assert_eq!(server.calls().len(), 0, "no API request was sent");
 }
 
 /// The running failover may be waiting for servers that never return, and must not delay another cluster's failover.
@@ -217,7 +220,10 @@ async fn blocked_failover_ends_the_shutdown_wait_for_a_running_recovery() {
     let (shared, _view_sender) = leading(&server).await;
     let ports = cluster_ports(&shared).await;
     let mut ends = std::pin::pin!(drain_recoveries(&shared));
-    assert!(timeout(Duration::from_millis(10), ends.as_mut()).await.is_err(), "it is under way");
+    assert!(
+        timeout(Duration::from_millis(10), ends.as_mut()).await.is_err(),
+        "the shutdown must wait for the running recovery"
+    );
     let failover = recovery(7, "baton-0", &addr("p"));
     let mut switchover = failover.clone();
     SWITCHOVER.clone_into(&mut switchover.cause.analysis);

@@ -71,7 +71,7 @@ impl Bucket {
         if let Some(Pem(pem)) = &self.ca {
             let found = Certificate::from_pem_bundle(pem).unwrap_or_default();
             if found.is_empty() {
-                return Err(bucket_error("ca.crt of the Secret has no certificate".to_owned()));
+                return Err(bucket_error("key ca.crt of the bucket's Secret contains no PEM certificate".to_owned()));
             }
             client = found.into_iter().fold(client, ClientOptions::with_root_certificate);
             client = client.with_no_system_certificates(true);
@@ -99,7 +99,7 @@ impl Bucket {
 fn credential(name: &str, secret: &SecretString) -> Result<String, String> {
     let text = secret.expose_secret().trim();
     let usable = !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic());
-    usable.then(|| text.to_owned()).ok_or_else(|| format!("{name} of the Secret is empty or no key"))
+    usable.then(|| text.to_owned()).ok_or_else(|| format!("key {name} of the bucket's Secret is empty, or contains whitespace or characters that are not printable ASCII"))
 }
 
 /// Returns a short error message. The library's own message repeats the whole response, including parts of the request
@@ -143,7 +143,8 @@ impl Store<'_> {
     /// # Errors
     /// [`SaveError::Bucket`], [`SaveError::File`].
     pub(super) async fn put(&self, order: &Order, manifest: &Manifest) -> Result<(), SaveError> {
-        let differs = |name: &str| self.bucket_error(name, "what arrived is not what was sent".to_owned());
+        let differs =
+            |name: &str| self.bucket_error(name, "the uploaded object differs from the local file".to_owned());
         self.upload(&order.folder.join(&manifest.file), &manifest.file).await?;
         if !self.verify(manifest).await? {
             return Err(differs(&manifest.file));
@@ -243,7 +244,7 @@ mod tests {
         let key = |text: &str| credential("session-token", &text.into());
         assert_eq!(key(" IQoJb3JpZ2lu/+=\n").as_deref(), Ok("IQoJb3JpZ2lu/+="));
         for text in ["", "\n", "one\ntwo", "one two", "schl\u{fc}ssel"] {
-            assert_eq!(key(text), Err("session-token of the Secret is empty or no key".to_owned()), "{text:?}");
+            assert_eq!(key(text), Err("key session-token of the bucket's Secret is empty, or contains whitespace or characters that are not printable ASCII".to_owned()), "{text:?}");
         }
     }
 }

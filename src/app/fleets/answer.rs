@@ -48,7 +48,8 @@ pub(super) fn read(body: &[u8], charset: Option<&str>, pointer: &str, reader: &m
         return Err(too_long());
     }
     let (document, warning) = encoding::decode(body, charset, RESPONSE_MAX).ok_or_else(too_long)?;
-    let root: &RawValue = serde_json::from_str(&document).map_err(|error| format!("the answer is no JSON: {error}"))?;
+    let root: &RawValue =
+        serde_json::from_str(&document).map_err(|error| format!("the response is not valid JSON: {error}"))?;
     let mut hints = Hints::default();
     let rows = find_rows(root, pointer, &mut hints)?;
     entries(rows, |_, row| add_row(row, reader))?;
@@ -57,7 +58,7 @@ pub(super) fn read(body: &[u8], charset: Option<&str>, pointer: &str, reader: &m
 
 /// Follows the pointer, and collects the paging fields beside each of its steps.
 fn find_rows<'a>(root: &'a RawValue, pointer: &str, hints: &mut Hints) -> Result<&'a RawValue, String> {
-    let no_array = || format!("the answer has no array at {pointer:?}");
+    let no_array = || format!("the response has no array at {pointer:?}");
     let mut value = root;
     for step in pointer.split('/').skip(1).map(|step| step.replace("~1", "/").replace("~0", "~")) {
         let mut found = None;
@@ -65,7 +66,7 @@ fn find_rows<'a>(root: &'a RawValue, pointer: &str, hints: &mut Hints) -> Result
             if key != step {
                 return hints.note(key, child);
             }
-            found.replace(child).map_or(Ok(()), |_| Err(format!("the answer has the key {step:?} twice")))
+            found.replace(child).map_or(Ok(()), |_| Err(format!("the response has the key {step:?} twice")))
         })?;
         value = found.ok_or_else(no_array)?;
     }

@@ -47,7 +47,7 @@ pub(super) fn entries<'a>(
 }
 
 fn invalid(error: &serde_json::Error) -> String {
-    format!("the answer has an invalid JSON string: {error}")
+    format!("the response has an invalid JSON string: {error}")
 }
 
 struct Walk<'w, F> {

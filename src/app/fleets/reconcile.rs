@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 
 use super::source;
 use crate::{
+    api::LABEL_FLEET,
     app::Shared,
     core::{
         fleet::{Inventory, Problems, farewell},
+        id::ClusterKey,
         reason::Reason,
         time::Mono,
     },
@@ -60,7 +62,7 @@ impl FleetController {
         let source = source.map_err(|error| failure(error.category(), error.to_string()))?;
         let secrets = source.secrets();
         let inventory = source::read(source, fleet.single_page()).await.map_err(|error| {
-            failure(Reason::SourceFailed.name(), format!("the inventory cannot be read: {error}")).redacted(&secrets)
+            failure(Reason::SourceFailed.name(), format!("failed to read the inventory: {error}")).redacted(&secrets)
         })?;
         let existing = self.members.all().await;
         let existing = existing.map_err(|error| failure(Reason::ApiUnavailable.name(), error.to_string()))?;
@@ -79,19 +81,22 @@ impl FleetController {
 
     /// Creates or updates the clusters that the inventory lists.
     async fn apply(&mut self, fleet: &Fleet, inventory: &Inventory, existing: &BTreeMap<String, Member>) -> Problems {
+        let ClusterKey { namespace, name: fleet_name } = fleet.key();
         let mut problems = Problems::of(inventory);
         for (name, listed) in &inventory.clusters {
             let member = existing.get(name);
             if member.is_some_and(|member| !member.ours) {
-                problems.push(format!("{name}: there is a MysqlCluster of this name that is not of this fleet"));
+                problems.push(format!("MysqlCluster {name} already exists and is not part of this fleet; to adopt it, run: kubectl -n {namespace} label --overwrite mysqlcluster {name} {LABEL_FLEET}={fleet_name}"));
             } else if member.is_some() && inventory.partial.is_some() {
                 // Some of its servers may be in the missing rows.
                 continue;
             } else if !self.shared.leads() {
-                problems.push("another operator goes on".to_owned());
+                problems.push(
+                    "this operator replica lost leadership; the next leader applies the remaining clusters".to_owned(),
+                );
                 break;
             } else if let Err(error) = self.members.apply(name, listed, fleet.template(), member).await {
-                problems.push(format!("{name}: {error}"));
+                problems.push(format!("MysqlCluster {name}: {error}"));
             }
         }
         problems
@@ -116,10 +121,10 @@ impl FleetController {
             if member.recovering || !self.shared.leads() {
                 continue;
             }
-            tracing::warn!(fleet = %fleet.key(), "{}: {name} is removed: its cluster is not listed", fleet.key());
+            tracing::warn!(fleet = %fleet.key(), name, "deleting a MysqlCluster that the inventory no longer lists");
             match self.members.remove(name, member).await {
                 Ok(()) => remaining = remaining.saturating_sub(1),
-                Err(error) => problems.push(format!("{name}: {error}")),
+                Err(error) => problems.push(format!("MysqlCluster {name}: {error}")),
             }
         }
         if let Some(blocked) = plan.held {
@@ -131,7 +136,11 @@ impl FleetController {
     /// Writes the fleet's status, and returns whether that succeeded.
     async fn write_status(&self, fleet: &Fleet, found: Option<&Found>) -> bool {
         let result = self.fleets.show(fleet, found).await;
-        result.inspect_err(|error| tracing::warn!(fleet = %fleet.key(), "{}: {error}", fleet.key())).is_ok()
+        result
+            .inspect_err(
+                |error| tracing::warn!(fleet = %fleet.key(), %error, "failed to write the status of the MysqlFleet"),
+            )
+            .is_ok()
     }
 }
 
@@ -140,7 +149,9 @@ fn validate(fleet: &Fleet) -> Result<(), String> {
         return Err(excess.to_owned());
     }
     if let Some(field) = twice(fleet.template()) {
-        return Err(format!("template.{field}: the inventory tells it"));
+        return Err(format!(
+            "template.{field} must not be set, because the inventory determines it; remove it from spec.template"
+        ));
     }
     yaml_boolean_problem(fleet.template()).map_or(Ok(()), |problem| Err(problem.to_owned()))
 }
@@ -155,7 +166,9 @@ fn log(fleet: &Fleet, found: &Found) {
         tracing::warn!(fleet = %key, warning, "the inventory was read with a warning");
     }
     match found.problems.first() {
-        None => tracing::info!(fleet = %key, clusters, "{key}: {clusters} clusters are as the inventory lists them"),
-        Some(problem) => tracing::warn!(fleet = %key, clusters, reason = found.reason, "{key}: {problem}"),
+        None => tracing::info!(fleet = %key, clusters, "the MysqlClusters of the fleet match its inventory"),
+        Some(problem) => {
+            tracing::warn!(fleet = %key, clusters, reason = found.reason, problem, "failed to synchronize the fleet with its inventory")
+        }
     }
 }

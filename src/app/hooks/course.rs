@@ -148,7 +148,7 @@ impl HookRunner {
         match written {
             Ok(()) => all,
             Err(JournalError::Unavailable(error)) => {
-                tracing::warn!(cluster = %self.context.key, recovery = recovery.record, "{error}");
+                tracing::warn!(cluster = %self.context.key, recovery = recovery.record, %error, "failed to persist the results of hooks; retrying");
                 false
             }
             Err(_) => true,

@@ -88,14 +88,14 @@ impl RunState {
     ) -> (Option<String>, Outcome) {
         let (desired, run) = (Arc::clone(&context.desired.borrow()), self.ran.run.clone());
         let Some(hook) = desired.hooks.iter().find(|hook| hook.name == run.hook) else {
-            return (None, Outcome::Failed("the cluster does not have it any more".to_owned()));
+            return (None, Outcome::Failed("the hook was removed from spec.hooks".to_owned()));
         };
         if let Some(reason) = refusal(hook) {
             return (None, Outcome::Failed(reason));
         }
         let Some(settings) = &context.shared.jobs else {
             let reason =
-                "the operator was started without --job-image (jobs.enabled of the chart): it cannot make Jobs";
+                "Jobs are disabled; set jobs.enabled in the Helm chart, or start the operator with --job-image";
             return (None, Outcome::Failed(reason.to_owned()));
         };
         let (record, event_id) = match (recovery.record.as_str(), &recovery.switchover) {
@@ -123,9 +123,12 @@ impl RunState {
             // Even if the creation failed now, an earlier leader may have created the Job.
             created => match jobs.find(&occasion.task(hook, &[], None)).await {
                 Ok(Some((outcome, uid))) => Ok((outcome, Some(uid))),
-                Ok(None) if existed => {
-                    Ok((Outcome::Failed("its Job was removed before its end was seen".to_owned()), None))
-                }
+                Ok(None) if existed => Ok((
+                    Outcome::Failed(
+                        "the hook's Job was deleted before its result was read; the hook is not run again".to_owned(),
+                    ),
+                    None,
+                )),
                 Ok(None) => created.map(|_| (Outcome::Pending, None)),
                 Err(error) => Err(error),
             },
@@ -139,7 +142,7 @@ impl RunState {
             }
             Err(error) if error.is_refusal() => (None, Outcome::Failed(error.to_string())),
             Err(error) => {
-                tracing::warn!(cluster = %context.key, recovery = recovery.record, "hook {} waits: {error}", run.hook);
+                tracing::warn!(cluster = %context.key, recovery = recovery.record, hook = run.hook, %error, "failed to create or read the Job of a hook; retrying");
                 (self.ran.job.clone(), Outcome::Pending)
             }
         }
@@ -181,9 +184,9 @@ impl RunState {
 }
 
 fn log_start(context: &HookContext, recovery: &Recovery, run: &Run, job: &str, updated_at: Instant) {
-    let (cluster, after_ms) = (&context.key, updated_at.elapsed().as_millis());
+    let (cluster, after_ms) = (&context.key, u64::try_from(updated_at.elapsed().as_millis()).unwrap_or(u64::MAX));
     let (record, Run { hook, on }) = (&recovery.record, run);
-    tracing::info!(%cluster, recovery = record, hook, job, "{cluster}: hook {hook} for {on:?} begins, {after_ms} ms after the news");
+    tracing::info!(%cluster, recovery = record, hook, job, on = ?on, after_ms, "created the Job of a hook");
 }
 
 /// Combines the pods' message with the Job's failure reason. "Backoff limit" is omitted, because it only means that the

@@ -146,7 +146,8 @@ async fn hook_is_not_rerun_if_the_failover_outlives_its_job() {
     long.timings.writable = Some(LONG_MS);
     let mut outcomes = hooks.follow(&long.record, &long, None);
     wait_for_calls(&server, Verb::Create, 1).await;
-    let gone = Outcome::Failed("its Job was removed before its end was seen".to_owned());
+    let gone =
+        Outcome::Failed("the hook's Job was deleted before its result was read; the hook is not run again".to_owned());
     let expected = [gone, Outcome::Pending];
     timeout(Duration::from_secs(10), outcomes.wait_for(|now| *now == expected)).await.unwrap().unwrap();
 }
@@ -158,7 +159,7 @@ async fn jobs_for_simultaneous_events_are_created_concurrently() {
     hooks.recorded(&failover(&[Event::OnFailureDetection, Event::PreFailover]));
     wait_for_calls(&server, Verb::Create, 1).await;
     let both = timeout(Duration::from_secs(1), wait_for_calls(&server, Verb::Create, 2)).await;
-    assert!(both.is_ok(), "one waits for the other");
+    assert!(both.is_ok(), "the second Job waited for the first");
 }
 
 #[tokio::test]
@@ -172,7 +173,7 @@ async fn hanging_job_request_does_not_delay_the_job_of_a_later_event() {
         failover.phase = Phase::Writable;
         hooks.recorded(&failover);
         let both = timeout(Duration::from_secs(1), wait_for_calls(&server, Verb::Create, 2)).await;
-        assert!(both.is_ok(), "it waits for a {hangs:?}");
+        assert!(both.is_ok(), "the second Job waited for a hanging {hangs:?}");
     }
 }
 
@@ -189,7 +190,10 @@ async fn hanging_poll_does_not_delay_the_outcome_of_another_hook() {
     let job = wait_for_calls(&server, Verb::Create, 2).await;
     succeed(&server, &job);
     let seen = outcomes.wait_for(|now| now.get(1) == Some(&Outcome::Succeeded));
-    assert!(matches!(timeout(Duration::from_secs(1), seen).await, Ok(Ok(_))), "it waits for the other");
+    assert!(
+        matches!(timeout(Duration::from_secs(1), seen).await, Ok(Ok(_))),
+        "the outcome waited for the poll of another hook"
+    );
 }
 
 #[tokio::test]
@@ -197,7 +201,7 @@ async fn hanging_hook_vetoes_the_failover_at_its_timeout() {
     let (_server, hooks) = Fixture::with_timeout("1s").await.lead();
     let began = Instant::now();
     let refused = hooks.await_pre_failover(&failover(&[Event::PreFailover])).await;
-    assert_eq!(refused, Err("hook ask refuses it: it did not end in time".to_owned()));
+    assert_eq!(refused, Err("vetoed by hook ask: the hook did not finish within its timeout".to_owned()));
     assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
 }
 
@@ -221,7 +225,10 @@ async fn pod_not_owned_by_the_job_is_ignored() {
     hooks.recorded(&pending);
     let job = wait_for_calls(&server, Verb::Create, 1).await;
     end_pod(&server, &job, "another", "");
-    assert_eq!(hooks.await_pre_failover(&pending).await, Err("hook ask refuses it: it did not end in time".to_owned()));
+    assert_eq!(
+        hooks.await_pre_failover(&pending).await,
+        Err("vetoed by hook ask: the hook did not finish within its timeout".to_owned())
+    );
 }
 
 #[tokio::test]
@@ -302,6 +309,6 @@ async fn refused_switchover_runs_the_unsuccessful_failover_hook() {
     assert_eq!(
         (&hook["job"], &hook["message"]),
         (&json!(job), &json!("ticket 42 for [redacted]")),
-        "its output is kept, without the password"
+        "the hook's output is stored with the password redacted"
     );
 }

@@ -31,7 +31,7 @@ impl Hooks {
         }
         let found = self.await_blocking(&request.uid, &intent, Event::PreSwitchover).await;
         let passed = found.is_ok();
-        let detail = found.map_or_else(|reason| reason, |()| "no hook refuses it".to_owned());
+        let detail = found.map_or_else(|reason| reason, |()| "no PreSwitchover hook vetoed the switchover".to_owned());
         checked.checks.push(Check { name: "HooksAgree", passed, detail });
         checked
     }

@@ -98,17 +98,17 @@ async fn events_do_not_delay_the_records_of_1000_failovers() {
     tokio::task::yield_now().await;
     let records: Vec<_> = (0..1000).map(|_| send(Method::PUT, RECORD)).collect();
     let lease = send(Method::PUT, LEASE);
-    assert!(lease.await.unwrap() < 1000, "the Lease waits for what is under way and no more");
+    assert!(lease.await.unwrap() < 1000, "the Lease waits only for requests in flight");
     let mut ended = Vec::new();
     for record in records {
         ended.push(record.await.unwrap());
     }
-    assert!(ended.is_sorted(), "in the order in which they came");
+    assert!(ended.is_sorted(), "writes complete in arrival order");
     let last = ended.last().copied().unwrap();
     // The records alone take 20 s. The Events that are interleaved with them add about a quarter.
     assert!(last < 30_000, "{last} ms");
     for event in events {
-        assert!(event.await.unwrap() <= 61_000, "events come in the end");
+        assert!(event.await.unwrap() <= 61_000, "all Events are written eventually");
     }
 }
 
@@ -392,8 +392,12 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
     let (took, writes) = (start.elapsed(), server.writes());
     let (wanted, recovered) = (seen.wanted.lock().unwrap().clone(), seen.recovered.lock().unwrap().clone());
     let created = writes.iter().filter(|call| call.verb == Verb::Create && call.resource == "mysqlfailovers").count();
-    let summary = format!("{took:?}, {} writes, {created} records made, {recovered:?}", writes.len());
-    assert_eq!((succeeded(), created, recovered.len()), (CLUSTERS, CLUSTERS, CLUSTERS), "each once: {summary}");
+    let summary = format!("{took:?}, {} writes, {created} records created, {recovered:?}", writes.len());
+    assert_eq!(
+        (succeeded(), created, recovered.len()),
+        (CLUSTERS, CLUSTERS, CLUSTERS),
+        "each cluster fails over once: {summary}"
+    );
     assert!(took < Duration::from_secs(15), "{summary}");
     let most = seen.most.load(Ordering::SeqCst);
     assert!(most <= AT_ONCE, "{most} at once: {summary}");
@@ -402,6 +406,9 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
     assert!(recovered[0].1 < 4000, "{summary}");
     for (place, (number, _)) in recovered.iter().enumerate() {
         let asked = wanted.iter().position(|other| other == number).unwrap();
-        assert!(place <= asked + AT_ONCE, "{number} asked as number {asked} and was number {place}: {summary}");
+        assert!(
+            place <= asked + AT_ONCE,
+            "cluster {number} requested a permit at position {asked} and recovered at position {place}: {summary}"
+        );
     }
 }

@@ -30,12 +30,15 @@ impl ApiBackend {
             if managed.iter().any(|other| other.namespace != key.namespace) {
                 return Err(ambiguous(name, managed.iter().chain([key])));
             }
-            return Err(format!("the MysqlCluster {key} is not served: its conditions tell why"));
+            return Err(format!(
+                "the operator has rejected MysqlCluster {key}; for the reason, run: kubectl -n {} describe mysqlcluster {}",
+                key.namespace, key.name
+            ));
         }
         let handles = managed.iter().filter_map(|key| Some((key.clone(), self.registry.handle(key)?))).collect();
         let clusters = self.query_all(handles, false).await;
         match managed.iter().find(|key| clusters.iter().all(|one| one.key != **key)) {
-            Some(key) => Err(format!("{key} does not answer now: ask again")),
+            Some(key) => Err(format!("the operator has no current state of MysqlCluster {key}; retry shortly")),
             None => Ok(clusters),
         }
     }

@@ -26,6 +26,9 @@ use crate::{
     },
 };
 
+const REJECTED: &str =
+    "the operator has rejected MysqlCluster prod/shop; for the reason, run: kubectl -n prod describe mysqlcluster shop";
+
 fn key(name: &str) -> ClusterKey {
     ClusterKey { namespace: "prod".to_owned(), name: name.to_owned() }
 }
@@ -72,15 +75,16 @@ fn respond(mut asked: mpsc::Receiver<Ask>, picture: Arc<Picture>) {
 #[tokio::test]
 async fn list_fails_if_a_managed_cluster_would_be_missing() {
     let backend = api_backend(&with_shop()).await;
-    let incomplete = "prod/shop does not answer now, and the list would lack it: ask again";
-    assert_eq!(backend.complete().await.unwrap_err(), incomplete, "its task has not begun");
+    let incomplete =
+        "the operator has no current state of MysqlCluster prod/shop, so the list would be incomplete; retry shortly";
+    assert_eq!(backend.complete().await.unwrap_err(), incomplete, "the cluster task has not started");
     let (_view_sender, asked) = open(&backend, "shop", ClusterResources::default());
-    assert_eq!(backend.complete().await.unwrap_err(), incomplete, "its task is busy");
-    assert_eq!(Clusters::all(&backend).await.len(), 0, "others can be asked about");
+    assert_eq!(backend.complete().await.unwrap_err(), incomplete, "the cluster task is busy");
+    assert_eq!(Clusters::all(&backend).await.len(), 0, "a busy cluster does not fail other queries");
 
     respond(asked, picture(backend.clock.now()));
     for all in join_all((0..10).map(|_| backend.complete())).await {
-        assert_eq!(all.unwrap().len(), 1, "many ask at the same time");
+        assert_eq!(all.unwrap().len(), 1, "concurrent requests all succeed");
     }
 }
 
@@ -94,9 +98,9 @@ async fn list_uses_cached_state_and_queries_the_task_only_if_it_is_stale() {
         publish.send_replace(Some(picture(Mono(backend.clock.now().0 - age_ms))));
         assert_eq!((backend.complete().await.is_ok(), asked.try_recv().is_err()), (cached, cached), "{age_ms} ms");
     }
-    assert_eq!(Clusters::all(&backend).await.len(), 0, "nothing is done by what was");
+    assert_eq!(Clusters::all(&backend).await.len(), 0, "actions must not use cached state");
     drop((view_sender, asked));
-    assert!(backend.complete().await.is_err(), "its task has ended");
+    assert!(backend.complete().await.is_err(), "the cluster task has ended");
 }
 
 #[tokio::test]
@@ -114,7 +118,7 @@ async fn lookup_by_name_queries_only_the_matching_cluster() {
         ("db-1:3307", [false, true]),
         ("db-3", [true, true]),
     ] {
-        assert!(backend.about(name).now_or_never().is_none(), "nobody answers");
+        assert!(backend.about(name).now_or_never().is_none(), "no cluster task responds");
         assert_eq!([shop.try_recv().is_ok(), crm.try_recv().is_ok()], asked, "{name}");
     }
 }
@@ -129,14 +133,17 @@ async fn name_of_an_unresponsive_cluster_does_not_resolve_to_another() {
         open(&backend, "old", ClusterResources { desired: Some(old.into()), ..ClusterResources::default() });
     respond(asked, picture(backend.clock.now()));
     let (_shop, _busy) = open(&backend, "shop", ClusterResources::default());
-    assert_eq!(backend.about("old").await.unwrap().len(), 1, "a busy one is in no other's way");
+    assert_eq!(backend.about("old").await.unwrap().len(), 1, "a busy cluster does not block another");
     for name in ["shop", "db-1"] {
-        assert_eq!(backend.about(name).await.unwrap_err(), "prod/shop does not answer now: ask again", "{name}");
+        assert_eq!(
+            backend.about(name).await.unwrap_err(),
+            "the operator has no current state of MysqlCluster prod/shop; retry shortly",
+            "{name}"
+        );
     }
     backend.registry.refuse(&key("shop"), Some(ClusterResources::default()));
     for name in ["shop", "db-1"] {
-        let unserved = "the MysqlCluster prod/shop is not served: its conditions tell why";
-        assert_eq!(backend.about(name).await.unwrap_err(), unserved, "{name}");
+        assert_eq!(backend.about(name).await.unwrap_err(), REJECTED, "{name}");
     }
 }
 
@@ -155,7 +162,7 @@ async fn rejected_duplicate_name_does_not_shadow_the_older_cluster() {
         let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: found, changes });
         backend.registry.refuse(&key("copy"), Some(ClusterResources { refusal, ..ClusterResources::default() }));
         assert_eq!(backend.about("shop").await.is_ok(), found, "{category}");
-        assert!(backend.about("db-1").await.is_ok(), "{category}: the server is that of the one that is served");
+        assert!(backend.about("db-1").await.is_ok(), "{category}: the address resolves to the managed cluster");
     }
 }
 
@@ -182,9 +189,9 @@ async fn unserved_object_of_another_namespace_contests_a_name_only_if_it_has_bee
 #[tokio::test]
 async fn list_fails_before_the_initial_sync() {
     let mut backend = api_backend(&ApiServer::new()).await;
-    assert_eq!(backend.complete().await.unwrap().len(), 0, "there is none");
+    assert_eq!(backend.complete().await.unwrap().len(), 0, "no cluster exists");
     backend.synced = watch::channel(false).1;
-    assert!(backend.complete().await.unwrap_err().starts_with("the clusters are not read yet"));
+    assert!(backend.complete().await.unwrap_err().starts_with("the operator is starting"));
 }
 
 #[tokio::test]
@@ -207,7 +214,7 @@ async fn name_of_an_unmanaged_cluster_does_not_resolve_to_another() {
     let request = Request::get("/api/master/shop").body(Body::empty()).unwrap();
     let response = router(Arc::new(backend)).oneshot(request).await.unwrap();
     let body: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap();
-    assert_eq!(body["Message"], "the MysqlCluster prod/shop is not served: its conditions tell why");
+    assert_eq!(body["Message"], REJECTED);
 }
 
 #[tokio::test]
@@ -226,5 +233,5 @@ async fn standby_waits_for_a_fresh_probe_after_a_change() {
         }
     };
     let both = async { tokio::join!(backend.catch_up(&key, &servers), task) };
-    assert!(timeout(Duration::from_secs(5), both).await.is_ok(), "an old look was enough");
+    assert!(timeout(Duration::from_secs(5), both).await.is_ok(), "a stale probe ended the wait");
 }

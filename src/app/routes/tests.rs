@@ -25,7 +25,7 @@ async fn write_routes_are_unchanged_while_no_primary_is_writable() {
     let writable = ClusterView { writer: writer(true), readers: Some(readers.clone()), ..view() };
     let targets = |view: &ClusterView| routes(&desired, view).into_iter().collect::<BTreeMap<_, _>>();
     let all = targets(&writable);
-    assert_eq!(all.keys().cloned().collect::<BTreeSet<_>>(), names(&desired), "each has its keeper");
+    assert_eq!(all.keys().cloned().collect::<BTreeSet<_>>(), names(&desired), "every route in the spec has a target");
     let Some(Route::Dns { to, epoch, .. }) = all.get("db.example") else { panic!("{all:?}") };
     assert_eq!((to, *epoch), (&addr("db-1:3306"), Epoch(3)));
     for during in [None, writer(false)] {
@@ -33,9 +33,9 @@ async fn write_routes_are_unchanged_while_no_primary_is_writable() {
         assert_eq!(during.keys().collect::<Vec<_>>(), ["Service shop-replicas", "proxy inner"]);
         let Some(Route::Hostgroups { groups, .. }) = during.get("proxy inner") else { panic!("{during:?}") };
         let reading = proxysql::Group { id: 20, members: proxysql::Members::Readers(readers.clone()) };
-        assert_eq!(*groups, [reading], "the hostgroup for writing stays as it is");
+        assert_eq!(*groups, [reading], "the writer hostgroup is unchanged");
         let Some(Route::Readers { to, .. }) = during.get("Service shop-replicas") else { panic!("{during:?}") };
-        assert_eq!(*to, readers, "reading goes on");
+        assert_eq!(*to, readers, "reads are still routed");
     }
-    assert!(targets(&view()).is_empty(), "nobody can say yet who may be read from");
+    assert!(targets(&view()).is_empty(), "the readable replicas are not known yet");
 }

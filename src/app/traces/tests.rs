@@ -108,7 +108,7 @@ async fn trace_is_retried_until_the_collector_recovers() {
 async fn undelivered_traces_are_counted_as_lost() {
     let (collector, settings_of_refuser) = Collector::start(&[Some(StatusCode::BAD_REQUEST)]).await;
     assert_eq!(lost_counts(settings_of_refuser, 1).await.1, "1");
-    assert_eq!(collector.received.lock().unwrap().len(), 1, "what is refused is not sent again");
+    assert_eq!(collector.received.lock().unwrap().len(), 1, "a rejected trace is not retried");
     // The listener is dropped immediately, so nothing listens on this port.
     let address = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
     let away = Settings { timeout: Duration::from_millis(10), ..settings(&address) };
@@ -116,6 +116,6 @@ async fn undelivered_traces_are_counted_as_lost() {
     assert_eq!(
         lost_counts(settings(&address), QUEUE + 3).await.0,
         "3",
-        "telling never waits, and the queue is bounded"
+        "queuing never blocks, and the queue is bounded"
     );
 }

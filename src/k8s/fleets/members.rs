@@ -132,7 +132,7 @@ impl Members {
         let same = Preconditions { uid, resource_version };
         let params = DeleteParams { preconditions: Some(same), ..DeleteParams::default() };
         self.applied.remove(name);
-        match call("remove the MysqlCluster", self.api.delete(name, &params)).await {
+        match call("delete the MysqlCluster", self.api.delete(name, &params)).await {
             Err(error) if !error.is_not_found() => Err(error),
             _ => Ok(()),
         }

@@ -123,7 +123,7 @@ async fn injected_faults_take_effect() {
     let lease: Lease = serde_json::from_value(json!({ "metadata": { "name": "a" } })).unwrap();
     server.set_faults(|call| (call.verb == Verb::Create).then_some(Fault::DoneBut(504)));
     assert!(api.create(&PostParams::default(), &lease).await.is_err());
-    assert!(api.get("a").await.is_ok(), "it was done");
+    assert!(api.get("a").await.is_ok(), "the request was executed despite the error");
     server.set_faults(|_| Some(Fault::Hang));
     assert!(tokio::time::timeout(Duration::from_millis(30), api.get("a")).await.is_err());
     server.clear_faults();

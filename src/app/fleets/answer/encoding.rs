@@ -27,7 +27,7 @@ pub(super) fn decode<'a>(body: &'a [u8], charset: Option<&str>, most: usize) -> 
         Some((text, _)) => (text, "GBK"),
         None => (convert(WINDOWS_1252, body, most)?.0, "Latin-1"),
     };
-    let warning = format!("the response is not UTF-8 and was read as {encoding}; name its charset in Content-Type");
+    let warning = format!("the response is not UTF-8 and was read as {encoding}; set its charset in Content-Type");
     Some((text.into(), Some(warning)))
 }
 

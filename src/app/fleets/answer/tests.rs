@@ -25,12 +25,12 @@ fn rows_are_found_at_the_pointer() {
     let body = br#"{"data": [1, {"a/b": [{" Name": "shop", "HOST": "10.0.0.1", "port": 3307, "zone": null}]}]}"#;
     let inventory = parse(body, "/data/1/a~1b").unwrap();
     assert_eq!((servers(&inventory), inventory.warnings.len()), (vec!["10.0.0.1:3307 -".to_owned()], 0));
-    let hint = r#"the answer has no array at ""; set source.http.pointer, for example to "/data""#;
+    let hint = r#"the response has no array at ""; set source.http.pointer, for example to "/data""#;
     assert_eq!(parse(body, "").unwrap_err(), hint);
-    assert_eq!(parse(body, "/data/0/x").unwrap_err(), r#"the answer has no array at "/data/0/x""#);
-    assert_eq!(parse(br#"{"a": [], "a": []}"#, "/a").unwrap_err(), r#"the answer has the key "a" twice"#);
+    assert_eq!(parse(body, "/data/0/x").unwrap_err(), r#"the response has no array at "/data/0/x""#);
+    assert_eq!(parse(br#"{"a": [], "a": []}"#, "/a").unwrap_err(), r#"the response has the key "a" twice"#);
     for broken in ["<html>", "", r#"[{"name": "shop", "host": "10.0.0.1"}"#, "[] []"] {
-        assert!(parse(broken.as_bytes(), "").unwrap_err().starts_with("the answer is no JSON"), "{broken}");
+        assert!(parse(broken.as_bytes(), "").unwrap_err().starts_with("the response is not valid JSON"), "{broken}");
     }
 }
 

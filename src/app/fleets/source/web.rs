@@ -58,16 +58,20 @@ async fn pages(mut request: Request, pointer: &str, single_page: bool) -> Result
         match (page.hints.link, page.hints.more) {
             _ if single_page => break None,
             _ if bytes > TOTAL_MAX => {
-                return Err(format!("its pages are larger than the limit of {} MiB in all", TOTAL_MAX >> 20));
+                return Err(format!("the total size of all pages exceeds the limit of {} MiB", TOTAL_MAX >> 20));
             }
             (Some(_), _) if number == PAGES_MAX => {
-                return Err(format!("it has more than the limit of {PAGES_MAX} pages; ask for larger pages"));
+                return Err(format!(
+                    "the inventory exceeds the limit of {PAGES_MAX} pages; request larger pages in source.http.url"
+                ));
             }
             (Some(link), _) => match resolve(&url, &link) {
                 Ok(next) => url = next,
                 Err(why) => break Some(why),
             },
-            (None, Some(key)) => break Some(format!("it announces another page ({key}) without a link to it")),
+            (None, Some(key)) => {
+                break Some(format!("the response announces another page ({key}) without a link to it"));
+            }
             (None, None) if rows < total_rows => break Some(format!("{rows} of {total_rows} rows were returned")),
             (None, None) if number < total_pages => break Some(format!("{number} of {total_pages} pages were read")),
             (None, None) => break None,

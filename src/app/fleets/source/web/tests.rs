@@ -99,7 +99,7 @@ async fn a_list_that_announces_more_than_it_returns_is_partial() {
     for (key, value, why) in [
         ("total", json!(2), "1 of 2 rows were returned"),
         ("page", json!({ "totalPages": 4 }), "1 of 4 pages were read"),
-        ("nextPageToken", json!("abc"), "it announces another page (nextpagetoken) without a link to it"),
+        ("nextPageToken", json!("abc"), "the response announces another page (nextpagetoken) without a link to it"),
     ] {
         let body = json!({ key: value, "items": [{ "name": "a", "host": "192.0.2.11" }] }).to_string();
         let web = serve(move |_, _| body.clone()).await;
@@ -112,7 +112,7 @@ async fn a_failing_page_or_a_loop_fails_the_whole_read() {
     let web =
         serve(|origin, page| if page == 1 { PAGED.replace("http://192.0.2.50", origin) } else { "<html>".into() });
     let error = read(request(&web.await.origin), "/results", false).await.unwrap_err();
-    assert!(error.starts_with("page 2: the answer is no JSON"), "{error}");
+    assert!(error.starts_with("page 2: the response is not valid JSON"), "{error}");
 
     let web = serve(|origin, _| PAGED.replace("http://192.0.2.50", origin)).await;
     let error = read(request(&web.origin), "/results", false).await.unwrap_err();
