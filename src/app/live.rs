@@ -169,21 +169,21 @@ mod tests {
         let resources =
             ClusterResources { desired: Some(desired(spec).await.unwrap().into()), ..ClusterResources::default() };
         let (view_sender, view) = watch::channel(None);
-        let (queries, mut asked) = mpsc::channel::<Ask>(4);
+        let (queries, mut received) = mpsc::channel::<Ask>(4);
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         backend.registry.open(&key, ClusterHandle::new(view, queries, watch::channel(resources).1));
         let (snapshot, policy, history) = (Cluster::primary_and_replicas(2).look(), policy(), History::default());
         let view = Some(foresee::decided(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view);
         let state = Arc::new(Picture::new(snapshot, policy, history, view));
         tokio::spawn(async move {
-            while let Some(ask) = asked.recv().await {
+            while let Some(ask) = received.recv().await {
                 drop(ask.send(state.clone()));
             }
         });
         (routes(backend), view_sender)
     }
 
-    async fn asked(routes: &Router, path: &str) -> (u16, String) {
+    async fn request(routes: &Router, path: &str) -> (u16, String) {
         let request = Request::get(format!("/clusters/default/{path}")).body(Body::empty()).unwrap();
         let response = routes.clone().oneshot(request).await.unwrap();
         let (code, body) = (response.status().as_u16(), to_bytes(response.into_body(), 1 << 20).await.unwrap());
@@ -194,7 +194,7 @@ mod tests {
     async fn correct_uid_returns_live_state_prediction_and_recording() {
         let (routes, _view_sender) = shop().await;
         let value = async |path: &str| {
-            let (code, text) = asked(&routes, path).await;
+            let (code, text) = request(&routes, path).await;
             assert_eq!(code, 200, "{path}: {text}");
             serde_json::from_str::<Value>(&text).unwrap()
         };
@@ -220,12 +220,15 @@ mod tests {
         let (routes, _view_sender) = shop().await;
         for path in ["shop/live/x", "shop/kill/x/p:3306", "shop/recording/x", "crm/live/u"] {
             assert_eq!(
-                asked(&routes, path).await,
+                request(&routes, path).await,
                 (404, "cluster not found, or not managed by this operator".to_owned()),
                 "{path}"
             );
         }
-        assert_eq!(asked(&routes, "shop/kill/u/p").await.0, 400);
-        assert_eq!(asked(&routes, "shop/kill/u/x:3306").await, (422, "x:3306 is no server of the cluster".to_owned()));
+        assert_eq!(request(&routes, "shop/kill/u/p").await.0, 400);
+        assert_eq!(
+            request(&routes, "shop/kill/u/x:3306").await,
+            (422, "x:3306 is no server of the cluster".to_owned())
+        );
     }
 }

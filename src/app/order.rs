@@ -2,11 +2,11 @@
 //! such as status and Events. When a zone fails, all clusters write at once, and no failover should wait for another
 //! cluster's Events.
 //!
-//! At most [`WRITES_MAX`] writes are in flight, of which at most [`LOW_PRIORITY_MAX`] have low priority. Each class is served in arrival
-//! order. After a 429 response, low-priority writes pause. Lease requests and the reads of failovers are never delayed.
-//! At most [`READS_MAX`] background reads are in flight, because each needs its own connection. A request that is queued
-//! for too long fails by its own deadline. [`crate::engine::turns`] limits the number of concurrent failovers, so that
-//! they do not delay each other too much.
+//! At most [`WRITES_MAX`] writes are in flight, of which at most [`LOW_PRIORITY_MAX`] have low priority. Each class is
+//! served in arrival order. After a 429 response, low-priority writes pause. Lease requests and the reads of failovers
+//! are never delayed. At most [`READS_MAX`] background reads are in flight, because each needs its own connection. A
+//! request that is queued for too long fails by its own deadline. [`crate::engine::turns`] limits the number of
+//! concurrent failovers, so that they do not delay each other too much.
 //!
 //! A request first takes a permit of its namespace, so the backlog of one namespace never enters the common queues. At
 //! most [`PER_NAMESPACE`] writes are for one namespace, which leaves room for the failovers of the others.

@@ -75,7 +75,8 @@ impl Orphans {
     }
 }
 
-/// Refuses each request that is still open after [`GRACE_PERIOD`], once the API server confirms that the cluster is missing.
+/// Refuses each request that is still open after [`GRACE_PERIOD`], once the API server confirms that the cluster is
+/// missing.
 async fn run(shared: Shared, key: ClusterKey, mut objects: watch::Receiver<Objects>, permits: Arc<Semaphore>) {
     let clusters = Api::<MysqlCluster>::namespaced(shared.client.clone(), &key.namespace);
     let reason = format!("there is no MysqlCluster {} in namespace {}", key.name, key.namespace);

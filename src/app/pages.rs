@@ -220,10 +220,10 @@ pub(super) mod tests {
         let spec = json!({ "clusterName": "shop", "dryRun": true });
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let api: Api<MysqlSwitchover> = Api::namespaced(server.client(), "prod");
-        let asked = async || api.list(&ListParams::default()).await.unwrap().items;
+        let list = async || api.list(&ListParams::default()).await.unwrap().items;
         let leader = async {
             let found = loop {
-                match asked().await.pop() {
+                match list().await.pop() {
                     Some(found) => break found,
                     None => sleep(Duration::from_millis(10)).await,
                 }
@@ -236,6 +236,6 @@ pub(super) mod tests {
         let checked = Source::check(&backend, &key, serde_json::from_value(spec.clone()).unwrap());
         let (checked, ()) = tokio::join!(timeout(Duration::from_secs(10), checked), leader);
         assert_eq!(checked.unwrap().unwrap().status.unwrap().checks[0].detail, "no");
-        assert!(asked().await.is_empty());
+        assert!(list().await.is_empty());
     }
 }

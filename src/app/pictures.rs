@@ -191,7 +191,8 @@ impl ClusterHandle {
     }
 }
 
-/// Builds the API representation of a cluster from its current state. With `allow_cached`, a recently cached state is accepted.
+/// Builds the API representation of a cluster from its current state. With `allow_cached`, a recently cached state is
+/// accepted.
 async fn cluster(key: ClusterKey, handle: ClusterHandle, backend: &ApiBackend, allow_cached: bool) -> Option<Cluster> {
     let picture = if allow_cached { handle.recent(backend.clock.now()).await } else { handle.query().await }?;
     let age = Duration::from_millis(backend.clock.now().since_ms(picture.snapshot.at));

@@ -123,14 +123,14 @@ mod tests {
     ) -> (Arc<ApiBackend>, watch::Sender<Option<ClusterView>>) {
         let backend = ApiBackend { files, ..api_backend(server).await };
         let (view_sender, view) = watch::channel(None);
-        let (queries, mut asked) = mpsc::channel::<Ask>(4);
+        let (queries, mut received) = mpsc::channel::<Ask>(4);
         backend
             .registry
             .open(&shop(), ClusterHandle::new(view, queries, watch::channel(ClusterResources::default()).1));
         let snapshot = Cluster::primary_and_replicas(1).look();
         let picture = Arc::new(Picture::new(snapshot, policy(), History::default(), None));
         tokio::spawn(async move {
-            while let Some(ask) = asked.recv().await {
+            while let Some(ask) = received.recv().await {
                 drop(ask.send(picture.clone()));
             }
         });

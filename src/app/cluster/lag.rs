@@ -50,10 +50,10 @@ mod tests {
         cluster.server("r1").observation.channels[0].seconds_behind = Some(7200);
         let picture = Arc::new(Picture::new(cluster.look(), policy(), History::default(), None));
         let (view_sender, view) = watch::channel(None);
-        let (queries, mut asked) = mpsc::channel::<Ask>(4);
+        let (queries, mut received) = mpsc::channel::<Ask>(4);
         registry.open(&key, ClusterHandle::new(view, queries, watch::channel(ClusterResources::default()).1));
         tokio::spawn(async move {
-            while let Some(ask) = asked.recv().await {
+            while let Some(ask) = received.recv().await {
                 drop(ask.send(picture.clone()));
             }
         });

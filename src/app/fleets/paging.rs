@@ -133,8 +133,8 @@ fn next_in(header: &str) -> Option<String> {
     links.find(|(_, parameters)| parameters.split([';', ',']).any(is_next)).map(|(target, _)| target.to_owned())
 }
 
-/// Resolves a link against the URL of its page. Only the same scheme, host and port get the source's credentials, so a link to any
-/// other origin is an error. Errors do not quote a URL's path or query, which can hold a token.
+/// Resolves a link against the URL of its page. Only the same scheme, host and port get the source's credentials, so a
+/// link to any other origin is an error. Errors do not quote a URL's path or query, which can hold a token.
 pub(super) fn resolve(page: &Url, link: &str) -> Result<Url, String> {
     if link.len() > LINK_LEN_MAX {
         return Err(format!("the link to the next page is longer than the limit of {LINK_LEN_MAX} bytes"));

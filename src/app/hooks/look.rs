@@ -31,8 +31,8 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub(super) struct RunState {
     pub(super) ran: Ran,
-    /// Time at which the pods were last queried. `pod_message` keeps the reason why they failed or do not start, because the
-    /// pods may be gone by the time the Job fails.
+    /// Time at which the pods were last queried. `pod_message` keeps the reason why they failed or do not start,
+    /// because the pods may be gone by the time the Job fails.
     pods_polled_at: Instant,
     pod_message: Option<String>,
     /// Whether the Job ever had a pod. `refused` holds the reason why pod creation was rejected.

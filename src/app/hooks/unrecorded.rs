@@ -61,7 +61,7 @@ impl Hooks {
             name: request.record.clone(),
             uid: request.uid.clone(),
             max_block_ms: 0,
-            requested_by: refused.requested_by.clone(),
+            requested_by: request.requested_by.clone(),
         };
         Recovery { candidate: to.cloned(), switchover: Some(switchover), ..self.unrecorded(cause, on) }
     }

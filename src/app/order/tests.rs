@@ -1,7 +1,8 @@
 //! Tests of request prioritization.
 //!
-//! The last test simulates the loss of a zone: 40 clusters lose their primaries at once, and the API server handles 50 writes per
-//! second, one at a time (F54). The engine and the code for records, routing and status are the production code.
+//! The last test simulates the loss of a zone: 40 clusters lose their primaries at once, and the API server handles 50
+//! writes per second, one at a time (F54). The engine and the code for records, routing and status are the production
+//! code.
 
 use std::{
     convert::Infallible,

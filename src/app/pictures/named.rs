@@ -90,8 +90,8 @@ impl ApiBackend {
         }
     }
 
-    /// Returns how `name` matches one cluster. `has_name` is whether the MysqlCluster has that cluster name. `listed_servers`
-    /// returns the servers in its spec and status, which are used if the cluster has no view yet.
+    /// Returns how `name` matches one cluster. `has_name` is whether the MysqlCluster has that cluster name.
+    /// `listed_servers` returns the servers in its spec and status, which are used if the cluster has no view yet.
     fn match_kind(
         &self,
         key: &ClusterKey,

@@ -52,9 +52,9 @@ fn open(
     name: &str,
     resources: ClusterResources,
 ) -> (watch::Sender<Option<ClusterView>>, mpsc::Receiver<Ask>) {
-    let ((view_sender, view), (queries, asked)) = (watch::channel(None), mpsc::channel(1));
+    let ((view_sender, view), (queries, received)) = (watch::channel(None), mpsc::channel(1));
     backend.registry.open(&key(name), ClusterHandle::new(view, queries, watch::channel(resources).1));
-    (view_sender, asked)
+    (view_sender, received)
 }
 
 /// Returns a cluster state with the snapshot time `at`.
@@ -64,9 +64,9 @@ fn picture(at: Mono) -> Arc<Picture> {
 }
 
 /// Spawns a fake cluster task that responds to every request with `picture`.
-fn respond(mut asked: mpsc::Receiver<Ask>, picture: Arc<Picture>) {
+fn respond(mut received: mpsc::Receiver<Ask>, picture: Arc<Picture>) {
     tokio::spawn(async move {
-        while let Some(ask) = asked.recv().await {
+        while let Some(ask) = received.recv().await {
             drop(ask.send(picture.clone()));
         }
     });
@@ -78,11 +78,11 @@ async fn list_fails_if_a_managed_cluster_would_be_missing() {
     let incomplete =
         "the operator has no current state of MysqlCluster prod/shop, so the list would be incomplete; retry shortly";
     assert_eq!(backend.complete().await.unwrap_err(), incomplete, "the cluster task has not started");
-    let (_view_sender, asked) = open(&backend, "shop", ClusterResources::default());
+    let (_view_sender, received) = open(&backend, "shop", ClusterResources::default());
     assert_eq!(backend.complete().await.unwrap_err(), incomplete, "the cluster task is busy");
     assert_eq!(Clusters::all(&backend).await.len(), 0, "a busy cluster does not fail other queries");
 
-    respond(asked, picture(backend.clock.now()));
+    respond(received, picture(backend.clock.now()));
     for all in join_all((0..10).map(|_| backend.complete())).await {
         assert_eq!(all.unwrap().len(), 1, "concurrent requests all succeed");
     }
@@ -91,15 +91,15 @@ async fn list_fails_if_a_managed_cluster_would_be_missing() {
 #[tokio::test]
 async fn list_uses_cached_state_and_queries_the_task_only_if_it_is_stale() {
     let backend = api_backend(&with_shop()).await;
-    let (view_sender, mut asked) = open(&backend, "shop", ClusterResources::default());
+    let (view_sender, mut received) = open(&backend, "shop", ClusterResources::default());
     let (publish, published) = watch::channel(None);
     backend.registry.open(&key("shop"), backend.registry.handle(&key("shop")).unwrap().publishing(published));
     for (age_ms, cached) in [(CACHE_AGE_MAX_MS, false), (0, true)] {
         publish.send_replace(Some(picture(Mono(backend.clock.now().0 - age_ms))));
-        assert_eq!((backend.complete().await.is_ok(), asked.try_recv().is_err()), (cached, cached), "{age_ms} ms");
+        assert_eq!((backend.complete().await.is_ok(), received.try_recv().is_err()), (cached, cached), "{age_ms} ms");
     }
     assert_eq!(Clusters::all(&backend).await.len(), 0, "actions must not use cached state");
-    drop((view_sender, asked));
+    drop((view_sender, received));
     assert!(backend.complete().await.is_err(), "the cluster task has ended");
 }
 
@@ -110,7 +110,7 @@ async fn lookup_by_name_queries_only_the_matching_cluster() {
     let ((view_sender, mut shop), (_view_sender, mut crm)) =
         (open(&backend, "shop", ClusterResources::default()), open(&backend, "crm", ClusterResources::default()));
     view_sender.send_replace(Some(view()));
-    for (name, asked) in [
+    for (name, queried) in [
         ("shop", [true, false]),
         ("db-2:3306", [true, false]),
         ("db-2", [true, false]),
@@ -119,7 +119,7 @@ async fn lookup_by_name_queries_only_the_matching_cluster() {
         ("db-3", [true, true]),
     ] {
         assert!(backend.about(name).now_or_never().is_none(), "no cluster task responds");
-        assert_eq!([shop.try_recv().is_ok(), crm.try_recv().is_ok()], asked, "{name}");
+        assert_eq!([shop.try_recv().is_ok(), crm.try_recv().is_ok()], queried, "{name}");
     }
 }
 
@@ -129,9 +129,9 @@ async fn name_of_an_unresponsive_cluster_does_not_resolve_to_another() {
     let backend = with(&[("shop", json!({ "servers": [{ "host": "db-1" }] })), ("old", spec.clone())]).await;
     let (mut old, alias) = (desired(spec).await.unwrap(), Some("shop".to_owned()));
     old.registered = Arc::new(MysqlRegistrationSpec { alias, ..MysqlRegistrationSpec::default() });
-    let (_old, asked) =
+    let (_old, received) =
         open(&backend, "old", ClusterResources { desired: Some(old.into()), ..ClusterResources::default() });
-    respond(asked, picture(backend.clock.now()));
+    respond(received, picture(backend.clock.now()));
     let (_shop, _busy) = open(&backend, "shop", ClusterResources::default());
     assert_eq!(backend.about("old").await.unwrap().len(), 1, "a busy cluster does not block another");
     for name in ["shop", "db-1"] {
@@ -155,8 +155,8 @@ async fn rejected_duplicate_name_does_not_shadow_the_older_cluster() {
     {
         let names = if older { ["shop", "copy"] } else { ["copy", "shop"] };
         let backend = with(&names.map(|name| (name, spec.clone()))).await;
-        let (_view_sender, asked) = open(&backend, "shop", ClusterResources::default());
-        respond(asked, picture(backend.clock.now()));
+        let (_view_sender, received) = open(&backend, "shop", ClusterResources::default());
+        respond(received, picture(backend.clock.now()));
         let problem = Problem { category: category.to_owned(), message: String::new() };
         let (cluster_name, changes) = ("shop".to_owned(), Vec::new());
         let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: found, changes });
@@ -176,8 +176,8 @@ async fn unserved_object_of_another_namespace_contests_a_name_only_if_it_has_bee
             "spec": { "clusterName": "shop", "credentials": { "secretName": "none" } } });
         server.put("mysqlclusters", &old);
         let backend = api_backend(&server).await;
-        let (_view_sender, asked) = open(&backend, "shop", ClusterResources::default());
-        respond(asked, picture(backend.clock.now()));
+        let (_view_sender, received) = open(&backend, "shop", ClusterResources::default());
+        respond(received, picture(backend.clock.now()));
         backend
             .registry
             .refuse(&ClusterKey { namespace: "a".to_owned(), ..key("old") }, Some(ClusterResources::default()));
@@ -207,10 +207,10 @@ async fn unmanaged_cluster_does_not_fail_the_list() {
 async fn name_of_an_unmanaged_cluster_does_not_resolve_to_another() {
     let backend = api_backend(&with_shop()).await;
     backend.registry.refuse(&key("shop"), Some(ClusterResources::default()));
-    let (_view_sender, asked) = open(&backend, "shop-eu", ClusterResources::default());
+    let (_view_sender, received) = open(&backend, "shop-eu", ClusterResources::default());
     let mut seen = snapshot::Cluster::default();
     seen.add("shop-eu-1");
-    respond(asked, Arc::new(Picture::new(seen.look(), policy(), History::default(), None)));
+    respond(received, Arc::new(Picture::new(seen.look(), policy(), History::default(), None)));
     let request = Request::get("/api/master/shop").body(Body::empty()).unwrap();
     let response = router(Arc::new(backend)).oneshot(request).await.unwrap();
     let body: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap();
@@ -220,7 +220,7 @@ async fn name_of_an_unmanaged_cluster_does_not_resolve_to_another() {
 #[tokio::test]
 async fn standby_waits_for_a_fresh_probe_after_a_change() {
     let backend = api_backend(&with_shop()).await;
-    let (_view_sender, mut asked) = open(&backend, "shop", ClusterResources::default());
+    let (_view_sender, mut received) = open(&backend, "shop", ClusterResources::default());
     let (key, servers, before) = (key("shop"), [snapshot::addr("r1")], backend.clock.now());
     let probed_at = |at: Mono| {
         let mut seen = snapshot::Cluster::primary_and_replicas(1).look();
@@ -229,7 +229,7 @@ async fn standby_waits_for_a_fresh_probe_after_a_change() {
     };
     let task = async {
         for at in [before, before.plus_ms(60_000)] {
-            while asked.recv().await.unwrap().send(probed_at(at)).is_err() {}
+            while received.recv().await.unwrap().send(probed_at(at)).is_err() {}
         }
     };
     let both = async { tokio::join!(backend.catch_up(&key, &servers), task) };

@@ -1,4 +1,5 @@
-//! Checks that a cluster may change a route in an external system: the installation allows it, and no other cluster holds it.
+//! Checks that a cluster may change a route in an external system: the installation allows it, and no other cluster
+//! holds it.
 
 use std::{collections::BTreeSet, sync::Arc};
 
