@@ -196,11 +196,10 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     let (lease_client, client) = clients(settings.timing, &metrics, &clock).await?;
     let identity = lease::identity(&settings.pod_name);
     let (elector, leader) = Elector::new(lease_client, lease_settings(&settings, &identity), Arc::new(clock.clone()));
-    let leadership_log =
-        leading::report_changes(leader.clone(), identity.clone(), lease_name(&settings), Arc::clone(&metrics));
-    let leadership_log = spawn(leadership_log);
-    let ((ready, is_ready), registry, level) =
-        (watch::channel(false), ClusterRegistry::default(), settings.level.clone());
+    let lease = lease_name(&settings);
+    let leadership_log = spawn(leading::report_changes(leader.clone(), identity.clone(), lease, Arc::clone(&metrics)));
+    let (ready, is_ready) = watch::channel(false);
+    let (registry, level) = (ClusterRegistry::default(), settings.level.clone());
     let switch = Switch::new(&client, &settings.lease_namespace, &settings.lease_name);
     let (switch_sender, recoveries) = watch::channel(None);
     let _switch = spawn(switch.clone().follow(switch_sender));

@@ -137,27 +137,20 @@ impl Engine {
         let (routing, routing_receiver) = watch::channel(routing(&shared.client, spec));
         let (view_sender, view) = watch::channel(None);
         let (watching_sender, watching) = watch::channel(Watching::default());
-        let (probes, probes_receiver) = mpsc::channel(PROBE_QUEUE);
+        let (probes, looks) = mpsc::channel(PROBE_QUEUE);
         let clock = shared.clock.clone();
         let timer: Arc<dyn Fn() -> crate::core::time::Mono + Send + Sync> = Arc::new(move || clock.now());
         let servers = MysqlServers::new(options_receiver.clone(), Arc::clone(&timer)).owned_by(&spec.uid);
         let servers = Arc::new(servers.locking_while(ownership::is_owner(shared.ownership.clone())));
         let (spec_sender, spec_receiver) = watch::channel(Arc::clone(spec));
-        let hooks = Hooks::new(hooks::HookContext {
-            shared: shared.clone(),
-            key: key.clone(),
-            records: Records::new(&shared.client, key.clone()),
-            switchovers: Switchovers::new(&shared.client, &key.namespace),
-            desired: spec_receiver.clone(),
-            view: view.clone(),
-        });
-        hooks.observe(&resources.objects);
         let context = routes::RouteContext {
             shared: shared.clone(),
             key: key.clone(),
             desired: spec_receiver.clone(),
             view: view.clone(),
         };
+        let hooks = hook_runner(context.clone());
+        hooks.observe(&resources.objects);
         let (routes, evictions) = (Routes::start(context.clone()), evictions::run(context));
         let ports = ports(shared, key, &spec.uid, Arc::clone(&servers), routing_receiver, hooks.clone());
         let rebuilds = rebuild::Rebuilds {
@@ -171,16 +164,10 @@ impl Engine {
             view: view.clone(),
         };
         let rebuilds = rebuild::Keeper::new(rebuilds).run();
-        let (queries, queries_receiver) = mpsc::channel(QUERY_QUEUE);
+        let (queries, asks) = mpsc::channel(QUERY_QUEUE);
         let (publisher, published) = watch::channel(None);
-        let ownership_reports =
-            ownership::report(shared.owners.clone(), key.clone(), published.clone(), history.subscribe());
-        let inputs = Inputs {
-            looks: probes_receiver,
-            desired: desired_receiver,
-            history: history_receiver,
-            asks: queries_receiver,
-        };
+        let footprint = ownership::report(shared.owners.clone(), key.clone(), published.clone(), history.subscribe());
+        let inputs = Inputs { looks, desired: desired_receiver, history: history_receiver, asks };
         let outputs = Outputs { view: view_sender, watching: watching_sender, picture: publisher };
         let task = Cluster::new(key.clone(), &shared.identity, ports, inputs, outputs).run();
         let (results, results_receiver) = mpsc::channel(PROBE_QUEUE);
@@ -192,7 +179,7 @@ impl Engine {
             spawn(task),
             spawn(probing),
             spawn(relay),
-            spawn(ownership_reports),
+            spawn(footprint),
             spawn(rebuilds),
             spawn(evictions),
             spawn(hooks.clone().run_detection_hooks()),
@@ -270,6 +257,12 @@ impl Engine {
         }
         self.spec.send_replace(Arc::clone(spec));
     }
+}
+
+fn hook_runner(routes::RouteContext { shared, key, desired, view }: routes::RouteContext) -> Hooks {
+    let records = Records::new(&shared.client, key.clone());
+    let switchovers = Switchovers::new(&shared.client, &key.namespace);
+    Hooks::new(hooks::HookContext { shared, key, records, switchovers, desired, view })
 }
 
 /// Builds the ports through which the cluster's engine task reaches MySQL and Kubernetes.
