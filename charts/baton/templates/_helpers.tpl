@@ -177,7 +177,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if .Values.fleets.enabled }}
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlfleets]
-  verbs: [get, list]
+  verbs: [get, list, watch]
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlclusters]
   verbs: [create, delete]
