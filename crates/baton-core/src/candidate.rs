@@ -16,6 +16,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use self::preconditions::{NEWER_THAN_MOST, errant_reason};
 pub use self::{
     acked::decide_acked,
     preconditions::{incompatibility, other_owner},

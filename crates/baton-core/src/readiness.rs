@@ -17,6 +17,7 @@ use super::{
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
     policy::{DataLoss, Mode, Policy},
+    reason::Reason,
     recovery::{CandidateRecord, Loss, Verdict},
     semi_sync::ackers,
     snapshot::{ServerState, Snapshot},
@@ -24,8 +25,6 @@ use super::{
 
 /// Lag from which a replica counts as having a backlog, not just transactions in transit, in seconds.
 const LAG_S: u64 = 10;
-/// [`Readiness::reason`] if a failover would have to wait for missing semi-sync replicas.
-const TOO_FEW: &str = "TooFewAckers";
 
 /// The predicted result of a failover that starts now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +35,8 @@ pub struct Readiness {
     pub reason: &'static str,
     /// Human-readable explanation.
     pub message: String,
+    /// The part of `message` that describes what would be lost. `None` unless the failover would succeed.
+    pub lost: Option<String>,
     /// The server that would be promoted.
     pub would_promote: Option<ServerAddr>,
     /// Every candidate, with its verdict and reason.
@@ -44,7 +45,7 @@ pub struct Readiness {
 
 impl Readiness {
     fn no(reason: &'static str, message: String, candidates: Vec<CandidateRecord>) -> Self {
-        Self { ready: false, reason, message, would_promote: None, candidates }
+        Self { ready: false, reason, message, lost: None, would_promote: None, candidates }
     }
 
     /// Returns the readiness for the case that no failover record can be created, for the given reason.
@@ -66,32 +67,32 @@ impl Readiness {
     /// Returns whether a failover would start. It might still have to wait before a server is promoted.
     #[must_use]
     pub fn begins(&self) -> bool {
-        self.ready || self.reason == TOO_FEW || risks::REASONS.contains(&self.reason)
+        self.ready || Reason::TooFewAckers.is(self.reason) || risks::REASONS.iter().any(|risk| risk.is(self.reason))
     }
 
     /// Whether a failover would begin and then wait before the new primary can commit.
     #[must_use]
     pub fn waits(&self) -> bool {
-        [TOO_FEW, risks::LOCKED].contains(&self.reason)
+        Reason::TooFewAckers.is(self.reason) || Reason::Locked.is(self.reason)
     }
 
     /// Returns the part of the message that describes what would be lost, or `None` if the failover would not succeed.
     #[must_use]
     pub fn lost(&self) -> Option<&str> {
-        self.message.split_once("; ").map(|(_, lost)| lost).filter(|_| self.ready)
+        self.lost.as_deref()
     }
 
     /// Returns whether the user's settings or the cooldown block an automatic failover.
     #[must_use]
     pub fn held_back(&self) -> bool {
-        self.unwanted() || self.reason == "Blocked"
+        self.unwanted() || Reason::Blocked.is(self.reason)
     }
 
     /// Returns whether the user has disabled automatic failover, by a pause, `DetectOnly` or maintenance of the
     /// primary.
     #[must_use]
     pub fn unwanted(&self) -> bool {
-        matches!(self.reason, "Paused" | "DetectOnly" | "Maintenance")
+        Reason::disables_failover(self.reason)
     }
 }
 
@@ -125,13 +126,7 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     let lost: Vec<_> = replicas.keys().filter(|addr| !vouch.contains(addr)).collect();
     let fence = durability.fenced_by(vouch.iter().copied());
     let answers = snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
-    let mut candidates = decision.candidates;
-    for record in &mut candidates {
-        if let Some(seen) = replicas.get(&record.server).filter(|_| record.verdict != Verdict::Excluded) {
-            // Show only the promotion rule, because the number of unapplied transactions changes with every probe.
-            record.reason = format!("rule {:?}", candidate::rule_of(&record.server, seen, policy));
-        }
-    }
+    let candidates = with_stable_reasons(decision.candidates, &replicas, policy);
     let plan = |chosen: &Chosen| {
         let chosen = replicas.get_key_value(&chosen.server)?;
         Some(Plan {
@@ -143,17 +138,19 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
         })
     };
     match decision.outcome {
-        _ if policy.paused => Readiness::no("Paused", "the cluster is paused".to_owned(), candidates),
+        _ if policy.paused => Readiness::no(Reason::Paused.name(), "the cluster is paused".to_owned(), candidates),
         _ if policy.failover.mode == Mode::DetectOnly => {
-            Readiness::no("DetectOnly", "failover.mode is DetectOnly".to_owned(), candidates)
+            Readiness::no(Reason::DetectOnly.name(), "failover.mode is DetectOnly".to_owned(), candidates)
         }
         _ if policy.maintenance.contains(primary) => {
-            Readiness::no("Maintenance", format!("the primary {primary} is under maintenance"), candidates)
+            Readiness::no(Reason::Maintenance.name(), format!("the primary {primary} is under maintenance"), candidates)
         }
         _ if let Some((server, connection)) = snapshot.other_owner() => {
             Readiness::no("OtherOwner", candidate::other_owner(server, connection), candidates)
         }
-        _ if blocked.is_some() => Readiness::no("Blocked", blocked.unwrap_or_default().to_owned(), candidates),
+        _ if blocked.is_some() => {
+            Readiness::no(Reason::Blocked.name(), blocked.unwrap_or_default().to_owned(), candidates)
+        }
         Ok(_) | Err(NoCandidate::KnownLoss(_)) if !fence => {
             let message = unfenced(durability.fence_needs(), vouch.len(), &lost);
             Readiness::no("CannotFence", message, candidates)
@@ -174,20 +171,37 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     }
 }
 
+/// Reduces the reason of each eligible candidate to its promotion rule, because the number of unapplied transactions
+/// changes with every probe.
+fn with_stable_reasons(
+    mut candidates: Vec<CandidateRecord>,
+    replicas: &BTreeMap<ServerAddr, Observation>,
+    policy: &Policy,
+) -> Vec<CandidateRecord> {
+    for record in &mut candidates {
+        if let Some(seen) = replicas.get(&record.server).filter(|_| record.verdict != Verdict::Excluded) {
+            record.reason = format!("rule {:?}", candidate::rule_of(&record.server, seen, policy));
+        }
+    }
+    candidates
+}
+
 /// Turns `ready` into a not-ready result if the plan has a risk, or if there are too few semi-sync replicas
 /// (`shortage`).
 fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Readiness) -> Readiness {
     if let Some(shortage) = shortage {
         let cause = plan.and_then(Plan::stranded).map(|cause| format!("; {cause}")).unwrap_or_default();
-        return Readiness::no(TOO_FEW, shortage + &cause, ready.candidates);
+        return Readiness::no(Reason::TooFewAckers.name(), shortage + &cause, ready.candidates);
     }
     let Some(plan) = plan else { return ready };
     if let Some((reason, message)) = plan.risk() {
-        return Readiness { ready: false, reason, message, ..ready };
+        return Readiness { ready: false, reason: reason.name(), message, lost: None, ..ready };
     }
     let filters = plan.chosen.1.filters();
     if !filters.is_empty() {
-        ready.message = format!("{}, apart from what its filters drop ({filters})", ready.message);
+        let exception = format!(", apart from what its filters drop ({filters})");
+        ready.message += &exception;
+        ready.lost = ready.lost.map(|lost| lost + &exception);
     }
     ready
 }
@@ -297,6 +311,7 @@ fn ready(durability: &Durability, chosen: Option<Chosen>, candidates: Vec<Candid
         ready: true,
         reason: "Ready",
         message: format!("{who} would be promoted; {lost}"),
+        lost: Some(lost.to_owned()),
         would_promote: best,
         candidates,
     }
@@ -335,6 +350,7 @@ mod tests {
             let first = assess_now(&mut cluster, &policy());
             let lost = if semi_sync { "nothing acknowledged" } else { "what no replica has received" };
             assert!(first.ready && first.message.contains(lost), "{first:?}");
+            assert!(first.lost().is_some_and(|part| part.contains(lost) && first.message.ends_with(part)), "{first:?}");
             for last in 200..206 {
                 busy(&mut cluster, last);
                 assert_eq!(assess_now(&mut cluster, &policy()), first);

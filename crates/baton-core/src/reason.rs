@@ -15,18 +15,26 @@ pub enum Reason {
     Blocked,
     /// A CA certificate is configured, but the TLS mode does not verify certificates.
     CaNotUsed,
+    /// The configuration of a server that a failover needs has not been read yet.
+    Checking,
     /// `failover.mode` is `DetectOnly`.
     DetectOnly,
     /// Another `MysqlCluster` has the same cluster name.
     DuplicateClusterName,
+    /// A lock on a server would make commits on the new primary wait.
+    Locked,
     /// A server is under maintenance.
     Maintenance,
+    /// Baton's MySQL account lacks a privilege that a failover needs.
+    MissingRights,
     /// The failure of a server would need no action.
     NothingToDo,
     /// `spec.paused` is set.
     Paused,
     /// A connection to a server is not encrypted.
     Plaintext,
+    /// A replica could not replicate from the new primary.
+    ReplicaCannotFollow,
     /// The inventory of a fleet could not be read. The read is retried.
     SourceFailed,
     /// There are too few semi-sync replicas.
@@ -45,12 +53,16 @@ impl Reason {
             Self::Asynchronous => "Asynchronous",
             Self::Blocked => "Blocked",
             Self::CaNotUsed => "CaNotUsed",
+            Self::Checking => "Checking",
             Self::DetectOnly => "DetectOnly",
             Self::DuplicateClusterName => "DuplicateClusterName",
+            Self::Locked => "Locked",
             Self::Maintenance => "Maintenance",
+            Self::MissingRights => "MissingRights",
             Self::NothingToDo => "NothingToDo",
             Self::Paused => "Paused",
             Self::Plaintext => "Plaintext",
+            Self::ReplicaCannotFollow => "ReplicaCannotFollow",
             Self::SourceFailed => "SourceFailed",
             Self::TooFewAckers => "TooFewAckers",
             Self::Unreachable => "Unreachable",

@@ -9,7 +9,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use super::{
-    candidate::{cannot_follow, other_owner},
+    candidate::{NEWER_THAN_MOST, cannot_follow, errant_reason, other_owner},
     durability::Durability,
     id::ServerAddr,
     observation::{Channel, Holder, Observation, Receiver},
@@ -93,7 +93,7 @@ impl Checked {
     pub fn objections(&self) -> String {
         let failed = self.checks.iter().filter(|check| !check.passed).map(|check| check.detail.as_str());
         let mut failed: Vec<_> = failed.collect();
-        // The target's exclusion reason may be repeated by a more specific check.
+        // A more specific check may repeat the target's exclusion reason. Both take the text from `candidate`.
         failed.dedup();
         failed.join("; ")
     }
@@ -251,7 +251,7 @@ fn nothing_alone(
     let committing = snapshot.last(from).map(|seen| seen.originated(&state.errant)).unwrap_or_default();
     match state.errant.subtract(&committing).count() {
         0 => Ok(format!("{to} has no transactions that {from} lacks")),
-        count => Err(format!("{to}: it has {count} errant transactions")),
+        count => Err(format!("{to}: {}", errant_reason(count))),
     }
 }
 
@@ -262,7 +262,7 @@ fn versions(snapshot: &Snapshot, from: &ServerAddr, (to, seen): (&ServerAddr, &O
     let replicas = snapshot.replicas_of(from).into_iter().filter(|(addr, _)| *addr != to);
     let replicas: Vec<_> = replicas.filter_map(|(addr, state)| Some((addr, state.answering()?))).collect();
     if replicas.iter().filter(|(_, other)| older(other)).count() * 2 > replicas.len() {
-        return Err(format!("{to}: most replicas have an older version and could not follow it"));
+        return Err(format!("{to}: {NEWER_THAN_MOST}"));
     }
     let all = replicas.into_iter().chain(snapshot.last(from).map(|seen| (from, seen)));
     let left: Vec<_> = all.filter(|(_, other)| older(other)).map(|(addr, _)| addr.to_string()).collect();

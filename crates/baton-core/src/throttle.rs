@@ -13,9 +13,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    analysis::Code,
     id::ServerAddr,
-    recovery::{Phase, Recovery},
+    recovery::{Phase, Recovery, RecoveryKind},
     rules::{Rule, holds},
 };
 
@@ -66,10 +65,12 @@ impl Sign {
     /// after a stall, or a stall after any other failure. Returns `None` after a forced failover, because the user may
     /// have reacted to either symptom.
     fn after(last: &Recovery) -> Option<(Self, &'static str)> {
-        match last.cause.analysis == Code::StalledPrimary.name() {
-            _ if last.cause.is_forced() => None,
-            true => Some((Self::Silent, "nobody hears it")),
-            false => Some((Self::Stalled, "its commits hang")),
+        match last.cause.kind() {
+            RecoveryKind::Forced => None,
+            RecoveryKind::Stalled => Some((Self::Silent, "nobody hears it")),
+            RecoveryKind::Dead | RecoveryKind::Reopen | RecoveryKind::Switchover => {
+                Some((Self::Stalled, "its commits hang"))
+            }
         }
     }
 }
@@ -119,6 +120,7 @@ pub fn blocked(
 mod tests {
     use super::*;
     use crate::{
+        analysis::Code,
         recovery::FORCED,
         testing::{record::recovery, snapshot::addr},
     };

@@ -309,6 +309,17 @@ impl Code {
     pub const fn description(self) -> &'static str {
         self.row().about
     }
+
+    /// Checks whether the diagnosed server is one of two co-primaries.
+    pub(crate) const fn is_about_co_primary(self) -> bool {
+        matches!(
+            self,
+            Self::DeadCoPrimary
+                | Self::DeadCoPrimaryAndSomeReplicas
+                | Self::UnreachableCoPrimary
+                | Self::AllCoPrimaryReplicasNotReplicating
+        )
+    }
 }
 
 #[cfg(test)]
@@ -329,6 +340,14 @@ mod tests {
         for code in Code::ALL {
             let row = code.row();
             assert!(row.about.ends_with('.') && row.advice.ends_with('.'), "{}", code.name());
+        }
+    }
+
+    #[test]
+    fn co_primary_codes_are_those_that_orchestrator_names_co_master() {
+        for code in Code::ALL {
+            let co_master = code.row().orchestrator.is_some_and(|name| name.contains("CoMaster"));
+            assert_eq!(code.is_about_co_primary(), co_master, "{code:?}");
         }
     }
 

@@ -69,7 +69,9 @@ fn question(cx: &Context<'_>, suspect: Suspect<'_>, addr: &ServerAddr, state: &S
     // If a replica has several channels to the source, any channel that still receives decides the verdict.
     let channels = cx.channels_to(seen, suspect.addr);
     let verdicts = channels.map(|channel| judge(cx, suspect, state, seen, channel));
-    let (verdict, saw) = verdicts.min().unwrap_or((Verdict::NoEvidence, "it does not replicate from it".to_owned()));
+    let (verdict, saw) = verdicts
+        .min_by_key(|(verdict, _)| *verdict)
+        .unwrap_or((Verdict::NoEvidence, "it does not replicate from it".to_owned()));
     Witness { verdict, evidence: Evidence::new(addr, seen.at, saw) }
 }
 

@@ -13,6 +13,14 @@ use crate::{
     version::Flavor,
 };
 
+/// Exclusion reason for a server whose version is newer than that of most replicas.
+pub(crate) const NEWER_THAN_MOST: &str = "most replicas have an older version and could not follow it";
+
+/// Returns the exclusion reason for a server with `count` errant transactions.
+pub(crate) fn errant_reason(count: u64) -> String {
+    format!("it has {count} errant transactions")
+}
+
 /// Returns why a server cannot be promoted, or `None` if it can.
 pub(super) fn exclusion(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let rejected = ballot.rejected.get(addr).cloned();
@@ -73,7 +81,7 @@ fn wrong_data(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Opt
     }
     let errant = errant(ballot, addr, seen);
     if holds(Rule::ErrantOut) && !errant.is_empty() {
-        return Some(format!("it has {} errant transactions", errant.count()));
+        return Some(errant_reason(errant.count()));
     }
     if let Some(channel) = seen.outside.channels.first().filter(|_| seen.is_multi_source()) {
         return Some(format!("it also replicates another cluster, through {}", channel.label()));
@@ -158,7 +166,7 @@ pub(super) fn too_new(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation
     let older = others().filter(|other| other.identity.version.series() < seen.identity.version.series());
     let plainer = others().filter(|other| other.settings.binlog_format < seen.settings.binlog_format);
     if most(older.count()) {
-        Some("most replicas have an older version and could not follow it")
+        Some(NEWER_THAN_MOST)
     } else if most(plainer.count()) {
         Some("most replicas log in a format that cannot follow its own")
     } else {

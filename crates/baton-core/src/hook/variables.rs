@@ -8,7 +8,7 @@ use crate::{
     analysis::Code,
     id::ServerAddr,
     policy::{Mode, Policy},
-    recovery::{Loss, Outcome, Part, Recovery, StepRecord},
+    recovery::{Loss, Outcome, Part, Recovery, RecoveryKind, StepRecord},
     switchover::write_block_ms,
 };
 
@@ -156,16 +156,17 @@ fn log(recovery: &Recovery) -> String {
 fn orchestrator(about: &About<'_>, recovery: &Recovery) -> [String; 23] {
     let cause = &recovery.cause;
     let code = Code::ALL.iter().find(|code| code.name() == cause.analysis);
-    let command = match () {
-        () if cause.is_forced() && recovery.candidate.is_some() => "force-master-takeover",
-        () if cause.is_forced() => "force-master-failover",
-        () if cause.hands_over() => "graceful-master-takeover",
-        () => "",
+    let command = match cause.kind() {
+        RecoveryKind::Forced if recovery.candidate.is_some() => "force-master-takeover",
+        RecoveryKind::Forced => "force-master-failover",
+        RecoveryKind::Switchover => "graceful-master-takeover",
+        RecoveryKind::Dead | RecoveryKind::Stalled | RecoveryKind::Reopen => "",
     };
     // orchestrator reports every manual failover or takeover as `DeadMaster`.
-    let failure = if command.is_empty() { code.and_then(|code| code.row().orchestrator) } else { Some("DeadMaster") };
+    let failure =
+        if cause.kind().is_requested() { Some("DeadMaster") } else { code.and_then(|code| code.row().orchestrator) };
     let master = recovery.part == Part::Primary;
-    let co_master = failure.is_some_and(|failure| failure.contains("CoMaster"));
+    let co_master = code.is_some_and(|code| code.is_about_co_primary());
     let instance = match (co_master, master) {
         (true, _) => "co-master",
         (false, true) => "master",

@@ -2,18 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::{candidate, durability::Durability, id::ServerAddr, observation::Observation, policy::Policy};
+use crate::{
+    candidate, durability::Durability, id::ServerAddr, observation::Observation, policy::Policy, reason::Reason,
+};
 
-/// Reason: the configuration of a server has not been read yet.
-const CHECKING: &str = "Checking";
-/// Reason: a lock would make the new primary wait.
-pub(super) const LOCKED: &str = "Locked";
-/// Reason: Baton's account lacks a privilege.
-const MISSING_RIGHTS: &str = "MissingRights";
-/// Reason: a replica could not follow the new primary.
-const CANNOT_FOLLOW: &str = "ReplicaCannotFollow";
 /// The reasons that [`Plan::risk`] returns.
-pub(super) const REASONS: [&str; 4] = [CHECKING, LOCKED, MISSING_RIGHTS, CANNOT_FOLLOW];
+pub(super) const REASONS: [Reason; 4] =
+    [Reason::Locked, Reason::MissingRights, Reason::ReplicaCannotFollow, Reason::Checking];
 
 /// The failover that would run now.
 pub(super) struct Plan<'a> {
@@ -26,12 +21,12 @@ pub(super) struct Plan<'a> {
 
 impl Plan<'_> {
     /// The most serious risk, as a condition's reason and message.
-    pub(super) fn risk(&self) -> Option<(&'static str, String)> {
+    pub(super) fn risk(&self) -> Option<(Reason, String)> {
         let checks = [
-            (LOCKED, Self::locked as fn(&Self) -> Option<String>),
-            (MISSING_RIGHTS, Self::missing_rights),
-            (CANNOT_FOLLOW, Self::stranded),
-            (CHECKING, Self::unchecked),
+            (Reason::Locked, Self::locked as fn(&Self) -> Option<String>),
+            (Reason::MissingRights, Self::missing_rights),
+            (Reason::ReplicaCannotFollow, Self::stranded),
+            (Reason::Checking, Self::unchecked),
         ];
         checks.into_iter().find_map(|(reason, check)| Some((reason, check(self)?)))
     }

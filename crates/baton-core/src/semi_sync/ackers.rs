@@ -8,6 +8,7 @@ use crate::{
     id::ServerAddr,
     observation::{GtidMode, Observation},
     policy::{Policy, PromotionRule, SemiSync},
+    reason::Reason,
     snapshot::{ServerState, Snapshot},
 };
 
@@ -51,7 +52,7 @@ impl Unmet {
         match self {
             Self::OneAckOnly(_) => "OneAckOnly",
             Self::ZoneUnknown(_) => "ZoneUnknown",
-            Self::TooFew { .. } => "TooFewAckers",
+            Self::TooFew { .. } => Reason::TooFewAckers.name(),
             Self::TooFewZones { .. } => "TooFewZones",
         }
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{ackers::Choice, scene::Scene};
 use crate::{
-    durability::Durability, id::ServerAddr, observation::SemiSyncSource, policy::Policy, snapshot::Snapshot,
-    status::Answer,
+    durability::Durability, id::ServerAddr, observation::SemiSyncSource, policy::Policy, reason::Reason,
+    snapshot::Snapshot, status::Answer,
 };
 
 /// Reports whether the semi-sync settings in the spec are in force. Returns `None` if Baton does not manage semi-sync
@@ -49,9 +49,10 @@ fn settings(scene: &Scene<'_>) -> Broken {
     let (acks, attached) = (scene.wish.acks, scene.attached(scene.answering().map(|(addr, _)| addr)));
     let primary = scene.primary;
     match () {
-        () if !found.enabled && !scene.enough(attached) => {
-            Some(("TooFewAckers", format!("semi-sync is switched on when {acks} replicas acknowledge: {attached} do")))
-        }
+        () if !found.enabled && !scene.enough(attached) => Some((
+            Reason::TooFewAckers.name(),
+            format!("semi-sync is switched on when {acks} replicas acknowledge: {attached} do"),
+        )),
         () if !found.enabled => Some(("SwitchedOff", format!("semi-sync is off on {primary}"))),
         () if *timeout_ms < SemiSyncSource::TIMEOUT_LOSSLESS_MS => {
             Some(("Timeout", format!("semi-sync on {primary} falls back to asynchronous after {timeout_ms} ms")))
@@ -83,7 +84,7 @@ fn few(scene: &Scene<'_>, choice: &Choice) -> Broken {
     let acks = scene.wish.acks;
     (!scene.enough(attached)).then(|| {
         let message = format!("{attached} of the {acks} replicas that must acknowledge are attached: commits wait");
-        ("TooFewAckers", message)
+        (Reason::TooFewAckers.name(), message)
     })
 }
 
