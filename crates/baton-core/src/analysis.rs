@@ -30,7 +30,7 @@ pub use self::{
     evidence::Evidence,
     restart::receivers_to_restart,
 };
-use self::{life::Life, mute::Finding};
+use self::{life::Liveness, mute::Finding};
 use super::{
     id::ServerAddr,
     observation::{Channel, Observation, Receiver},
@@ -93,8 +93,8 @@ struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    fn life(&self, state: &'a ServerState) -> Life<'a> {
-        Life::of(state, self.snapshot, &self.policy.detection)
+    fn life(&self, state: &'a ServerState) -> Liveness<'a> {
+        Liveness::of(state, self.snapshot, &self.policy.detection)
     }
 
     fn answering(&self, addr: &ServerAddr) -> Option<&'a Observation> {
@@ -107,7 +107,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the responding direct replicas of `source`, each with its channel to `source`.
-    fn replicas_answering(&self, source: &ServerAddr) -> Vec<(&ServerAddr, &Observation, &Channel)> {
+    fn responding_replicas(&self, source: &ServerAddr) -> Vec<(&ServerAddr, &Observation, &Channel)> {
         let replicas = self.topology.replicas(source);
         let answering = replicas.filter_map(|addr| Some((addr, self.answering(addr)?)));
         let channel = |seen: &'a Observation| {
@@ -127,25 +127,25 @@ pub fn analyse(snapshot: &Snapshot, policy: &Policy) -> Vec<Analysis> {
 #[must_use]
 pub fn analyse_topology(snapshot: &Snapshot, policy: &Policy, topology: &Topology) -> Vec<Analysis> {
     let cx = Context { snapshot, policy, topology };
-    let missing = life::not_looked_at(snapshot, &policy.detection);
+    let missing = life::unprobed(snapshot, &policy.detection);
     // Attribute the finding to a fixed server, so that it does not depend on the order of the probes.
-    let about = topology.primary.as_ref().or(snapshot.servers.keys().next());
-    if let Some(first) = about.filter(|_| !missing.is_empty()) {
-        let waits = |addr| Evidence::new(addr, snapshot.at, "was not looked at since Baton began to watch");
-        return vec![Analysis::new(Code::WatchingAnew, first, missing.iter().map(waits).collect())];
+    let subject = topology.primary.as_ref().or(snapshot.servers.keys().next());
+    if let Some(first) = subject.filter(|_| !missing.is_empty()) {
+        let unprobed_evidence = |addr| Evidence::new(addr, snapshot.at, "was not looked at since Baton began to watch");
+        return vec![Analysis::new(Code::WatchingAnew, first, missing.iter().map(unprobed_evidence).collect())];
     }
     let mut found: Vec<Analysis> = snapshot.servers.iter().flat_map(|(addr, state)| server(&cx, addr, state)).collect();
     found.extend(primary::rivals(&cx));
     found.extend(structure::rings(&cx));
-    hold_back(&mut found, policy);
+    suppress_actions(&mut found, policy);
     found.sort_by(|left, right| (left.code, &left.server).cmp(&(right.code, &right.server)));
     found
 }
 
 fn server(cx: &Context<'_>, addr: &ServerAddr, state: &ServerState) -> Vec<Analysis> {
     let mut found = match (cx.life(state), cx.topology.role_of(addr)) {
-        (Life::Unknown, _) => Vec::new(),
-        (Life::Refusing, _) => replica::refusing(addr, state),
+        (Liveness::Unknown, _) => Vec::new(),
+        (Liveness::Rejecting, _) => replica::refusing(addr, state),
         (_, _) if cx.topology.co_primary(addr).is_some() => co_primary::analyse(cx, addr),
         (_, Role::Primary | Role::Detached) => primary::analyse(cx, addr),
         (_, Role::Replica | Role::IntermediatePrimary) => intermediate::analyse(cx, addr),
@@ -154,10 +154,10 @@ fn server(cx: &Context<'_>, addr: &ServerAddr, state: &ServerState) -> Vec<Analy
     if let Some(seen) = state.answering() {
         found.extend(semi_sync::analyse(cx, addr, state, seen));
         found.extend(stall::analyse(cx, addr, state, seen));
-        found.extend(replica::refusing_new(addr, seen));
-        found.extend(replica::without_rights(addr, seen));
-        found.extend(replica::full(addr, seen));
-        found.extend(replica::open_at_start(cx, addr, seen));
+        found.extend(replica::rejecting_new_connections(addr, seen));
+        found.extend(replica::missing_privileges(addr, seen));
+        found.extend(replica::disk_full(addr, seen));
+        found.extend(replica::unsafe_after_restart(cx, addr, seen));
         found.extend(replica::analyse(cx, addr, seen));
         found.extend(errant::analyse(cx, addr, state, seen));
         found.extend(setup::analyse(cx, addr, seen));
@@ -169,7 +169,7 @@ fn server(cx: &Context<'_>, addr: &ServerAddr, state: &ServerState) -> Vec<Analy
 
 /// Disables all actions if the operator itself may be cut off from the network. Marks diagnoses about servers that are
 /// under maintenance or being rebuilt as skipped, so that they are only reported.
-fn hold_back(found: &mut [Analysis], policy: &Policy) {
+fn suppress_actions(found: &mut [Analysis], policy: &Policy) {
     let isolated = found.iter().any(|analysis| analysis.code == Code::OperatorIsolated);
     for analysis in found {
         if isolated {

@@ -22,7 +22,7 @@ pub use self::{
     preconditions::{incompatibility, other_owner},
 };
 use self::{
-    catch_up::catcher,
+    catch_up::catch_up_candidate,
     errant::{clean_total, errant},
     loss::{allowed, loss},
     preconditions::{exclusion, handicap, too_new},
@@ -159,10 +159,11 @@ pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Promot
         let rules = policy.promotion.rules.iter();
         rules.clone().find(|(matcher, _)| matcher.matches(addr, &facts, Some(&seen.identity))).map(|(_, rule)| *rule)
     };
-    let asked = || seen.facts.promotion_rule.as_deref().and_then(parse_rule);
-    let owners = facts.promotion.or_else(matching);
-    let registered = policy.promotion.registered.get(addr).copied().filter(|_| owners != Some(PromotionRule::MustNot));
-    registered.or(owners).or_else(asked).unwrap_or(PromotionRule::Neutral)
+    let from_query = || seen.facts.promotion_rule.as_deref().and_then(parse_rule);
+    let from_spec = facts.promotion.or_else(matching);
+    let registered =
+        policy.promotion.registered.get(addr).copied().filter(|_| from_spec != Some(PromotionRule::MustNot));
+    registered.or(from_spec).or_else(from_query).unwrap_or(PromotionRule::Neutral)
 }
 
 /// Selects the server to promote and gives every replica a verdict.
@@ -202,30 +203,30 @@ fn choose(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Res
     let all: BTreeMap<_, _> =
         ballot.replicas.iter().map(|(addr, seen)| (addr, clean_total(ballot, addr, seen))).collect();
     let eligible: BTreeSet<_> = all.keys().copied().filter(|addr| !exclusions.contains_key(*addr)).collect();
-    let front = most_advanced(&all, &eligible)?;
+    let leading = most_advanced(&all, &eligible)?;
     let complete = eligible
         .iter()
         .copied()
-        .filter(|addr| !holds(Rule::LargestWins) || all.get(addr).is_some_and(|set| set.contains(front.1)));
+        .filter(|addr| !holds(Rule::LargestWins) || all.get(addr).is_some_and(|set| set.contains(leading.1)));
     let accept = match ballot.policy.failover.data_loss {
         Some(choice) => choice == DataLoss::Accept,
         None => !ballot.semi_sync,
     };
     let pool: Vec<_> = complete.collect();
-    let catcher = catcher(ballot, &all, &eligible, &pool, front);
-    if let Some(chosen) = catcher.filter(|chosen| co_primary::allows(ballot, &chosen.server)) {
+    let catch_up_candidate = catch_up_candidate(ballot, &all, &eligible, &pool, leading);
+    if let Some(chosen) = catch_up_candidate.filter(|chosen| co_primary::allows(ballot, &chosen.server)) {
         return allowed(ballot, chosen, accept);
     }
     let pool = match (pool.is_empty(), accept) {
         (false, _) => pool,
         (true, _) if eligible.is_empty() => return Err(NoCandidate::NobodyEligible),
-        (true, false) => return Err(NoCandidate::WouldLose(front.0.clone())),
-        (true, true) => furthest(&all, &eligible),
+        (true, false) => return Err(NoCandidate::WouldLose(leading.0.clone())),
+        (true, true) => most_advanced_eligible(&all, &eligible),
     };
     let pool = co_primary::narrow(ballot, pool)?;
     let pool = match ballot.wanted {
         Some(wanted) if !pool.contains(&wanted) => {
-            let reason = format!("it lacks transactions that {} has", front.0);
+            let reason = format!("it lacks transactions that {} has", leading.0);
             return Err(NoCandidate::Unfit(wanted.clone(), reason));
         }
         Some(wanted) => vec![wanted],
@@ -234,7 +235,7 @@ fn choose(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Res
     let best = pool.into_iter().filter_map(|addr| Some((rank(ballot, addr)?, addr))).min();
     let (_, server) = best.ok_or(NoCandidate::NobodyEligible)?;
     let set = all.get(server).cloned().unwrap_or_default();
-    let loss = loss(ballot, &set, front.1);
+    let loss = loss(ballot, &set, leading.1);
     allowed(ballot, Chosen { server: server.clone(), set, catch_up: None, loss }, accept)
 }
 
@@ -251,25 +252,28 @@ fn most_advanced<'a>(
     all: &'a BTreeMap<&'a ServerAddr, GtidSet>,
     eligible: &BTreeSet<&'a ServerAddr>,
 ) -> Result<(&'a ServerAddr, &'a GtidSet), NoCandidate> {
-    let mut front: Option<(&ServerAddr, &GtidSet)> = None;
+    let mut leading: Option<(&ServerAddr, &GtidSet)> = None;
     for (addr, set) in all {
-        let Some((leader, largest)) = front else {
-            front = Some((addr, set));
+        let Some((leader, largest)) = leading else {
+            leading = Some((addr, set));
             continue;
         };
         match set.compare(largest) {
-            SetOrder::Superset => front = Some((addr, set)),
-            SetOrder::Equal if eligible.contains(addr) && !eligible.contains(leader) => front = Some((addr, set)),
+            SetOrder::Superset => leading = Some((addr, set)),
+            SetOrder::Equal if eligible.contains(addr) && !eligible.contains(leader) => leading = Some((addr, set)),
             SetOrder::Equal | SetOrder::Subset => {}
             SetOrder::Incomparable if !holds(Rule::Incomparable) => {}
             SetOrder::Incomparable => return Err(NoCandidate::SplitBrain(leader.clone(), (*addr).clone())),
         }
     }
-    front.ok_or(NoCandidate::NobodyAnswers)
+    leading.ok_or(NoCandidate::NobodyAnswers)
 }
 
 /// Returns the eligible servers that no other eligible server is ahead of.
-fn furthest<'a>(all: &BTreeMap<&'a ServerAddr, GtidSet>, eligible: &BTreeSet<&'a ServerAddr>) -> Vec<&'a ServerAddr> {
+fn most_advanced_eligible<'a>(
+    all: &BTreeMap<&'a ServerAddr, GtidSet>,
+    eligible: &BTreeSet<&'a ServerAddr>,
+) -> Vec<&'a ServerAddr> {
     let set_of = |addr: &ServerAddr| all.get(addr).cloned().unwrap_or_default();
     let behind =
         |addr: &&ServerAddr| eligible.iter().any(|other| set_of(other).compare(&set_of(addr)) == SetOrder::Superset);
@@ -316,8 +320,8 @@ pub(super) fn works(policy: &Policy, addr: &ServerAddr, seen: &Observation) -> b
         let refused = channel.receiver_error.as_ref().is_some_and(|error| !no_connection(error));
         refused || !channel.applier_running
     };
-    let rests = policy.rests(addr).is_some();
-    !rests && !seen.channels.is_empty() && !seen.channels.iter().any(broken) && !seen.total().is_empty()
+    let excluded = policy.rests(addr).is_some();
+    !excluded && !seen.channels.is_empty() && !seen.channels.iter().any(broken) && !seen.total().is_empty()
 }
 
 /// Checks whether `replica` lacks transactions that `source` has purged from its binary logs. Always false on MariaDB,

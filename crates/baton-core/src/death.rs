@@ -10,7 +10,7 @@ use super::{
 };
 
 /// Number of failed probes that confirm a death.
-const LOOKS: usize = 2;
+const FAILED_PROBES: usize = 2;
 /// The error that a receiver reports when nothing listens on its source's port.
 const NO_CONNECTION: u32 = 2003;
 
@@ -18,7 +18,7 @@ const NO_CONNECTION: u32 = 2003;
 #[must_use]
 pub fn after(snapshot: &Snapshot, dead: &ServerAddr) -> Snapshot {
     let mut after = snapshot.clone();
-    for _ in 0..LOOKS {
+    for _ in 0..FAILED_PROBES {
         let at = next(&mut after);
         let failure = Failure { at, kind: FailureKind::Refused, message: "connection refused".to_owned() };
         after.apply(dead, Err(failure));
@@ -31,8 +31,8 @@ pub fn after(snapshot: &Snapshot, dead: &ServerAddr) -> Snapshot {
     for (addr, state) in primary.into_iter().chain(others).filter(|(addr, _)| *addr != dead) {
         let Some(seen) = arrived.get(addr).or_else(|| state.answering()) else { continue };
         let at = next(&mut after);
-        let look = Observation { at, took_ms: 0, ..bereaved(snapshot, addr, seen, dead) };
-        after.apply(addr, Ok(Box::new(look)));
+        let probe = Observation { at, took_ms: 0, ..after_losing(snapshot, addr, seen, dead) };
+        after.apply(addr, Ok(Box::new(probe)));
     }
     for (addr, state) in &mut after.servers {
         let Some(before) = snapshot.servers.get(addr) else { continue };
@@ -50,7 +50,7 @@ fn next(snapshot: &mut Snapshot) -> Mono {
 
 /// Returns the observation of a server after the death of `dead`. Receivers that replicated from `dead` fail to
 /// connect, and `dead` no longer counts as a semi-sync client.
-fn bereaved(snapshot: &Snapshot, addr: &ServerAddr, seen: &Observation, dead: &ServerAddr) -> Observation {
+fn after_losing(snapshot: &Snapshot, addr: &ServerAddr, seen: &Observation, dead: &ServerAddr) -> Observation {
     let mut seen = seen.clone();
     for channel in &mut seen.channels {
         if channel.receiver != Receiver::Stopped && snapshot.source_of(channel) == Some(dead) {
@@ -60,8 +60,10 @@ fn bereaved(snapshot: &Snapshot, addr: &ServerAddr, seen: &Observation, dead: &S
         }
     }
     let follows = |lost: &&Observation| lost.channels.iter().any(|channel| snapshot.source_of(channel) == Some(addr));
-    let acker = snapshot.servers.get(dead).and_then(ServerState::answering).filter(follows);
-    if let (Some(source), Some(lost)) = (&mut seen.semi_sync.source, acker.filter(|it| it.semi_sync.replica_active)) {
+    let semi_sync_replica = snapshot.servers.get(dead).and_then(ServerState::answering).filter(follows);
+    if let (Some(source), Some(lost)) =
+        (&mut seen.semi_sync.source, semi_sync_replica.filter(|it| it.semi_sync.replica_active))
+    {
         source.clients = source.clients.saturating_sub(1);
         if let Some(replicas) = &mut source.replicas {
             replicas.remove(&lost.identity.uuid);

@@ -36,8 +36,8 @@ pub fn found(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     let named = policy.servers.keys().filter(|addr| !snapshot.servers.contains_key(*addr));
     let mut add: BTreeSet<ServerAddr> = named.cloned().collect();
     let room = SERVERS_MAX.saturating_sub(snapshot.servers.len().saturating_add(add.len()));
-    let neighbours = neighbours(snapshot, policy);
-    let fresh: Vec<_> = neighbours.into_iter().filter(|addr| !add.contains(addr)).take(room).collect();
+    let neighbors = neighbors(snapshot, policy);
+    let fresh: Vec<_> = neighbors.into_iter().filter(|addr| !add.contains(addr)).take(room).collect();
     add.extend(fresh);
     add.into_iter().collect()
 }
@@ -67,9 +67,9 @@ pub fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr)
 
 /// Whether discovery added the address before `discovery.networks` excluded it, and no server has answered there. Its probes would go on
 /// sending the password to that address.
-fn is_excluded_stranger(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
-    let stranger = snapshot.servers.get(addr).is_some_and(|state| !state.named && state.last.is_none());
-    stranger
+fn is_excluded_unseen(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
+    let never_seen = snapshot.servers.get(addr).is_some_and(|state| !state.named && state.last.is_none());
+    never_seen
         && policy.discovery.is_outside(addr)
         && snapshot.primary.as_ref() != Some(addr)
         && !snapshot.ledger.ackers().contains(addr)
@@ -86,27 +86,29 @@ fn is_excluded_stranger(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr)
 /// `discovery.networks` now excludes.
 #[must_use]
 pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
-    let again = |addr: &ServerAddr| same_server(snapshot, policy, addr).is_some();
-    let excluded = |addr: &ServerAddr| is_excluded_stranger(snapshot, policy, addr);
+    let duplicate = |addr: &ServerAddr| same_server(snapshot, policy, addr).is_some();
+    let excluded = |addr: &ServerAddr| is_excluded_unseen(snapshot, policy, addr);
     // Most discovered servers stay, so filter first and derive the topology only if a server might leave.
     let may_leave = |(addr, state): &(&ServerAddr, &ServerState)| {
-        let mute = state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
+        let unresponsive = state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
         !policy.servers.contains_key(*addr)
-            && (state.named || mute || state.is_binlog_reader() || again(addr) || excluded(addr))
+            && (state.named || unresponsive || state.is_binlog_reader() || duplicate(addr) || excluded(addr))
     };
     let mut candidates = snapshot.servers.iter().filter(may_leave).map(|(addr, _)| addr).peekable();
     if candidates.peek().is_none() {
         return Vec::new();
     }
     let topology = Topology::of(snapshot);
-    let mentioned = mentioned(snapshot, policy);
+    let reported_members = reported_members(snapshot, policy);
     let leaves = |addr: &&ServerAddr| {
-        again(addr) || excluded(addr) || !mentioned.contains(*addr) && vanished(snapshot, policy, &topology, addr)
+        duplicate(addr)
+            || excluded(addr)
+            || !reported_members.contains(*addr) && vanished(snapshot, policy, &topology, addr)
     };
     let mut gone: Vec<_> = candidates.filter(leaves).cloned().collect();
     let acked =
-        |addr: &ServerAddr| snapshot.last(addr).is_none_or(|seen| seen.semi_sync.acknowledges()) && !again(addr);
-    if gone.iter().any(acked) && last_words(snapshot, &topology) {
+        |addr: &ServerAddr| snapshot.last(addr).is_none_or(|seen| seen.semi_sync.acknowledges()) && !duplicate(addr);
+    if gone.iter().any(acked) && may_hold_only_copy(snapshot, &topology) {
         gone.retain(|addr| !acked(addr));
     }
     gone
@@ -115,13 +117,13 @@ pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
 /// Returns whether the last confirmed commits may exist only on the unresponsive primary and on a replica that is about
 /// to be removed. This applies if the primary used semi-sync that Baton does not manage, so that no semi-sync
 /// membership is persisted. Returns false if another server has already replaced the primary.
-fn last_words(snapshot: &Snapshot, topology: &Topology) -> bool {
-    let answers = |addr: &ServerAddr| snapshot.servers.get(addr).is_some_and(|state| state.answering().is_some());
-    let Some(primary) = snapshot.primary.as_ref().filter(|primary| !answers(primary)) else { return false };
+fn may_hold_only_copy(snapshot: &Snapshot, topology: &Topology) -> bool {
+    let responds = |addr: &ServerAddr| snapshot.servers.get(addr).is_some_and(|state| state.answering().is_some());
+    let Some(primary) = snapshot.primary.as_ref().filter(|primary| !responds(primary)) else { return false };
     let followed = |rival: &ServerAddr| topology.replicas(rival).next().is_some();
-    let replaced = topology.rivals.iter().any(followed) && !topology.replicas(primary).any(answers);
-    let unwritten = snapshot.ledger.acks(primary).is_none();
-    unwritten && !replaced && Durability::found(snapshot, primary).wait_count > 0
+    let replaced = topology.rivals.iter().any(followed) && !topology.replicas(primary).any(responds);
+    let unpersisted = snapshot.ledger.acks(primary).is_none();
+    unpersisted && !replaced && Durability::found(snapshot, primary).wait_count > 0
 }
 
 /// Returns the preferred address of the server at `addr`, if the server is known under several. An address from the
@@ -153,15 +155,15 @@ fn vanished(snapshot: &Snapshot, policy: &Policy, topology: &Topology, addr: &Se
         && member.is_some_and(|member| !member.sources.is_empty());
     let failing = matches!(state.reach(), Reach::Failing(failure) if !failure.kind.alive());
     let primary = snapshot.primary.as_ref().and_then(|primary| snapshot.servers.get(primary));
-    let tells = primary.is_some_and(|primary| primary.answering().is_some());
+    let primary_responds = primary.is_some_and(|primary| primary.answering().is_some());
     let unseen = state.last.is_none();
     let acks = || snapshot.ledger.ackers().contains(addr);
     // A persisted semi-sync replica stays until other replicas have the transactions that it may have acknowledged,
     // even if another server now responds at its address.
     let unnamed = state.named && (!acks() || state.reach() != Reach::Unknown && copied(snapshot, addr, state));
-    let patience_ms = if unseen && tells && !acks() { FORGET_UNSEEN_MS } else { FORGET_MS };
-    let patience_ms = if state.is_binlog_reader() && tells { 0 } else { patience_ms };
-    let long = failing && state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= patience_ms);
+    let retain_ms = if unseen && primary_responds && !acks() { FORGET_UNSEEN_MS } else { FORGET_MS };
+    let retain_ms = if state.is_binlog_reader() && primary_responds { 0 } else { retain_ms };
+    let long = failing && state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= retain_ms);
     (unnamed || long) && alone && !follows && !is_primary
 }
 
@@ -181,7 +183,7 @@ fn copied(snapshot: &Snapshot, gone: &ServerAddr, state: &ServerState) -> bool {
 }
 
 /// Returns every member that a responding server reports as its source or as its replica.
-fn mentioned(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
+fn reported_members(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     if !policy.discovery.follow {
         return BTreeSet::new();
     }
@@ -198,7 +200,7 @@ fn mentioned(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
 
 /// Returns the addresses that members report and that Baton does not know under any name. Returns none until every
 /// known server has been probed, because a reported address may be another name of a known server.
-fn neighbours(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
+fn neighbors(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     let unseen = |state: &ServerState| state.reach() == Reach::Unknown;
     if !policy.discovery.follow || snapshot.servers.values().any(unseen) {
         return BTreeSet::new();

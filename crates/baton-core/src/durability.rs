@@ -56,7 +56,7 @@ impl Durability {
         let written = snapshot.ledger.ackers();
         let others = written.iter().chain(lost.iter().copied()).filter(|addr| *addr != primary);
         let ackers: BTreeSet<_> = seen_to.chain(others).cloned().collect();
-        let (at, source) = promise(snapshot, primary).unzip();
+        let (at, source) = confirming_settings(snapshot, primary).unzip();
         let source = source.map(|source| source.map(|source| awaiting(snapshot, primary, source)));
         // Count only the known replicas that were connected. Otherwise a disconnected one would mask an unknown one in
         // the primary's client count.
@@ -64,8 +64,8 @@ impl Durability {
         match source {
             Some(Some(source)) if source.enabled && source.active && source.wait_count > 0 => Self {
                 unknown_ackers: unknown_ackers(&source, &known, counted.count(), |named| {
-                    lost.iter().any(|addr| was(snapshot, addr) == Some(named))
-                        || at.is_some_and(|at| has_ceased(snapshot, &known, named, at))
+                    lost.iter().any(|addr| former_uuid(snapshot, addr) == Some(named))
+                        || at.is_some_and(|at| has_disabled_semi_sync(snapshot, &known, named, at))
                 }),
                 wait_count: snapshot.ledger.acks(primary).map_or(source.wait_count, |acks| acks.min(source.wait_count)),
                 lossless: source.lossless(),
@@ -77,7 +77,7 @@ impl Durability {
                 let unseen = snapshot.servers.iter().filter(unseen).count();
                 Self { ackers, unknown_ackers: count(unseen), wait_count: 1, ..Self::default() }
             }
-            _ => match snapshot.ledger.acks(primary).filter(|_| closed(snapshot, primary)) {
+            _ => match snapshot.ledger.acks(primary).filter(|_| is_not_writable(snapshot, primary)) {
                 // A restart reset the semi-sync settings that Baton had made. Commits before the primary became
                 // read-only did wait for the persisted number of ACKs.
                 Some(wait_count) => Self { ackers, wait_count, ..Self::default() },
@@ -94,13 +94,15 @@ impl Durability {
         if unknown == 0 {
             return 0;
         }
-        let source = promise(snapshot, primary).and_then(|(_, source)| source);
+        let source = confirming_settings(snapshot, primary).and_then(|(_, source)| source);
         let named = source.and_then(|source| awaiting(snapshot, primary, source).replicas);
-        let looks = || snapshot.servers.values().filter_map(|state| Some((state, state.last.as_ref()?)));
-        let told =
+        let observations = || snapshot.servers.values().filter_map(|state| Some((state, state.last.as_ref()?)));
+        let accounted_for =
             |state: &ServerState, seen: &Observation| state.answering().is_some() || seen.semi_sync.acknowledges();
-        let stranger = |uuid: &&String| !looks().any(|(state, seen)| seen.identity.uuid == **uuid && told(state, seen));
-        named.map_or(unknown, |named| unknown.min(count(named.iter().filter(stranger).count())))
+        let is_unknown = |uuid: &&String| {
+            !observations().any(|(state, seen)| seen.identity.uuid == **uuid && accounted_for(state, seen))
+        };
+        named.map_or(unknown, |named| unknown.min(count(named.iter().filter(is_unknown).count())))
     }
 
     /// Removes the servers that the user has declared permanently gone. They send no more ACKs, and commits that only
@@ -109,7 +111,9 @@ impl Durability {
     pub fn without(mut self, gone: &[ServerAddr], snapshot: &Snapshot, primary: &ServerAddr) -> Self {
         let gone: BTreeSet<_> = gone.iter().filter(|addr| *addr != primary).collect();
         // If the primary was never probed, every other unprobed server was counted as an unknown semi-sync replica.
-        let unseen = gone.iter().filter(|addr| snapshot.last(addr).is_none() && promise(snapshot, primary).is_none());
+        let unseen = gone
+            .iter()
+            .filter(|addr| snapshot.last(addr).is_none() && confirming_settings(snapshot, primary).is_none());
         let unseen = count(unseen.count());
         let (lost, left): (BTreeSet<_>, BTreeSet<_>) = self.ackers.into_iter().partition(|addr| gone.contains(addr));
         self.lossless &= unseen == 0 && lost.is_empty();
@@ -166,10 +170,10 @@ fn lost<'a>(snapshot: &'a Snapshot, known: &[(&ServerAddr, &ServerState)]) -> Ve
 /// Checks whether the server with UUID `named`, which the primary listed as a semi-sync replica at `at`, no longer
 /// counts. A later probe must show semi-sync disabled on it, and the `known` semi-sync replicas must have all its
 /// transactions.
-fn has_ceased(snapshot: &Snapshot, known: &[(&ServerAddr, &ServerState)], named: &str, at: Mono) -> bool {
-    let ceased =
+fn has_disabled_semi_sync(snapshot: &Snapshot, known: &[(&ServerAddr, &ServerState)], named: &str, at: Mono) -> bool {
+    let disabled =
         |seen: &&Observation| seen.identity.uuid == named && !seen.semi_sync.acknowledges() && seen.began() >= at;
-    let one = snapshot.servers.values().filter_map(|state| state.last.as_ref()).find(ceased);
+    let one = snapshot.servers.values().filter_map(|state| state.last.as_ref()).find(disabled);
     let all = || all(known.iter().filter_map(|(_, state)| state.last.as_ref()));
     one.is_some_and(|one| all().contains(&one.total()))
 }
@@ -180,7 +184,7 @@ fn all<'a>(servers: impl Iterator<Item = &'a Observation>) -> GtidSet {
 }
 
 /// Checks whether the latest probe shows that a server is not writable.
-fn closed(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
+fn is_not_writable(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
     snapshot.last(addr).is_some_and(|seen| !seen.settings.writable())
 }
 
@@ -195,14 +199,14 @@ pub fn vouching<'a>(snapshot: &Snapshot, servers: impl IntoIterator<Item = &'a S
     }
     let all = all(servers.iter().filter_map(|addr| snapshot.last(addr)));
     let wrote = |state: &ServerState| state.last.as_ref().is_some_and(|seen| !seen.executed.is_empty());
-    let nobody = !snapshot.servers.values().any(wrote);
-    let vouches = |addr: &&ServerAddr| nobody || forgot(addr).is_none_or(|forgot| forgot.made_good(&all));
-    servers.into_iter().filter(vouches).collect()
+    let all_empty = !snapshot.servers.values().any(wrote);
+    let trusted = |addr: &&ServerAddr| all_empty || forgot(addr).is_none_or(|forgot| forgot.made_good(&all));
+    servers.into_iter().filter(trusted).collect()
 }
 
 /// Returns the semi-sync source settings that a server had when it was last seen writable, and the time of that probe.
 /// Falls back to the latest probe.
-fn promise(snapshot: &Snapshot, primary: &ServerAddr) -> Option<(Mono, Option<SemiSyncSource>)> {
+fn confirming_settings(snapshot: &Snapshot, primary: &ServerAddr) -> Option<(Mono, Option<SemiSyncSource>)> {
     let state = snapshot.servers.get(primary)?;
     let newest = || state.last.as_ref().map(|seen| (seen.at, seen.semi_sync.source.clone()));
     state.opened_with.clone().filter(|_| holds(Rule::OpenedWith)).or_else(newest)
@@ -226,7 +230,7 @@ fn count(servers: usize) -> u32 {
 }
 
 /// Returns the `server_uuid` that a server had before it lost its data.
-fn was<'a>(snapshot: &'a Snapshot, addr: &ServerAddr) -> Option<&'a str> {
+fn former_uuid<'a>(snapshot: &'a Snapshot, addr: &ServerAddr) -> Option<&'a str> {
     snapshot.servers.get(addr)?.forgot.as_ref()?.was.as_deref()
 }
 

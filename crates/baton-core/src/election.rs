@@ -205,7 +205,7 @@ impl Election {
             return Effect::Stop(Outcome::NotHeld);
         }
         if input == Input::Shutdown {
-            return self.give_up(now, &call);
+            return self.shut_down(now, &call);
         }
         if self.leader_until.is_some_and(|until| now >= until) {
             return self.end(Outcome::Lost(Lost::Validity));
@@ -219,10 +219,10 @@ impl Election {
             }
             (call, Input::Failed) => {
                 self.unsure |= call.is_write();
-                self.rest(now)
+                self.sleep(now)
             }
             // A response that matches no request is treated as a conflict: the known state may be outdated.
-            (_, Input::Conflict | Input::Observed(_) | Input::Wrote(_)) => self.read_again(now),
+            (_, Input::Conflict | Input::Observed(_) | Input::Wrote(_)) => self.reread_lease(now),
         }
     }
 
@@ -244,9 +244,9 @@ impl Election {
 
     /// Rereads the Lease after a conflict. This happens once per attempt, to avoid a busy loop if the API server
     /// rejects every write.
-    fn read_again(&mut self, now: Mono) -> Effect {
+    fn reread_lease(&mut self, now: Mono) -> Effect {
         self.unsure = true;
-        if std::mem::replace(&mut self.reread, true) { self.rest(now) } else { self.read() }
+        if std::mem::replace(&mut self.reread, true) { self.sleep(now) } else { self.read() }
     }
 
     fn observed(&mut self, now: Mono, record: Option<Record>) -> Effect {
@@ -324,11 +324,11 @@ impl Election {
         if until > now {
             self.leader_until = Some(until);
         }
-        self.rest(now)
+        self.sleep(now)
     }
 
     /// Sleeps until the next attempt or the end of leadership, whichever comes first.
-    fn rest(&mut self, now: Mono) -> Effect {
+    fn sleep(&mut self, now: Mono) -> Effect {
         if matches!(self.stage, Stage::Releasing(until) if now >= until) {
             return self.end(Outcome::Unreleased);
         }
@@ -337,7 +337,7 @@ impl Election {
         Effect::Sleep { ms: wake.since_ms(now) }
     }
 
-    fn give_up(&mut self, now: Mono, call: &Call) -> Effect {
+    fn shut_down(&mut self, now: Mono, call: &Call) -> Effect {
         self.leader_until = None;
         self.unsure |= call.is_write();
         self.stage = Stage::Releasing(now.plus_ms(self.timing.deadline_ms()));

@@ -144,14 +144,14 @@ pub struct Farewell {
 /// Decides which objects to prune.
 ///
 /// `present` maps the name of each of the fleet's objects to whether its cluster is ready. `missing` is the field of
-/// that name from the previous decision. `mistakes` is the number of problems found while reading and applying the
+/// that name from the previous decision. `problem_count` is the number of problems found while reading and applying the
 /// inventory.
 #[must_use]
 pub fn farewell(
     inventory: &Inventory,
     present: &BTreeMap<String, bool>,
     missing: &BTreeMap<String, Mono>,
-    mistakes: usize,
+    problem_count: usize,
     prune: &Prune,
     now: Mono,
 ) -> Farewell {
@@ -159,7 +159,7 @@ pub fn farewell(
     if gone.is_empty() {
         return Farewell::default();
     }
-    let held = held(inventory, gone.len(), present.len(), mistakes, prune);
+    let held = held(inventory, gone.len(), present.len(), problem_count, prune);
     if held.is_some() {
         return Farewell { held, ..Farewell::default() };
     }
@@ -175,12 +175,12 @@ pub fn farewell(
     farewell
 }
 
-fn held(inventory: &Inventory, gone: usize, all: usize, mistakes: usize, prune: &Prune) -> Option<String> {
+fn held(inventory: &Inventory, gone: usize, all: usize, problem_count: usize, prune: &Prune) -> Option<String> {
     let share = usize::try_from(prune.max_share).unwrap_or(usize::MAX);
     match () {
         () if prune.after_ms.is_none() => None,
         () if inventory.clusters.is_empty() => Some("the inventory lists no cluster: none is removed".to_owned()),
-        () if mistakes > 0 || inventory.partial.is_some() => {
+        () if problem_count > 0 || inventory.partial.is_some() => {
             Some(format!("{gone} are not listed, but something else is wrong: none is removed"))
         }
         () if gone.saturating_mul(100) > all.saturating_mul(share) => {

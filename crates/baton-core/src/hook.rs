@@ -19,7 +19,7 @@ pub const ON_BEHALF: &str = "x-baton-on-behalf-of";
 /// Returns the hook runs that a recovery may need, in the order of the spec.
 #[must_use]
 pub fn plan(wanted: &[Wanted], part: Part, cause: &Cause) -> Vec<Run> {
-    let may = |event: Event| match event {
+    let applies = |event: Event| match event {
         Event::OnFailureDetection => !cause.is_forced() && !cause.hands_over(),
         // These hooks run before the recovery's record exists.
         Event::PreSwitchover => false,
@@ -31,14 +31,14 @@ pub fn plan(wanted: &[Wanted], part: Part, cause: &Cause) -> Vec<Run> {
         Event::PostIntermediateFailover => part == Part::IntermediatePrimary,
         Event::PostFailover | Event::PostUnsuccessfulFailover => true,
     };
-    runs(wanted, may)
+    runs(wanted, applies)
 }
 
-/// Returns one run for each hook and each of its events that `may` accepts.
+/// Returns one run for each hook and each of its events that `applies` accepts.
 #[must_use]
-pub fn runs(wanted: &[Wanted], may: impl Fn(Event) -> bool) -> Vec<Run> {
+pub fn runs(wanted: &[Wanted], applies: impl Fn(Event) -> bool) -> Vec<Run> {
     let of = |hook: &Wanted| {
-        let events = hook.on.iter().copied().filter(|event| may(*event));
+        let events = hook.on.iter().copied().filter(|event| applies(*event));
         events.map(|on| Run { hook: hook.name.clone(), on }).collect::<Vec<_>>()
     };
     wanted.iter().flat_map(of).collect()

@@ -16,7 +16,7 @@ mod workload;
 pub(crate) use self::rejoined::has_rejoined;
 pub use self::{failover::fences, succession::succession};
 use self::{
-    failover::{after_failover, leftover, unfollowed},
+    failover::{after_failover, leftover, repoint_to_read_only_primary},
     settings::settings,
 };
 use super::step::Action;
@@ -28,15 +28,21 @@ use super::{
 /// Returns the actions that are due now. For each server, the most urgent action comes first.
 #[must_use]
 pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<Duty> {
-    let answers = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
-    let Some((primary_addr, primary)) = snapshot.primary.as_ref().and_then(answers) else {
+    let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
+    let Some((primary_addr, primary)) = snapshot.primary.as_ref().and_then(responding) else {
         return fences(snapshot, policy, last);
     };
-    let rests = policy.rests(primary_addr).is_some();
-    let leftover = last.filter(|_| !rests).and_then(|last| leftover(snapshot, last, (primary_addr, primary)));
+    let excluded = policy.rests(primary_addr).is_some();
+    let leftover = last.filter(|_| !excluded).and_then(|last| leftover(snapshot, last, (primary_addr, primary)));
     if !primary.settings.writable() {
-        let led = last.filter(|_| !rests).map(|last| unfollowed(snapshot, policy, last, (primary_addr, primary)));
-        return leftover.into_iter().chain(fences(snapshot, policy, last)).chain(led.into_iter().flatten()).collect();
+        let repoints = last
+            .filter(|_| !excluded)
+            .map(|last| repoint_to_read_only_primary(snapshot, policy, last, (primary_addr, primary)));
+        return leftover
+            .into_iter()
+            .chain(fences(snapshot, policy, last))
+            .chain(repoints.into_iter().flatten())
+            .collect();
     }
     let promoted = last.filter(|record| record.phase.promoted() && record.new_primary.as_ref() == Some(primary_addr));
     let others =
@@ -44,13 +50,13 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     let duty = |addr: &ServerAddr, seen: &Observation| {
         let of_record =
             promoted.and_then(|record| after_failover(snapshot, policy, record, (addr, seen), (primary_addr, primary)));
-        let led = || reconnecting::due(snapshot, policy, last, (addr, seen), primary_addr);
-        of_record.or_else(led).or_else(|| settings(snapshot, policy, addr, seen, primary_addr))
+        let repoints = || reconnecting::due(snapshot, policy, last, (addr, seen), primary_addr);
+        of_record.or_else(repoints).or_else(|| settings(snapshot, policy, addr, seen, primary_addr))
     };
     // A server that is being rebuilt may still be fenced. It has nothing to lose, and it must not accept writes when it
     // comes back.
-    let free = |duty: &Duty| policy.rests(&duty.server).is_none() || duty.action == Action::Fence;
-    let due = others.filter_map(|(addr, state)| duty(addr, state.answering()?)).filter(free);
+    let allowed = |duty: &Duty| policy.rests(&duty.server).is_none() || duty.action == Action::Fence;
+    let due = others.filter_map(|(addr, state)| duty(addr, state.answering()?)).filter(allowed);
     let mut due: Vec<_> = leftover.into_iter().chain(due).collect();
     let mut more = semi_sync::plan(snapshot, policy).duties;
     if policy.tends_primary() {

@@ -51,8 +51,8 @@ pub struct Live {
 #[must_use]
 pub fn lag_s(seen: &Observation) -> Option<u64> {
     // Truncate to whole seconds for display. Any real lag fits into a `u64`.
-    let asked = seen.facts.lag_s.filter(|lag| *lag >= 0.0).map(|lag| lag as u64);
-    asked.or_else(|| seen.channels.iter().filter_map(|channel| channel.seconds_behind).max())
+    let from_query = seen.facts.lag_s.filter(|lag| *lag >= 0.0).map(|lag| lag as u64);
+    from_query.or_else(|| seen.channels.iter().filter_map(|channel| channel.seconds_behind).max())
 }
 
 impl Live {
@@ -121,11 +121,14 @@ mod tests {
         cluster.server("r2").observation.executed = own;
         cluster.fail("r3", FailureKind::Refused);
         let snapshot = cluster.look();
-        let told = |name: &str| Live::of(&snapshot, &addr(name));
+        let values = |name: &str| Live::of(&snapshot, &addr(name));
         let primary = Live { semi_sync: Some(Acks::WaitsFor(1)), ..Live::default() };
         let behind = Live { lag_s: Some(7), missing: Some(20), errant: Some(0), semi_sync: None };
         let errant = Live { lag_s: Some(0), missing: Some(0), errant: Some(2), semi_sync: Some(Acks::Acknowledges) };
-        assert_eq!([told("p"), told("r1"), told("r2"), told("r3")], [Some(primary), Some(behind), Some(errant), None]);
+        assert_eq!(
+            [values("p"), values("r1"), values("r2"), values("r3")],
+            [Some(primary), Some(behind), Some(errant), None]
+        );
         assert_eq!(Servers::of(&snapshot).servers.len(), 3);
     }
 

@@ -40,15 +40,15 @@ impl Membership {
         let now = |addr: &ServerAddr| to(addr).or_else(|| free(addr)).unwrap_or(addr).clone();
         // A server may have been persisted at its new address before it was known to have left the old one. Count it
         // once.
-        let who = |addr: &'a ServerAddr| self.uuids.get(addr).filter(|uuid| moved.contains_key(*uuid)).ok_or(addr);
-        let ackers = || self.ackers.iter().filter(|addr| who(addr) != who(&self.source));
+        let identity = |addr: &'a ServerAddr| self.uuids.get(addr).filter(|uuid| moved.contains_key(*uuid)).ok_or(addr);
+        let ackers = || self.ackers.iter().filter(|addr| identity(addr) != identity(&self.source));
         let here = Self {
             source: to(&self.source).unwrap_or(&self.source).clone(),
             acks: self.acks,
             ackers: ackers().map(now).collect(),
             uuids: self.uuids.iter().map(|(addr, uuid)| (now(addr), uuid.clone())).collect(),
         };
-        let servers: BTreeSet<_> = ackers().map(who).collect();
+        let servers: BTreeSet<_> = ackers().map(identity).collect();
         let all = here.ackers.len() == servers.len() && !here.ackers.contains(&here.source);
         if all { here } else { self.clone() }
     }

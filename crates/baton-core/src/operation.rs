@@ -10,7 +10,7 @@ mod reset;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::goal::Scene;
+use self::goal::Context;
 pub use self::reset::Kept;
 use super::{
     housekeeping::Duty,
@@ -24,16 +24,16 @@ use super::{
 };
 
 /// Time limit of an operation, in milliseconds.
-const COURSE_MS: u64 = 120_000;
+const TIME_LIMIT_MS: u64 = 120_000;
 /// Time limit of an operation that a switchover waits for, in milliseconds.
-const HURRY_MS: u64 = 15_000;
+const HURRIED_LIMIT_MS: u64 = 15_000;
 /// Maximum wait for a precondition before an operation has started, in milliseconds.
-const PATIENCE_MS: u64 = 5000;
+const PRECONDITION_WAIT_MS: u64 = 5000;
 /// Maximum wait for the start of the recovery that makes the primary writable, in milliseconds.
-const OPENING_MS: u64 = 10_000;
+const MAKE_WRITABLE_MS: u64 = 10_000;
 /// Delay before the result of an action is evaluated, in milliseconds. A replication thread may stop shortly after it
 /// was started.
-const SHOWS_MS: u64 = 1000;
+const SETTLE_MS: u64 = 1000;
 /// Number of failed actions after which the operation fails.
 const FAILURES_MAX: u32 = 3;
 /// Maximum number of steps that are reported.
@@ -148,17 +148,17 @@ pub fn unmovable(server: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> O
 /// Returns the first step that the task would take if it were requested now. `last` is the latest failover.
 #[must_use]
 pub fn foresee(server: &ServerAddr, task: Task, snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Next {
-    let answers = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
-    let Some(primary) = snapshot.primary.as_ref().and_then(answers) else {
+    let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
+    let Some(primary) = snapshot.primary.as_ref().and_then(responding) else {
         return Next::Wait("no primary answers".to_owned());
     };
     let topology = Topology::of(snapshot);
-    let asked = Operation::new(String::new(), String::new(), server.clone(), task.clone());
-    let mut course = Course::new(Operation { asked_ms: u64::MAX, ..asked }, snapshot.at);
-    let scene = Scene { snapshot, topology: &topology, policy, last, primary, server };
-    match scene.next(task, &mut course).unwrap_or_else(|next| next) {
+    let requested = Operation::new(String::new(), String::new(), server.clone(), task.clone());
+    let mut progress = Course::new(Operation { asked_ms: u64::MAX, ..requested }, snapshot.at);
+    let cx = Context { snapshot, topology: &topology, policy, last, primary, server };
+    match cx.next(task, &mut progress).unwrap_or_else(|next| next) {
         // The primary is made writable by a recovery, so there is no action to return.
-        Next::Wait(_) if course.opening => Next::Do(Vec::new()),
+        Next::Wait(_) if progress.opening => Next::Do(Vec::new()),
         next => next,
     }
 }
@@ -190,10 +190,10 @@ pub struct Course {
     /// Whether an action has succeeded.
     acted: bool,
     /// Probes that began before this time may not show the result of the last action.
-    shows_from: Mono,
+    settled_at: Mono,
     /// Whether the last pass was waiting for the primary to be made writable.
     opening: bool,
-    flying: BTreeMap<ServerAddr, (Action, Mono)>,
+    in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
     failures: u32,
     error: String,
     phase: Phase,
@@ -209,14 +209,14 @@ impl Course {
     pub fn new(operation: Operation, now: Mono) -> Self {
         Self {
             since: now,
-            limit_ms: COURSE_MS,
+            limit_ms: TIME_LIMIT_MS,
             wanted: None,
             leader: None,
             recorded: false,
             acted: false,
-            shows_from: Mono::default(),
+            settled_at: Mono::default(),
             opening: false,
-            flying: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             failures: 0,
             error: String::new(),
             phase: Phase::Running,
@@ -230,7 +230,7 @@ impl Course {
     /// Starts an operation with the shorter time limit for one that a switchover waits for.
     #[must_use]
     pub fn hurried(operation: Operation, now: Mono) -> Self {
-        Self { limit_ms: HURRY_MS, ..Self::new(operation, now) }
+        Self { limit_ms: HURRIED_LIMIT_MS, ..Self::new(operation, now) }
     }
 
     /// Returns the current status.
@@ -251,7 +251,7 @@ impl Course {
     pub fn opens(&self, now: Mono) -> Option<&ServerAddr> {
         let wanted = self.operation.wanted.as_ref().ok().map(|(server, _)| server);
         // Check the time limit here too, because no pass evaluates the operation while that recovery cannot start.
-        wanted.filter(|_| self.opening && self.recorded && now.since_ms(self.since) < OPENING_MS)
+        wanted.filter(|_| self.opening && self.recorded && now.since_ms(self.since) < MAKE_WRITABLE_MS)
     }
 
     /// Returns whether the status must be persisted before the operation may go on with `due`.
@@ -274,35 +274,35 @@ impl Course {
         policy: &Policy,
         last: Option<&Recovery>,
     ) -> Vec<Duty> {
-        if self.finished() || !self.flying.is_empty() {
+        if self.finished() || !self.in_flight.is_empty() {
             return Vec::new();
         }
         self.opening = false;
         let waited_ms = snapshot.at.since_ms(self.since);
         let answering = || snapshot.servers.values().filter_map(ServerState::answering);
-        let looked_at = |from: Mono| answering().all(|seen| seen.began() >= from);
+        let probed_since = |from: Mono| answering().all(|seen| seen.began() >= from);
         let next = match self.operation.wanted.clone() {
             Err(problem) => Next::Never(problem),
             // Older probes would miss a change that the user made just before the request.
-            Ok(_) if !looked_at(self.since) => Next::Wait("not every server was looked at in time".to_owned()),
+            Ok(_) if !probed_since(self.since) => Next::Wait("not every server was looked at in time".to_owned()),
             Ok((server, task)) => {
                 let primary = snapshot.primary.as_ref();
                 match primary.and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?))) {
                     Some(primary) => {
-                        let scene = Scene { snapshot, topology, policy, last, primary, server: &server };
-                        scene.next(task, self).unwrap_or_else(|next| next)
+                        let cx = Context { snapshot, topology, policy, last, primary, server: &server };
+                        cx.next(task, self).unwrap_or_else(|next| next)
                     }
                     None => Next::Wait("no primary answers".to_owned()),
                 }
             }
         };
         match next {
-            Next::Done(_) | Next::Never(_) if !looked_at(self.shows_from) && waited_ms < self.limit_ms => {}
+            Next::Done(_) | Next::Never(_) if !probed_since(self.settled_at) && waited_ms < self.limit_ms => {}
             Next::Done(left) => self.end(Phase::Succeeded, left),
             Next::Never(reason) => self.fail(reason),
             _ if self.failures >= FAILURES_MAX => self.fail(self.error.clone()),
             Next::Do(due) if waited_ms < self.limit_ms => return due,
-            Next::Wait(_) if waited_ms < if self.begun() { self.limit_ms } else { PATIENCE_MS } => {}
+            Next::Wait(_) if waited_ms < if self.begun() { self.limit_ms } else { PRECONDITION_WAIT_MS } => {}
             Next::Do(_) => self.fail(format!("it was not done within {} s", self.limit_ms / 1000)),
             Next::Wait(reason) => self.fail(reason),
         }
@@ -328,7 +328,7 @@ impl Course {
     }
 
     fn fail(&mut self, reason: String) {
-        let reason = if self.operation.kept.is_some() { format!("{reason}{}", reset::BY_HAND) } else { reason };
+        let reason = if self.operation.kept.is_some() { format!("{reason}{}", reset::RESTORE_HINT) } else { reason };
         self.end(if self.begun() { Phase::Failed } else { Phase::Refused }, reason);
     }
 
@@ -338,13 +338,13 @@ impl Course {
 
     /// Records the start of an action that [`Self::pass`] returned.
     pub fn started(&mut self, now: Mono, server: &ServerAddr, action: Action) {
-        self.flying.insert(server.clone(), (action, now));
+        self.in_flight.insert(server.clone(), (action, now));
     }
 
     /// Records the result of an action.
     pub fn acted(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
-        let Some((action, started)) = self.flying.remove(server) else { return };
-        self.shows_from = now.plus_ms(SHOWS_MS);
+        let Some((action, started)) = self.in_flight.remove(server) else { return };
+        self.settled_at = now.plus_ms(SETTLE_MS);
         match error {
             None => self.acted = true,
             Some(error) => {

@@ -40,7 +40,7 @@ fn taken(addr: &ServerAddr, uuid: &str, snapshot: &Snapshot) -> bool {
 
 /// Returns the address and last observation of the server with this UUID, if it is known at exactly one address and
 /// does not respond there.
-fn away<'a>(uuid: &str, snapshot: &'a Snapshot) -> Option<(&'a ServerAddr, &'a Observation)> {
+fn unresponsive_at<'a>(uuid: &str, snapshot: &'a Snapshot) -> Option<(&'a ServerAddr, &'a Observation)> {
     let known = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state, state.last.as_ref()?)));
     let mut same = known.filter(|(_, _, seen)| seen.identity.uuid == uuid);
     let (addr, state, seen) = same.next()?;
@@ -67,9 +67,10 @@ pub fn moved_away<'a, 'b>(
         return moved(was, &seen.identity.uuid, snapshot, policy).filter(|_| sure);
     }
     let channels = snapshot.servers.values().filter_map(|state| state.last.as_ref()).flat_map(|seen| &seen.channels);
-    let told = channels.filter_map(|channel| Some((channel.source.as_ref()?, channel.source_uuid.as_ref()?)));
+    let from_channels = channels.filter_map(|channel| Some((channel.source.as_ref()?, channel.source_uuid.as_ref()?)));
     let written = snapshot.ledger.uuids().chain(last);
-    let known: BTreeSet<_> = told.chain(written).filter(|(addr, _)| *addr == was).map(|(_, uuid)| uuid).collect();
+    let known: BTreeSet<_> =
+        from_channels.chain(written).filter(|(addr, _)| *addr == was).map(|(_, uuid)| uuid).collect();
     // The address may have belonged to different servers over time, so require a single UUID.
     let uuid = known.first().filter(|_| known.len() == 1)?;
     moved(was, uuid, snapshot, policy)
@@ -80,7 +81,7 @@ pub fn moved_away<'a, 'b>(
 #[must_use]
 pub fn whereabouts(snapshot: &Snapshot, policy: &Policy) -> BTreeMap<String, ServerAddr> {
     let now = |(was, uuid): (&ServerAddr, &String)| {
-        let put = || away(uuid, snapshot).filter(|_| taken(was, uuid, snapshot)).map(|(addr, _)| addr);
+        let put = || unresponsive_at(uuid, snapshot).filter(|_| taken(was, uuid, snapshot)).map(|(addr, _)| addr);
         Some((uuid.clone(), moved(was, uuid, snapshot, policy).or_else(put)?.clone()))
     };
     snapshot.ledger.uuids().filter_map(now).collect()
@@ -129,7 +130,7 @@ pub fn came_from<'a>(
     if !policy.is_pod(now) || version.flavor != Flavor::MySql || !taken(now, uuid, snapshot) {
         return None;
     }
-    let (was, before) = away(uuid, snapshot)?;
+    let (was, before) = unresponsive_at(uuid, snapshot)?;
     // A clone would have a different host name.
     let left = before.identity.hostname == *hostname || !policy.servers.contains_key(was);
     left.then_some(was)

@@ -37,7 +37,7 @@ pub fn find(snapshot: &Snapshot, analyses: &[Analysis], last: Option<&Recovery>)
         return Vec::new();
     };
     let promoted = last.filter(|record| record.phase.promoted() && record.new_primary.as_ref() == Some(primary));
-    let judge = |(addr, state): (&ServerAddr, &ServerState)| {
+    let evaluate = |(addr, state): (&ServerAddr, &ServerState)| {
         let replaced = promoted.filter(|record| record.old_primary == *addr);
         let errant = |analysis: &Analysis| analysis.code == Code::ErrantTransactions && analysis.server == *addr;
         if addr == primary || replaced.is_none() && !analyses.iter().any(errant) {
@@ -45,7 +45,7 @@ pub fn find(snapshot: &Snapshot, analyses: &[Analysis], last: Option<&Recovery>)
         }
         quarantined(snapshot, own, (addr, state), replaced)
     };
-    snapshot.servers.iter().filter_map(judge).collect()
+    snapshot.servers.iter().filter_map(evaluate).collect()
 }
 
 /// Returns the servers whose quarantine state is still unknown, because this process has not compared them with the
@@ -75,11 +75,11 @@ fn quarantined(
         return None;
     }
     let closed = seen.settings.closed();
-    let rested = state.errant_since.is_some_and(|since| snapshot.at.since_ms(since) >= STEADY_MS);
-    let steady = closed && !unproved && (replaced.is_some() || seen.settings.super_read_only || rested);
+    let unchanged = state.errant_since.is_some_and(|since| snapshot.at.since_ms(since) >= STEADY_MS);
+    let steady = closed && !unproved && (replaced.is_some() || seen.settings.super_read_only || unchanged);
     let doubt = match replaced {
         Some(record) => doubt(record, state).filter(|_| holds(Rule::Unacknowledged)),
-        None => Some(if reigned(seen, primary.last.as_ref()) { REIGNED } else { ERRANT }),
+        None => Some(if reigned(seen, primary.last.as_ref()) { FORMER_PRIMARY } else { WRITTEN_DIRECTLY }),
     };
     Some(Quarantined {
         server: addr.clone(),
@@ -87,7 +87,7 @@ fn quarantined(
         record: replaced.map(|record| record.record.clone()),
         extra: steady.then_some(found),
         acknowledged: if doubt.is_none() { Acknowledged::Impossible } else { Acknowledged::Possible },
-        reason: doubt.unwrap_or(PROOF).to_owned(),
+        reason: doubt.unwrap_or(NEVER_CONFIRMED).to_owned(),
     })
 }
 
@@ -98,11 +98,11 @@ fn grew(seen: &Observation, primary: Option<&Observation>, errant: &GtidSet) -> 
     seen.identity.version.flavor == Flavor::MySql && primary.is_some_and(more)
 }
 
-const PROOF: &str = "commits on it waited for replicas, and too few were left to acknowledge any when the new primary \
+const NEVER_CONFIRMED: &str = "commits on it waited for replicas, and too few were left to acknowledge any when the new primary \
                      was chosen: nobody was told that they are committed";
 
-const ERRANT: &str = "they were written to this server itself: whoever did was told that they are committed";
-const REIGNED: &str = "it was the primary once, or was to become it, and no record that is left tells of them: clients \
+const WRITTEN_DIRECTLY: &str = "they were written to this server itself: whoever did was told that they are committed";
+const FORMER_PRIMARY: &str = "it was the primary once, or was to become it, and no record that is left tells of them: clients \
                        may have been told that they are committed";
 
 /// Returns whether the primary has transactions that originate on the server, which suggests that the server was once

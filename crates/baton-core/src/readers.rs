@@ -13,7 +13,7 @@ use super::{
 };
 
 /// Fraction of the lag limit that an excluded replica must get back to before it is included again.
-const BACK: f64 = 0.5;
+const READMIT_SHARE: f64 = 0.5;
 /// Time for which an unresponsive replica stays included, in milliseconds. A replica that refuses connections is
 /// excluded at once.
 const SILENT_MS: u64 = 3000;
@@ -36,8 +36,11 @@ pub struct Scene<'a> {
 impl Scene<'_> {
     fn excluded(&self, addr: &ServerAddr) -> bool {
         let replica = matches!(self.topology.role_of(addr), Role::Replica | Role::IntermediatePrimary);
-        let alone = self.quarantined.iter().any(|one| one.server == *addr);
-        !replica || alone || self.policy.maintenance.contains(addr) || self.policy.rebuilding.contains(addr)
+        let quarantined_server = self.quarantined.iter().any(|one| one.server == *addr);
+        !replica
+            || quarantined_server
+            || self.policy.maintenance.contains(addr)
+            || self.policy.rebuilding.contains(addr)
     }
 
     fn replicas(&self) -> impl Iterator<Item = (&ServerAddr, &ServerState)> {
@@ -45,7 +48,7 @@ impl Scene<'_> {
     }
 
     /// Returns whether replicas can be expected to report their lag: the primary responds and no recovery is running.
-    fn tells_lag(&self) -> bool {
+    fn reports_lag(&self) -> bool {
         let primary = self.snapshot.primary.as_ref().and_then(|addr| self.snapshot.servers.get(addr));
         !self.moving && primary.is_some_and(|state| state.answering().is_some())
     }
@@ -75,9 +78,11 @@ pub fn readers(scene: &Scene<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Opti
             continue;
         }
         match (lag_s(seen), reading.max_lag_s) {
-            (Some(lag), Some(most)) if lag > if was { most } else { most * BACK } => late.push((!was, lag, addr)),
+            (Some(lag), Some(most)) if lag > if was { most } else { most * READMIT_SHARE } => {
+                late.push((!was, lag, addr))
+            }
             (Some(_), _) => drop(found.insert(addr.clone())),
-            (None, _) if was && !scene.tells_lag() => drop(found.insert(addr.clone())),
+            (None, _) if was && !scene.reports_lag() => drop(found.insert(addr.clone())),
             (None, _) => late.push((!was, f64::INFINITY, addr)),
         }
     }
@@ -105,9 +110,9 @@ fn present<'a>(snapshot: &Snapshot, state: &'a ServerState, was: bool) -> Option
 /// `Seconds_Behind_Source`. Returns `None` if the server reports no lag, for example because replication is stopped.
 #[expect(clippy::cast_precision_loss, reason = "a lag beyond 2^53 s is one")]
 fn lag_s(seen: &Observation) -> Option<f64> {
-    let told = seen.channels.iter().map(|channel| channel.seconds_behind.map(|lag| lag as f64));
-    let replicates = told.collect::<Option<Vec<_>>>().filter(|told| !told.is_empty());
-    let worst = replicates.map(|told| told.into_iter().fold(0.0, f64::max));
+    let reported = seen.channels.iter().map(|channel| channel.seconds_behind.map(|lag| lag as f64));
+    let replicates = reported.collect::<Option<Vec<_>>>().filter(|reported| !reported.is_empty());
+    let worst = replicates.map(|reported| reported.into_iter().fold(0.0, f64::max));
     worst.map(|worst| seen.facts.lag_s.unwrap_or(worst))
 }
 
@@ -129,7 +134,7 @@ mod tests {
         found.iter().map(|addr| addr.host().to_owned()).collect()
     }
 
-    fn wished(max_lag_s: Option<f64>, min: usize) -> Policy {
+    fn policy_with(max_lag_s: Option<f64>, min: usize) -> Policy {
         Policy { reading: Reading { max_lag_s, min }, ..policy() }
     }
 
@@ -140,8 +145,8 @@ mod tests {
     #[test]
     fn replicas_are_read_from_and_the_primary_is_not() {
         let mut cluster = Cluster::primary_and_replicas(3);
-        assert_eq!(read(&mut cluster, &wished(None, 1), &[]), ["r1", "r2", "r3"]);
-        let mut kept_out = wished(None, 1);
+        assert_eq!(read(&mut cluster, &policy_with(None, 1), &[]), ["r1", "r2", "r3"]);
+        let mut kept_out = policy_with(None, 1);
         kept_out.maintenance.insert(addr("r2"));
         kept_out.rebuilding.insert(addr("r3"));
         assert_eq!(read(&mut cluster, &kept_out, &["r2", "r3"]), ["r1"]);
@@ -150,7 +155,7 @@ mod tests {
     #[test]
     fn replica_near_the_lag_limit_does_not_flap() {
         let mut cluster = Cluster::primary_and_replicas(2);
-        let policy = wished(Some(10.0), 1);
+        let policy = policy_with(Some(10.0), 1);
         for (behind, was, is) in [(10, true, true), (11, true, false), (10, false, false), (5, false, true)] {
             lag(&mut cluster, "r2", Some(behind));
             let before = if was { &["r1", "r2"][..] } else { &["r1"] };
@@ -165,10 +170,10 @@ mod tests {
         for (name, behind) in [("r1", Some(500)), ("r2", Some(60)), ("r3", None)] {
             lag(&mut cluster, name, behind);
         }
-        assert_eq!(read(&mut cluster, &wished(Some(10.0), 1), &[]), ["r2"]);
-        assert_eq!(read(&mut cluster, &wished(Some(10.0), 2), &[]), ["r1", "r2"]);
-        assert_eq!(read(&mut cluster, &wished(Some(10.0), 1), &["r1"]), ["r1"], "who is read from stays");
-        assert!(read(&mut cluster, &wished(Some(10.0), 0), &["r1"]).is_empty());
+        assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 1), &[]), ["r2"]);
+        assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 2), &[]), ["r1", "r2"]);
+        assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 1), &["r1"]), ["r1"], "who is read from stays");
+        assert!(read(&mut cluster, &policy_with(Some(10.0), 0), &["r1"]).is_empty());
     }
 
     #[test]
@@ -178,7 +183,7 @@ mod tests {
         cluster.fail("p", FailureKind::Refused);
         lag(&mut cluster, "r1", None);
         lag(&mut cluster, "r2", None);
-        assert_eq!(read(&mut cluster, &wished(Some(10.0), 1), &["r1", "r2"]), ["r1", "r2"]);
+        assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 1), &["r1", "r2"]), ["r1", "r2"]);
     }
 
     #[test]
@@ -187,7 +192,7 @@ mod tests {
         cluster.look();
         cluster.fail("r1", FailureKind::Silent);
         cluster.fail("r2", FailureKind::Refused);
-        let policy = wished(None, 1);
+        let policy = policy_with(None, 1);
         assert_eq!(read(&mut cluster, &policy, &["r1", "r2", "r3"]), ["r1", "r3"], "nobody listens at r2");
         assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "it has to answer first");
         cluster.advance(SILENT_MS);
@@ -202,7 +207,7 @@ mod tests {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.server("r2").observation.channels[0].delay_s = 3600;
         for limit in [None, Some(9000.0)] {
-            assert_eq!(read(&mut cluster, &wished(limit, 2), &[]), ["r1"]);
+            assert_eq!(read(&mut cluster, &policy_with(limit, 2), &[]), ["r1"]);
         }
     }
 
@@ -211,7 +216,7 @@ mod tests {
         let mut cluster = Cluster::primary_and_replicas(2);
         lag(&mut cluster, "r1", None);
         lag(&mut cluster, "r2", None);
-        let (snapshot, policy, before) = (cluster.look(), wished(Some(10.0), 0), [addr("r1"), addr("r2")].into());
+        let (snapshot, policy, before) = (cluster.look(), policy_with(Some(10.0), 0), [addr("r1"), addr("r2")].into());
         let topology = Topology::of(&snapshot);
         let scene = Scene { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: true };
         assert_eq!(readers(&scene, Some(&before)), Some(before.clone()));
@@ -220,7 +225,7 @@ mod tests {
 
     #[test]
     fn quarantined_replica_serves_no_reads_even_below_the_minimum() {
-        let (snapshot, policy) = (Cluster::primary_and_replicas(2).look(), wished(None, 2));
+        let (snapshot, policy) = (Cluster::primary_and_replicas(2).look(), policy_with(None, 2));
         let quarantined = &[Quarantined {
             server: addr("r2"),
             version: snapshot.last(&addr("r2")).unwrap().identity.version,
@@ -239,7 +244,7 @@ mod tests {
     fn read_replicas_are_unknown_until_every_server_is_probed() {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.server("r2").looked_at = false;
-        let (snapshot, policy) = (cluster.look(), wished(None, 1));
+        let (snapshot, policy) = (cluster.look(), policy_with(None, 1));
         let topology = Topology::of(&snapshot);
         let scene =
             Scene { snapshot: &snapshot, topology: &topology, policy: &policy, quarantined: &[], moving: false };

@@ -122,10 +122,10 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
     };
     let hangs = |chosen: &Chosen| too_few(chosen, snapshot, &replicas, &durability, policy).is_some();
     let (decision, _) = candidate::decide_acked(&ballot, hangs);
-    let vouch = vouching(snapshot, replicas.keys());
-    let lost: Vec<_> = replicas.keys().filter(|addr| !vouch.contains(addr)).collect();
-    let fence = durability.fenced_by(vouch.iter().copied());
-    let answers = snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
+    let trusted = vouching(snapshot, replicas.keys());
+    let lost: Vec<_> = replicas.keys().filter(|addr| !trusted.contains(addr)).collect();
+    let fence = durability.fenced_by(trusted.iter().copied());
+    let responds = snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
     let candidates = with_stable_reasons(decision.candidates, &replicas, policy);
     let plan = |chosen: &Chosen| {
         let chosen = replicas.get_key_value(&chosen.server)?;
@@ -152,12 +152,12 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
             Readiness::no(Reason::Blocked.name(), blocked.unwrap_or_default().to_owned(), candidates)
         }
         Ok(_) | Err(NoCandidate::KnownLoss(_)) if !fence => {
-            let message = unfenced(durability.fence_needs(), vouch.len(), &lost);
+            let message = cannot_fence_message(durability.fence_needs(), trusted.len(), &lost);
             Readiness::no("CannotFence", message, candidates)
         }
         // The primary is failing right now, so probes from before the failure are not conclusive. The recovery will
         // determine the loss.
-        Err(NoCandidate::KnownLoss(_)) if !answers => ready(&durability, None, candidates),
+        Err(NoCandidate::KnownLoss(_)) if !responds => ready(&durability, None, candidates),
         Err(NoCandidate::KnownLoss(_)) => {
             let message = "transactions of the primary are on no replica that can be promoted";
             Readiness::no("NoCandidate", message.to_owned(), candidates)
@@ -227,13 +227,13 @@ fn too_few(
     };
     let others: BTreeMap<_, _> = replicas.iter().filter(follows).collect();
     let (must, can) = match policy.semi_sync {
-        Some(wish) => {
-            let wish = wish.on(seen.identity.version);
+        Some(spec) => {
+            let spec = spec.on(seen.identity.version);
             let fit = others
                 .into_iter()
                 .filter(|(addr, seen)| policy.rests(addr).is_none() && seen.semi_sync.replica_enabled.is_some());
-            let choice = ackers::choose((&chosen.server, seen), &fit.collect(), &durability.ackers, policy, wish);
-            (wish.acks, choice.ackers.len())
+            let choice = ackers::choose((&chosen.server, seen), &fit.collect(), &durability.ackers, policy, spec);
+            (spec.acks, choice.ackers.len())
         }
         None => {
             let below = ackers::below(snapshot, &chosen.server);
@@ -250,7 +250,7 @@ fn too_few(
 
 /// Formats the message for a primary that could not be fenced. `need` semi-sync replicas must respond and `have` do,
 /// not counting those that `lost` data.
-fn unfenced(need: u32, have: usize, lost: &[&ServerAddr]) -> String {
+fn cannot_fence_message(need: u32, have: usize, lost: &[&ServerAddr]) -> String {
     let message = format!("the primary could not be fenced: {need} ackers must answer, {have} replicas do");
     if lost.is_empty() {
         return message;
@@ -297,7 +297,7 @@ fn caught_up(snapshot: &Snapshot, seen: &Observation, (primary, sent): (&ServerA
 
 fn ready(durability: &Durability, chosen: Option<Chosen>, candidates: Vec<CandidateRecord>) -> Readiness {
     let (best, loss) = chosen.map(|chosen| (chosen.server, chosen.loss)).unzip();
-    let who = best.as_ref().map_or_else(|| "the most advanced replica".to_owned(), ToString::to_string);
+    let successor = best.as_ref().map_or_else(|| "the most advanced replica".to_owned(), ToString::to_string);
     let lost = match (loss, durability.wait_count, durability.lossless) {
         (Some(Loss::AtLeast(_)), ..) => "transactions that its receiver has not fetched would be lost",
         (_, 0, _) => "replication is asynchronous: what no replica has received would be lost",
@@ -310,7 +310,7 @@ fn ready(durability: &Durability, chosen: Option<Chosen>, candidates: Vec<Candid
     Readiness {
         ready: true,
         reason: "Ready",
-        message: format!("{who} would be promoted; {lost}"),
+        message: format!("{successor} would be promoted; {lost}"),
         lost: Some(lost.to_owned()),
         would_promote: best,
         candidates,

@@ -19,7 +19,7 @@ mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::targets::Scene;
+use self::targets::Context;
 pub use self::{
     follow::{Obstacle, obstacle},
     steps::{only_channel, silenced, toward},
@@ -44,7 +44,7 @@ pub fn record_name(cluster: &str, number: u64) -> String {
 
 /// Time for which replicas must have failed to connect to a responding source before they are moved, in milliseconds.
 /// After a restart of the source they may be about to reconnect.
-const PATIENCE_MS: u64 = 30_000;
+const RECONNECT_WAIT_MS: u64 = 30_000;
 
 /// Returns whether a diagnosis calls for moving the server's replicas to another source.
 #[must_use]
@@ -59,16 +59,16 @@ pub fn called_for(snapshot: &Snapshot, analysis: &Analysis) -> bool {
             | Code::DeadCoPrimaryAndSomeReplicas
     );
     let sure = analysis.code != Code::AllIntermediatePrimaryReplicasFailingToConnectOrDead
-        || unheard(snapshot, &analysis.server);
+        || silent_for_long(snapshot, &analysis.server);
     lost && analysis.act == Act::Repair && analysis.actionable() && sure
 }
 
-/// Returns whether no replica has received anything from the server for `PATIENCE_MS`.
-fn unheard(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
+/// Returns whether no replica has received anything from the server for `RECONNECT_WAIT_MS`.
+fn silent_for_long(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
     let heard = |state: &ServerState| state.hearing.values().filter_map(|hearing| hearing.heard_at).max();
     let long = |state: &ServerState| {
         let since = heard(state).unwrap_or_default().max(snapshot.watching_since);
-        snapshot.at.since_ms(since) >= PATIENCE_MS
+        snapshot.at.since_ms(since) >= RECONNECT_WAIT_MS
     };
     snapshot.replicas_of(addr).iter().all(|(_, state)| long(state))
 }
@@ -144,8 +144,8 @@ pub fn plan(snapshot: &Snapshot, topology: &Topology, policy: &Policy, lost: &Se
     // The primary itself can be a replica of a failed co-primary.
     let orphans = topology.replicas(lost).chain(&tried.astray).filter(|addr| *addr != primary.0);
     let orphans: BTreeSet<_> = orphans.cloned().collect();
-    let scene = Scene { snapshot, topology, policy, primary, lost, orphans: &orphans };
-    Planner { scene, tried }.plan()
+    let cx = Context { snapshot, topology, policy, primary, lost, orphans: &orphans };
+    Planner { cx, tried }.plan()
 }
 
 /// Returns the reason why a server should not be used as a source, or `None` if it is a reliable one. `primary` must be
@@ -158,13 +158,13 @@ pub fn unfit(
     primary: (&ServerAddr, &Observation),
     addr: &ServerAddr,
 ) -> Option<String> {
-    let nobody = BTreeSet::new();
+    let no_orphans = BTreeSet::new();
     // No server has failed here, so the primary serves as a placeholder for `lost`.
-    Scene { snapshot, topology, policy, primary, lost: primary.0, orphans: &nobody }.unfit(addr)
+    Context { snapshot, topology, policy, primary, lost: primary.0, orphans: &no_orphans }.unfit(addr)
 }
 
 struct Planner<'a> {
-    scene: Scene<'a>,
+    cx: Context<'a>,
     tried: &'a Tried,
 }
 
@@ -176,26 +176,26 @@ struct Sources<'a> {
 
 impl<'a> Planner<'a> {
     fn plan(&self) -> Plan {
-        let scene = &self.scene;
-        let moved = self.tried.moved.iter().filter(|addr| !scene.orphans.contains(*addr) && *addr != scene.lost);
-        let siblings: BTreeSet<&ServerAddr> = scene.siblings().into_iter().chain(moved).collect();
-        let above = scene.above();
+        let cx = &self.cx;
+        let moved = self.tried.moved.iter().filter(|addr| !cx.orphans.contains(*addr) && *addr != cx.lost);
+        let siblings: BTreeSet<&ServerAddr> = cx.siblings().into_iter().chain(moved).collect();
+        let above = cx.above();
         let considered = siblings.iter().chain(&above).copied().collect::<BTreeSet<_>>();
-        let unfit: BTreeMap<_, _> = considered.iter().filter_map(|addr| Some((*addr, scene.unfit(addr)?))).collect();
+        let unfit: BTreeMap<_, _> = considered.iter().filter_map(|addr| Some((*addr, cx.unfit(addr)?))).collect();
         let fit = |addr: &&ServerAddr| !unfit.contains_key(*addr);
-        let above = above.into_iter().find(fit).unwrap_or(scene.primary.0);
+        let above = above.into_iter().find(fit).unwrap_or(cx.primary.0);
         let sources =
             Sources { siblings: siblings.into_iter().filter(fit).filter(|addr| *addr != above).collect(), above };
         let mut plan = Plan { orphans: self.fates(&sources), ..Plan::default() };
         for (addr, fate) in &mut plan.orphans {
-            let (Fate::Moves(source), Some(seen)) = (&*fate, scene.answering(addr)) else { continue };
+            let (Fate::Moves(source), Some(seen)) = (&*fate, cx.answering(addr)) else { continue };
             match toward(seen, source) {
-                Ok((action, reason)) => plan.due.push((addr.clone(), silenced(action, scene.policy), reason)),
+                Ok((action, reason)) => plan.due.push((addr.clone(), silenced(action, cx.policy), reason)),
                 Err(reason) => *fate = Fate::Lost(reason),
             }
         }
         let chosen = |addr: &ServerAddr| plan.orphans.values().any(|fate| *fate == Fate::Moves(addr.clone()));
-        let judge = |addr: &&ServerAddr| match unfit.get(*addr) {
+        let evaluate = |addr: &&ServerAddr| match unfit.get(*addr) {
             Some(reason) => (Verdict::Excluded, reason.clone()),
             None if chosen(addr) => (Verdict::Chosen, self.place(addr)),
             None => (Verdict::Eligible, self.place(addr)),
@@ -203,7 +203,7 @@ impl<'a> Planner<'a> {
         plan.candidates = considered
             .iter()
             .map(|addr| {
-                let (verdict, reason) = judge(addr);
+                let (verdict, reason) = evaluate(addr);
                 CandidateRecord { server: (*addr).clone(), verdict, reason }
             })
             .collect();
@@ -212,7 +212,7 @@ impl<'a> Planner<'a> {
     }
 
     fn place(&self, addr: &ServerAddr) -> String {
-        match addr == self.scene.primary.0 {
+        match addr == self.cx.primary.0 {
             true => "it is the primary".to_owned(),
             false => "it can be replicated from".to_owned(),
         }
@@ -221,7 +221,7 @@ impl<'a> Planner<'a> {
     fn fates(&self, sources: &Sources<'a>) -> BTreeMap<ServerAddr, Fate> {
         let mut fates = BTreeMap::new();
         let mut far: BTreeMap<&ServerAddr, Fate> = BTreeMap::new();
-        for addr in self.scene.orphans {
+        for addr in self.cx.orphans {
             let fate = self.nearby(addr, sources).or_else(|| self.joins(addr)).unwrap_or_else(|| {
                 let fate = self.elsewhere(addr, sources);
                 far.insert(addr, fate.clone());
@@ -240,35 +240,34 @@ impl<'a> Planner<'a> {
     /// Decides the outcome for a replica that cannot be moved at all, or that can follow a sibling in its own zone and
     /// region. Returns `None` if another source must be found.
     fn nearby(&self, addr: &ServerAddr, sources: &Sources<'a>) -> Option<Fate> {
-        let Some(seen) = self.scene.answering(addr) else {
+        let Some(seen) = self.cx.answering(addr) else {
             return Some(Fate::Absent("it does not answer".to_owned()));
         };
-        if let Some(reason) = self.scene.policy.rests(addr) {
+        if let Some(reason) = self.cx.policy.rests(addr) {
             return Some(Fate::Absent(reason.to_owned()));
         }
         if let Err(reason) = only_channel(seen) {
             return Some(Fate::Lost(reason));
         }
-        let near = sources.siblings.iter().filter(|source| self.scene.near(addr, source));
+        let near = sources.siblings.iter().filter(|source| self.cx.near(addr, source));
         self.best(addr, seen, near.copied()).ok().map(Fate::Moves)
     }
 
     /// Makes a replica wait if another replica in its zone and region has just been moved and will be its source once
     /// connected.
     fn joins(&self, addr: &ServerAddr) -> Option<Fate> {
-        let leads = |moved: &&ServerAddr| {
-            self.scene.near(addr, moved) && self.can_lead(moved) && self.could_follow(addr, moved)
-        };
+        let leads =
+            |moved: &&ServerAddr| self.cx.near(addr, moved) && self.can_lead(moved) && self.could_follow(addr, moved);
         let leader = self.tried.moved.iter().filter(|_| !self.tried.direct).find(leads)?;
         Some(Fate::Waits(format!("{leader} is to be connected first")))
     }
 
     /// Chooses a sibling in any location, else the nearest source above the failed server, else the primary.
     fn elsewhere(&self, addr: &ServerAddr, sources: &Sources<'a>) -> Fate {
-        let Some(seen) = self.scene.answering(addr) else { return Fate::Absent("it does not answer".to_owned()) };
+        let Some(seen) = self.cx.answering(addr) else { return Fate::Absent("it does not answer".to_owned()) };
         let siblings = self.best(addr, seen, sources.siblings.iter().copied());
         let above = || self.best(addr, seen, [sources.above].into_iter());
-        let primary = || self.best(addr, seen, [self.scene.primary.0].into_iter());
+        let primary = || self.best(addr, seen, [self.cx.primary.0].into_iter());
         match siblings.or_else(|_| above()).or_else(|_| primary()) {
             Ok(source) => Fate::Moves(source),
             Err(Some(Obstacle::NotYet(reason))) => Fate::Waits(reason),
@@ -285,16 +284,16 @@ impl<'a> Planner<'a> {
         seen: &Observation,
         sources: impl Iterator<Item = &'a ServerAddr>,
     ) -> Result<ServerAddr, Option<Obstacle>> {
-        let mut keeps = None;
+        let mut last_obstacle = None;
         let mut open = Vec::new();
         for source in sources.filter(|source| !self.tried.in_vain.contains(&(addr.clone(), (*source).clone()))) {
-            let Some(other) = self.scene.answering(source) else { continue };
-            match obstacle(seen, other, self.scene.primary.1) {
-                Some(found) => keeps = Some(found),
+            let Some(other) = self.cx.answering(source) else { continue };
+            match obstacle(seen, other, self.cx.primary.1) {
+                Some(found) => last_obstacle = Some(found),
                 None => open.push(source),
             }
         }
-        open.into_iter().min_by_key(|source| (self.scene.rank(addr, source), *source)).cloned().ok_or(keeps)
+        open.into_iter().min_by_key(|source| (self.cx.rank(addr, source), *source)).cloned().ok_or(last_obstacle)
     }
 
     /// Groups the replicas that have no nearby source by zone and region. For each group, returns the replica to move
@@ -304,7 +303,7 @@ impl<'a> Planner<'a> {
         let mut groups = Vec::new();
         let mut open: Vec<&ServerAddr> = far.keys().copied().filter(|_| !self.tried.direct).collect();
         while let Some(first) = open.pop() {
-            let (mut group, rest): (Vec<_>, Vec<_>) = open.into_iter().partition(|other| self.scene.near(first, other));
+            let (mut group, rest): (Vec<_>, Vec<_>) = open.into_iter().partition(|other| self.cx.near(first, other));
             open = rest;
             group.push(first);
             group.sort();
@@ -312,7 +311,7 @@ impl<'a> Planner<'a> {
                 group.iter().copied().filter(|addr| *addr != leader && self.could_follow(addr, leader)).collect()
             };
             let moves = |addr: &&ServerAddr| matches!(far.get(addr), Some(Fate::Moves(_))) && self.can_lead(addr);
-            let count = |addr: &ServerAddr| self.scene.answering(addr).map_or(0, |seen| seen.total().count());
+            let count = |addr: &ServerAddr| self.cx.answering(addr).map_or(0, |seen| seen.total().count());
             let key = |addr: &&ServerAddr| (followers(addr).len(), count(addr));
             // Remaining ties go to the lowest address.
             if let Some(leader) = group.iter().rev().copied().filter(moves).max_by_key(key) {
@@ -326,19 +325,19 @@ impl<'a> Planner<'a> {
     fn can_lead(&self, addr: &ServerAddr) -> bool {
         // A replica that was just moved may be probed before its applier has started.
         let starts = |channel: &Channel| self.tried.moved.contains(addr) && channel.applier_error.is_none();
-        self.scene.answering(addr).is_some_and(|seen| {
+        self.cx.answering(addr).is_some_and(|seen| {
             let plain = seen.channels.iter().all(|channel| !channel.filtered && channel.delay_s == 0);
             let works = seen.channels.iter().all(|channel| channel.applier_running || starts(channel));
             let logs = seen.settings.log_bin && seen.settings.log_replica_updates && seen.refuses_new.is_none();
-            plain && works && logs && self.scene.errant(addr).is_empty()
+            plain && works && logs && self.cx.errant(addr).is_empty()
         })
     }
 
     fn could_follow(&self, addr: &ServerAddr, leader: &ServerAddr) -> bool {
-        let pair = self.scene.answering(addr).zip(self.scene.answering(leader));
+        let pair = self.cx.answering(addr).zip(self.cx.answering(leader));
         let refused = self.tried.in_vain.contains(&(addr.clone(), leader.clone()));
         let open = |(seen, leader): (&Observation, &Observation)| {
-            !matches!(obstacle(seen, leader, self.scene.primary.1), Some(Obstacle::Never(_)))
+            !matches!(obstacle(seen, leader, self.cx.primary.1), Some(Obstacle::Never(_)))
         };
         !refused && pair.is_some_and(open)
     }

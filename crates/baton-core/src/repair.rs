@@ -87,7 +87,7 @@ impl Case<'_> {
                 Ok(Some((Action::SetReadOnly, "it replicates and accepts writes")))
             }
             () if channel.stopped() && self.seen.blank(&self.primary.1.executed) => Err("it has no GTIDs".to_owned()),
-            () if !fed => self.misled(),
+            () if !fed => self.wrong_source(),
             () if !channel.applier_running => applier(channel),
             () if channel.receiver == Receiver::Stopped => self.receiver(channel),
             () => Ok(None),
@@ -95,7 +95,7 @@ impl Case<'_> {
     }
 
     /// Plans the repair of a replica whose source is not below the primary.
-    fn misled(&self) -> Result<Due, String> {
+    fn wrong_source(&self) -> Result<Due, String> {
         let ring = self.topology.rings.iter().any(|ring| ring.contains(self.addr));
         // A server that was only discovered may belong to another cluster. Rings and co-primaries are not repaired.
         if !self.state.named || ring || self.topology.co_primary(self.addr).is_some() {
@@ -175,14 +175,14 @@ mod tests {
         assert_eq!(found(|_, _| {}), Ok(None));
         assert_eq!(channel(|channel| stopped(channel, None)), Ok(Some(Action::StartReceiver)));
         assert_eq!(channel(|channel| stopped(channel, Some(2003))), Ok(Some(Action::StartReceiver)));
-        let told = channel(|channel| stopped(channel, Some(1236))).unwrap_err();
-        assert_eq!(told, "not repaired: its receiver stopped with error 1236");
+        let result = channel(|channel| stopped(channel, Some(1236))).unwrap_err();
+        assert_eq!(result, "not repaired: its receiver stopped with error 1236");
         assert_eq!(channel(|channel| channel.applier_running = false), Ok(Some(Action::StartApplier)));
-        let told = channel(|channel| {
+        let result = channel(|channel| {
             channel.applier_running = false;
             channel.applier_error = Some(ThreadError { code: 1062, message: String::new() });
         });
-        assert_eq!(told.unwrap_err(), "not repaired: its applier stopped with error 1062");
+        assert_eq!(result.unwrap_err(), "not repaired: its applier stopped with error 1062");
     }
 
     #[test]
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn a_replica_of_the_wrong_server_is_moved_if_it_can_be() {
-        let misled = |cluster: &mut Cluster| {
+        let wrong_source = |cluster: &mut Cluster| {
             cluster.server("r1").observation.channels.clear();
             cluster.follow("r1", "x");
         };
@@ -207,29 +207,29 @@ mod tests {
         };
         assert_eq!(
             found(|cluster, _| {
-                misled(cluster);
+                wrong_source(cluster);
                 of_primary(cluster);
             }),
             Ok(Some(repoint))
         );
-        let told = found(|cluster, _| {
-            misled(cluster);
+        let result = found(|cluster, _| {
+            wrong_source(cluster);
             cluster.server("r1").observation.executed = transactions(1, 90);
         });
         assert!(
-            told.unwrap_err().ends_with("neither the new source nor the primary has"),
+            result.unwrap_err().ends_with("neither the new source nor the primary has"),
             "it took something from there"
         );
     }
 
     #[test]
     fn a_stopped_replica_without_gtids_is_not_started() {
-        let told = found(|cluster, _| {
+        let result = found(|cluster, _| {
             let seen = &mut cluster.server("r1").observation;
             (seen.channels[0].receiver, seen.channels[0].applier_running) = (Receiver::Stopped, false);
             seen.executed = Default::default();
         });
-        assert!(told.unwrap_err().ends_with("it has no GTIDs"));
+        assert!(result.unwrap_err().ends_with("it has no GTIDs"));
     }
 
     #[test]
@@ -264,12 +264,12 @@ mod tests {
         // Housekeeping handles an old primary, so repair skips it.
         let mut cluster = Cluster::primary_and_replicas(1);
         stop(&mut cluster);
-        let mut wants = policy();
-        wants.repair_replicas = true;
+        let mut spec = policy();
+        spec.repair_replicas = true;
         let mut record = recovery(1, "a", &addr("r1"));
         (record.phase, record.new_primary) = (Phase::Succeeded, Some(addr("p")));
         let snapshot = cluster.look();
-        assert!(find(&snapshot, &Topology::of(&snapshot), &wants, Some(&record)).due.is_empty());
-        assert_eq!(find(&snapshot, &Topology::of(&snapshot), &wants, None).due.len(), 1);
+        assert!(find(&snapshot, &Topology::of(&snapshot), &spec, Some(&record)).due.is_empty());
+        assert_eq!(find(&snapshot, &Topology::of(&snapshot), &spec, None).due.len(), 1);
     }
 }

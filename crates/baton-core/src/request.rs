@@ -18,11 +18,11 @@ use super::{
 };
 
 /// Maximum wait for probes to show whether an unresponsive primary is dead, in milliseconds.
-const TELL_MS: u64 = 5000;
+const DIAGNOSIS_WAIT_MS: u64 = 5000;
 
 /// Minimum age of a request before it is refused for lack of a candidate, in milliseconds. Servers are probed at
 /// different times, so a single snapshot can be misleading.
-const SURE_MS: u64 = 2000;
+const REFUSAL_DELAY_MS: u64 = 2000;
 
 /// A user's request for a failover or switchover.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub enum Answer {
 /// Decides about a request that has been open for `open_ms`.
 #[must_use]
 pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Answer {
-    if let Some((wish, None)) = request.switchover.map(|wish| (wish, &request.problem)) {
+    if let Some((options, None)) = request.switchover.map(|options| (options, &request.problem)) {
         let other = |server: &&ServerAddr| snapshot.primary.as_ref().is_some_and(|primary| primary != *server);
         if let Some(server) = request.server.as_ref().filter(other) {
             return Answer::Refuse(format!("{server} is not the primary any more"));
@@ -85,7 +85,7 @@ pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Pol
         let checked = moved.or_else(|| switchover::check(wanted, snapshot, policy));
         return match checked {
             None => Answer::Wait,
-            Some(checked) if checked.servers().is_some() || open_ms >= wish.patience_ms => {
+            Some(checked) if checked.servers().is_some() || open_ms >= options.patience_ms => {
                 Answer::SwitchOver(Box::new(checked))
             }
             Some(checked) => Answer::PutOff(Box::new(Checked { waits: true, ..checked })),
@@ -97,16 +97,16 @@ pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Pol
         Ok(Some(old)) if snapshot.primary.is_none() => {
             // No primary is known, so analyze the snapshot with the server that the user named as the primary.
             let named = Snapshot { primary: Some(old.clone()), ..snapshot.clone() };
-            judge(request, open_ms, &named, policy, &analyse(&named, policy), old)
+            evaluate(request, open_ms, &named, policy, &analyse(&named, policy), old)
         }
-        Ok(Some(old)) => judge(request, open_ms, snapshot, policy, analyses, old),
+        Ok(Some(old)) => evaluate(request, open_ms, snapshot, policy, analyses, old),
     }
 }
 
 /// Returns the switchover's target if it must first be repointed to replicate directly from the primary.
 #[must_use]
 pub fn to_move<'a>(request: &'a Request, snapshot: &Snapshot, policy: &Policy) -> Option<&'a ServerAddr> {
-    let wanted = request.candidate.as_ref().filter(|_| request.switchover.is_some_and(|wish| !wish.dry_run))?;
+    let wanted = request.candidate.as_ref().filter(|_| request.switchover.is_some_and(|options| !options.dry_run))?;
     let checked = switchover::check_moved(wanted, snapshot, policy)?;
     checked.servers().is_some().then_some(wanted)
 }
@@ -146,7 +146,7 @@ pub fn not_gone(gone: &[ServerAddr], snapshot: &Snapshot) -> Option<String> {
 
 /// Checks the replicas of a server that was declared gone. Refuses the request if one still receives from that server,
 /// and waits if the probes are not conclusive yet.
-fn heard(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
+fn contact_objection(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
     let since = snapshot.servers.get(gone)?.mute_since?;
     let answer = |(replica, state): (&ServerAddr, &ServerState)| {
         let seen = state.answering()?;
@@ -159,13 +159,13 @@ fn heard(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Answ
             _ if known.heard_after >= Some(since) => {
                 Some(Answer::Refuse(format!("{gone} is not gone: {replica} still hears it")))
             }
-            _ => (snapshot.at.since_ms(since) < TELL_MS).then_some(Answer::Wait),
+            _ => (snapshot.at.since_ms(since) < DIAGNOSIS_WAIT_MS).then_some(Answer::Wait),
         }
     };
     snapshot.replicas_of(gone).into_iter().find_map(answer)
 }
 
-fn judge(
+fn evaluate(
     request: &Request,
     open_ms: u64,
     snapshot: &Snapshot,
@@ -173,24 +173,24 @@ fn judge(
     analyses: &[Analysis],
     old: ServerAddr,
 ) -> Answer {
-    let answers = snapshot.servers.get(&old).is_some_and(|state| state.answering().is_some());
+    let responds = snapshot.servers.get(&old).is_some_and(|state| state.answering().is_some());
     if request.gone.contains(&old)
-        && let Some(answer) = heard(&old, snapshot, policy)
+        && let Some(answer) = contact_objection(&old, snapshot, policy)
     {
         return answer;
     }
     let found = || analyses.iter().any(|analysis| analysis.server == old && analysis.act == Act::Failover);
-    let dead = !answers && (request.gone.contains(&old) || found());
-    if !answers && !dead && open_ms < TELL_MS {
+    let dead = !responds && (request.gone.contains(&old) || found());
+    if !responds && !dead && open_ms < DIAGNOSIS_WAIT_MS {
         return Answer::Wait;
     }
     let durability = Durability::found(snapshot, &old).without(&request.gone, snapshot, &old);
     if let Some(reason) = no_candidate(request, snapshot, policy, &old, &durability) {
-        return if open_ms < SURE_MS { Answer::Wait } else { Answer::Refuse(reason) };
+        return if open_ms < REFUSAL_DELAY_MS { Answer::Wait } else { Answer::Refuse(reason) };
     }
     let answering = snapshot.replicas_of(&old).into_iter().filter(|(_, state)| state.answering().is_some());
     let quorum = durability.fenced_by(vouching(snapshot, answering.map(|(addr, _)| addr)).into_iter());
-    if answers || (dead && quorum) || (durability.lossless && quorum) {
+    if responds || (dead && quorum) || (durability.lossless && quorum) {
         return Answer::Begin { old_primary: old, dead };
     }
     Answer::Refuse(match dead {
@@ -226,14 +226,14 @@ fn no_candidate(
         lossless: durability.lossless,
     });
     if let Some(wanted) = &request.candidate {
-        let judged = decision.candidates.iter().find(|judged| judged.server == *wanted);
-        let reason = match judged {
+        let listed = decision.candidates.iter().find(|listed| listed.server == *wanted);
+        let reason = match listed {
             None => Some("it is no replica of the primary".to_owned()),
-            Some(judged) => (judged.verdict == Verdict::Excluded).then(|| judged.reason.clone()),
+            Some(listed) => (listed.verdict == Verdict::Excluded).then(|| listed.reason.clone()),
         };
         return reason.map(|reason| NoCandidate::Unfit(wanted.clone(), reason).to_string());
     }
-    let eligible = decision.candidates.iter().any(|judged| judged.verdict != Verdict::Excluded);
+    let eligible = decision.candidates.iter().any(|listed| listed.verdict != Verdict::Excluded);
     (!eligible).then(|| match decision.outcome {
         Err(reason) => reason.to_string(),
         Ok(_) => NoCandidate::NobodyEligible.to_string(),

@@ -31,7 +31,7 @@ use super::{
 };
 
 /// Minimum number of consecutive probes without a sign of life before a response counts as a return from an outage.
-const BACK_LOOKS: u32 = 2;
+const OUTAGE_PROBES: u32 = 2;
 
 /// The known state of one server.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -128,16 +128,16 @@ impl ServerState {
 
     /// Applies one probe result. A result is ignored if it ended or began before the latest known one. The probe that
     /// follows an action can overtake a periodic probe, which then shows the state from before the action.
-    pub fn apply(&mut self, look: Look) {
-        let at = look.as_ref().map_or_else(|failure| failure.at, |seen| seen.at);
+    pub fn apply(&mut self, probe: Look) {
+        let at = probe.as_ref().map_or_else(|failure| failure.at, |seen| seen.at);
         let overtaken = |seen: &Observation| self.last.as_ref().is_some_and(|last| seen.began() < last.began());
-        if self.looked_at() > Some(at) || look.as_ref().is_ok_and(|seen| overtaken(seen)) {
+        if self.looked_at() > Some(at) || probe.as_ref().is_ok_and(|seen| overtaken(seen)) {
             return;
         }
-        match look {
+        match probe {
             Ok(observation) => {
                 let returned = self.mute_looks > 0;
-                if self.last.as_ref().is_none_or(|last| heard(last, &observation)) {
+                if self.last.as_ref().is_none_or(|last| shows_contact(last, &observation)) {
                     self.heard_at = Some(observation.at);
                 }
                 self.hearing = Hearing::all(&self.hearing, self.last.as_ref(), &observation);
@@ -177,7 +177,7 @@ impl ServerState {
     }
 
     fn proved_alive(&mut self, at: Mono) {
-        if self.mute_looks >= BACK_LOOKS {
+        if self.mute_looks >= OUTAGE_PROBES {
             self.back_at = Some(at);
         }
         self.alive_at = Some(at);
@@ -256,12 +256,12 @@ pub fn extra(seen: &Observation, primary: &Observation) -> Option<GtidSet> {
 }
 
 /// Returns whether any channel shows a sign of a live source since `before`.
-fn heard(before: &Observation, now: &Observation) -> bool {
-    let heard_on = |channel: &Channel| match before.channels.iter().find(|old| old.name == channel.name) {
+fn shows_contact(before: &Observation, now: &Observation) -> bool {
+    let contact_on = |channel: &Channel| match before.channels.iter().find(|old| old.name == channel.name) {
         Some(old) => channel.heard_since(old),
         None => channel.receiver == Receiver::Running,
     };
-    now.channels.iter().any(heard_on)
+    now.channels.iter().any(contact_on)
 }
 
 /// The known state of one cluster at one moment.
@@ -288,21 +288,21 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Applies one probe result. A result for a server that is not a member is ignored.
-    pub fn apply(&mut self, addr: &ServerAddr, mut look: Look) {
-        if let Ok(seen) = &mut look {
+    pub fn apply(&mut self, addr: &ServerAddr, mut probe: Look) {
+        if let Ok(seen) = &mut probe {
             self.scope.apply(addr, seen);
         }
-        let (answered, first) = (look.is_ok(), self.last(addr).is_none());
+        let (responded, first) = (probe.is_ok(), self.last(addr).is_none());
         if let Some(server) = self.servers.get_mut(addr) {
-            server.apply(look);
+            server.apply(probe);
         }
-        self.workload.unreachable |= !answered && self.primary.as_ref() == Some(addr);
-        if answered && first {
-            self.doubt_stranger(addr);
+        self.workload.unreachable |= !responded && self.primary.as_ref() == Some(addr);
+        if responded && first {
+            self.check_replaced_pod(addr);
         }
-        match answered && self.primary.is_some() {
+        match responded && self.primary.is_some() {
             true if self.primary.as_ref() == Some(addr) => self.compare_with_primary(addr),
-            true => self.judge_openness(addr),
+            true => self.note_unsafe_writes(addr),
             false => {}
         }
     }
@@ -318,7 +318,7 @@ impl Snapshot {
     }
 
     /// Records whether a server other than the primary is writable without lossless semi-sync.
-    fn judge_openness(&mut self, addr: &ServerAddr) {
+    fn note_unsafe_writes(&mut self, addr: &ServerAddr) {
         let Some(state) = self.servers.get_mut(addr) else { return };
         let alone = |seen: &Observation| !seen.semi_sync.source.as_ref().is_some_and(SemiSyncSource::lossless);
         state.loose |= state.last.as_ref().is_some_and(|seen| seen.settings.writable() && alone(seen));
@@ -339,10 +339,10 @@ impl Snapshot {
             self.workload.observe(primary);
         }
         let empty = |state: &ServerState| state.last.as_ref().is_none_or(|seen| seen.executed.is_empty());
-        let nobody = empty(&own) && self.servers.values().all(empty);
+        let all_empty = empty(&own) && self.servers.values().all(empty);
         for state in self.servers.values_mut() {
             if let (Some(forgot), Some(primary)) = (&mut state.forgot, &own.last) {
-                forgot.owe(primary, nobody);
+                forgot.owe(primary, all_empty);
             }
             match state.last.as_ref().zip(own.last.as_ref()) {
                 Some((seen, primary)) => {

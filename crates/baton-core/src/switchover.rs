@@ -116,7 +116,7 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
     };
     checks.push(result("PrimaryHealthy", healthy(snapshot, from)));
     if let Some(seen) = snapshot.servers.get(from).and_then(ServerState::answering) {
-        checks.push(result("WritesCanStop", nobody_holds(from, seen.holders.as_ref()?)));
+        checks.push(result("WritesCanStop", writes_can_stop(from, seen.holders.as_ref()?)));
     }
     let chosen = choose(wanted, snapshot, policy, from);
     let to = chosen.as_ref().ok().cloned();
@@ -179,7 +179,7 @@ fn healthy(snapshot: &Snapshot, from: &ServerAddr) -> Result<String, String> {
 
 /// Checks that no long-running statement or table lock would delay `read_only`, which would block all clients. An open
 /// transaction does not fail the check, but the detail warns that it would be rolled back.
-fn nobody_holds(from: &ServerAddr, holders: &[Holder]) -> Result<String, String> {
+fn writes_can_stop(from: &ServerAddr, holders: &[Holder]) -> Result<String, String> {
     if let Some(holder) = holders.iter().find(|holder| holder.blocks()) {
         return Err(format!("{from}: {holder}"));
     }
@@ -197,20 +197,20 @@ pub fn choose(
 ) -> Result<ServerAddr, String> {
     // Pausing and `failover.mode` restrict only automatic actions. Maintenance of the primary is a usual reason for a
     // switchover.
-    let mut asked = policy.clone();
-    (asked.paused, asked.failover.mode) = (false, Mode::Automatic);
-    asked.maintenance.remove(from);
-    let candidates = readiness::assess(snapshot, Some(from), &asked, None).candidates;
+    let mut unrestricted = policy.clone();
+    (unrestricted.paused, unrestricted.failover.mode) = (false, Mode::Automatic);
+    unrestricted.maintenance.remove(from);
+    let candidates = readiness::assess(snapshot, Some(from), &unrestricted, None).candidates;
     let Some(wanted) = wanted else {
-        let best = candidates.iter().filter(|judged| judged.verdict != Verdict::Excluded);
-        let best = best.min_by_key(|judged| judged.verdict);
-        return best.map(|judged| judged.server.clone()).ok_or_else(|| "no replica can become the primary".to_owned());
+        let best = candidates.iter().filter(|listed| listed.verdict != Verdict::Excluded);
+        let best = best.min_by_key(|listed| listed.verdict);
+        return best.map(|listed| listed.server.clone()).ok_or_else(|| "no replica can become the primary".to_owned());
     };
-    match candidates.iter().find(|judged| judged.server == *wanted) {
+    match candidates.iter().find(|listed| listed.server == *wanted) {
         _ if wanted == from => Err(format!("{wanted} is the primary")),
         _ if !snapshot.servers.contains_key(wanted) => Err(format!("{wanted} is no server of this cluster")),
         None => Err(format!("{wanted} does not replicate from the primary {from} itself")),
-        Some(judged) if judged.verdict == Verdict::Excluded => Err(format!("{wanted}: {}", judged.reason)),
+        Some(listed) if listed.verdict == Verdict::Excluded => Err(format!("{wanted}: {}", listed.reason)),
         Some(_) => Ok(wanted.clone()),
     }
 }
@@ -227,7 +227,7 @@ fn fit(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr)
         false => Err(format!("replication on {to} does not run")),
     };
     let checks = [
-        Some(result("TargetHasNoErrantTransactions", nothing_alone(snapshot, from, (to, state)))),
+        Some(result("TargetHasNoErrantTransactions", no_errant_transactions(snapshot, from, (to, state)))),
         Some(result("VersionsMatch", versions(snapshot, from, (to, seen)))),
         Some(result(REPLICATES, replicates)),
         runs.then(|| result("TargetCaughtUp", caught_up(to, channel))),
@@ -236,13 +236,13 @@ fn fit(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr)
             .filter(|lock| lock.blocks_commits())
             .map(|lock| result("TargetCanCommit", Err(format!("{to}: {lock}")))),
         snapshot.other_owner().map(|(server, connection)| result("ClusterOwned", Err(other_owner(server, connection)))),
-        Some(result("EnoughAckers", acknowledged(snapshot, policy, from, (to, seen)))),
-        Some(result("ReplicationAccount", Ok(follows(snapshot, policy, from, to)))),
+        Some(result("EnoughAckers", enough_semi_sync_replicas(snapshot, policy, from, (to, seen)))),
+        Some(result("ReplicationAccount", Ok(replication_account(snapshot, policy, from, to)))),
     ];
     Some(checks.into_iter().flatten().collect())
 }
 
-fn nothing_alone(
+fn no_errant_transactions(
     snapshot: &Snapshot,
     from: &ServerAddr,
     (to, state): (&ServerAddr, &ServerState),
@@ -276,7 +276,7 @@ fn versions(snapshot: &Snapshot, from: &ServerAddr, (to, seen): (&ServerAddr, &O
 ///
 /// A missing account, like an older version, does not prevent the switchover. The server may be about to be removed,
 /// and it rejoins as soon as an account is available.
-fn follows(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr) -> String {
+fn replication_account(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr) -> String {
     match snapshot.has_account(from, policy.replication_account) {
         true => format!("{from} has an account to follow {to} with"),
         false => format!(
@@ -296,7 +296,7 @@ fn caught_up(to: &ServerAddr, channel: &Channel) -> Result<String, String> {
 
 /// Checks that the target has the semi-sync source plugin, and that enough replicas other than the old primary can send
 /// it ACKs.
-fn acknowledged(
+fn enough_semi_sync_replicas(
     snapshot: &Snapshot,
     policy: &Policy,
     from: &ServerAddr,
@@ -309,11 +309,11 @@ fn acknowledged(
     };
     let replicas = snapshot.replicas_of(from).into_iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let others: BTreeMap<_, _> = replicas.filter(can).collect();
-    let (needed, able) = match policy.semi_sync.map(|wish| wish.on(next.identity.version)) {
+    let (needed, able) = match policy.semi_sync.map(|spec| spec.on(next.identity.version)) {
         // With managed semi-sync, only the replicas selected for the target will send ACKs.
-        Some(wish) if durability.wait_count > 0 => {
-            let choice = ackers::choose((to, next), &others, &durability.ackers, policy, wish);
-            (wish.acks, choice.ackers.len())
+        Some(spec) if durability.wait_count > 0 => {
+            let choice = ackers::choose((to, next), &others, &durability.ackers, policy, spec);
+            (spec.acks, choice.ackers.len())
         }
         _ => (durability.wait_count, others.keys().filter(|addr| durability.ackers.contains(**addr)).count()),
     };

@@ -98,18 +98,18 @@ pub fn blocked(
 ) -> Option<String> {
     let recent: Vec<_> = blocking(history, block_ms).collect();
     let newest = recent.iter().min_by_key(|past| past.age_ms)?;
-    let affordable = recent.len() < BUDGET || !holds(Rule::FailoverBudget);
+    let within_budget = recent.len() < BUDGET || !holds(Rule::FailoverBudget);
     // A different symptom is accepted only after a single recent failover, so the causes of older ones do not matter.
     let only = last.filter(|last| recent.len() == 1 && last.record == newest.name);
     let other = only.and_then(Sign::after);
-    let proven = |sign: Sign| affordable && (sign == Sign::Gone || other.is_some_and(|(other, _)| sign == other));
+    let proven = |sign: Sign| within_budget && (sign == Sign::Gone || other.is_some_and(|(other, _)| sign == other));
     if failing.is_some_and(|failing| proven(failing.sign) && newest.made.as_ref() == Some(failing.server)) {
         return None;
     }
     // Omit the remaining time. The text appears in a condition, which must not change every second.
     let block_s = block_ms.div_ceil(1000);
     let or = other.map(|(_, shows)| format!(" or {shows}")).unwrap_or_default();
-    let but = match affordable {
+    let but = match within_budget {
         true => format!("; until then a primary is replaced only if its process is gone{or}"),
         false => String::new(),
     };
@@ -199,10 +199,10 @@ mod tests {
             let other = after(analysis, &once, "r2", sign);
             assert!(other.is_some(), "{sign:?} after {analysis}: somebody else made it the primary");
         }
-        let told = |analysis| after(analysis, &once, "r2", Sign::Gone).unwrap_or_default();
-        assert!(told(dead).ends_with("only if its process is gone or its commits hang"), "{}", told(dead));
-        assert!(told(stalled).ends_with("only if its process is gone or nobody hears it"), "{}", told(stalled));
-        assert!(told(FORCED).ends_with("only if its process is gone"), "{}", told(FORCED));
+        let message = |analysis| after(analysis, &once, "r2", Sign::Gone).unwrap_or_default();
+        assert!(message(dead).ends_with("only if its process is gone or its commits hang"), "{}", message(dead));
+        assert!(message(stalled).ends_with("only if its process is gone or nobody hears it"), "{}", message(stalled));
+        assert!(message(FORCED).ends_with("only if its process is gone"), "{}", message(FORCED));
         // A stall, a death and another stall count as a repeat of the same failure.
         let earlier = Past { name: "shop-6".to_owned(), ..past(Phase::Succeeded, 60_000, false) };
         let twice = [once[0].clone(), earlier.clone()];

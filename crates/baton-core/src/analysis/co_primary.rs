@@ -16,10 +16,10 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
     let Some(finding) = mute::examine(cx, addr) else { return answering(cx, addr) };
     let (code, restart) = match finding.outcome {
         Outcome::Dead => (Code::DeadCoPrimary, false),
-        Outcome::DeadAndSome => (Code::DeadCoPrimaryAndSomeReplicas, false),
-        Outcome::NobodyAnswers | Outcome::NoReplicas => (Code::DeadPrimaryAndReplicas, false),
-        Outcome::Deaf => (Code::UnreachableCoPrimary, true),
-        Outcome::Unconfirmed | Outcome::Heard | Outcome::NoEvidence => (Code::UnreachableCoPrimary, false),
+        Outcome::DeadWithUnreachableReplicas => (Code::DeadCoPrimaryAndSomeReplicas, false),
+        Outcome::NoReplicaResponds | Outcome::NoReplicas => (Code::DeadPrimaryAndReplicas, false),
+        Outcome::NoHeartbeats => (Code::UnreachableCoPrimary, true),
+        Outcome::Unconfirmed | Outcome::InContact | Outcome::NoEvidence => (Code::UnreachableCoPrimary, false),
     };
     let mut analysis = Analysis::of(finding, code, addr);
     if code == Code::UnreachableCoPrimary && !restart {
@@ -34,13 +34,13 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
 fn answering(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
     let mut found = Vec::new();
     let Some(seen) = cx.answering(addr) else { return found };
-    let ours = cx.topology.primary.as_ref() == Some(addr);
+    let is_primary = cx.topology.primary.as_ref() == Some(addr);
     let other = cx.topology.co_primary(addr).and_then(|other| cx.answering(other));
-    if ours && !seen.settings.writable() && !other.is_some_and(|other| other.settings.writable()) {
+    if is_primary && !seen.settings.writable() && !other.is_some_and(|other| other.settings.writable()) {
         found.push(read_only(addr, seen));
     }
-    if !cx.replicas_answering(addr).iter().any(|(_, _, channel)| replicates(channel)) {
-        found.push(Analysis::new(Code::AllCoPrimaryReplicasNotReplicating, addr, primary::states(cx, addr)));
+    if !cx.responding_replicas(addr).iter().any(|(_, _, channel)| replicates(channel)) {
+        found.push(Analysis::new(Code::AllCoPrimaryReplicasNotReplicating, addr, primary::replica_states(cx, addr)));
     }
     found
 }

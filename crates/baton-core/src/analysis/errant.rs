@@ -27,7 +27,7 @@ pub(super) fn analyse(
     let found = extra(seen, primary).unwrap_or_else(|| state.errant.clone());
     let errant = primary.not_originated(&found);
     (!errant.is_empty()).then(|| {
-        let saw = format!("has {} transactions that {primary_addr} lacks", errant.count());
-        Analysis::new(Code::ErrantTransactions, addr, vec![Evidence::new(addr, seen.at, saw)])
+        let description = format!("has {} transactions that {primary_addr} lacks", errant.count());
+        Analysis::new(Code::ErrantTransactions, addr, vec![Evidence::new(addr, seen.at, description)])
     })
 }

@@ -38,7 +38,7 @@ impl Evidence {
 
     /// Describes a failed probe, without the count of consecutive failures.
     pub(super) fn of_one_failure(server: &ServerAddr, failure: &Failure) -> Self {
-        Self::new(server, failure.at, in_words(failure, ""))
+        Self::new(server, failure.at, describe_failure(failure, ""))
     }
 
     /// Describes the latest failed probe of a server, with the count of consecutive failures.
@@ -50,10 +50,10 @@ impl Evidence {
 
 fn failed(failure: &Failure, failures: u32) -> String {
     let times = if failures == 1 { " (1 look)".to_owned() } else { format!(" ({failures} looks)") };
-    in_words(failure, &times)
+    describe_failure(failure, &times)
 }
 
-fn in_words(failure: &Failure, times: &str) -> String {
+fn describe_failure(failure: &Failure, times: &str) -> String {
     let what = match failure.kind {
         FailureKind::Refused => "refuses connections",
         FailureKind::Silent => "does not answer in time",

@@ -4,7 +4,7 @@ use super::{
     Analysis, Context,
     code::{Act, Code},
     mute::{self, Outcome},
-    primary::{states, unless_isolated},
+    primary::{replica_states, unless_isolated},
     replicates,
 };
 use crate::{
@@ -35,17 +35,17 @@ fn dead(outcome: Outcome, single: bool) -> Code {
     match outcome {
         Outcome::Dead if single => Code::DeadIntermediatePrimaryWithSingleReplicaFailingToConnect,
         Outcome::Dead => Code::DeadIntermediatePrimary,
-        Outcome::DeadAndSome => Code::DeadIntermediatePrimaryAndSomeReplicas,
-        Outcome::NobodyAnswers | Outcome::NoReplicas => Code::DeadIntermediatePrimaryAndReplicas,
+        Outcome::DeadWithUnreachableReplicas => Code::DeadIntermediatePrimaryAndSomeReplicas,
+        Outcome::NoReplicaResponds | Outcome::NoReplicas => Code::DeadIntermediatePrimaryAndReplicas,
         Outcome::NoEvidence if single => Code::DeadIntermediatePrimaryWithSingleReplica,
-        Outcome::Deaf => Code::UnreachableIntermediatePrimaryWithLaggingReplicas,
-        Outcome::NoEvidence | Outcome::Unconfirmed | Outcome::Heard => Code::UnreachableIntermediatePrimary,
+        Outcome::NoHeartbeats => Code::UnreachableIntermediatePrimaryWithLaggingReplicas,
+        Outcome::NoEvidence | Outcome::Unconfirmed | Outcome::InContact => Code::UnreachableIntermediatePrimary,
     }
 }
 
 fn answering(cx: &Context<'_>, addr: &ServerAddr) -> Option<Analysis> {
     cx.answering(addr)?;
-    let replicas = cx.replicas_answering(addr);
+    let replicas = cx.responding_replicas(addr);
     if replicas.is_empty() || replicas.iter().any(|(_, _, channel)| replicates(channel)) {
         return None;
     }
@@ -55,7 +55,7 @@ fn answering(cx: &Context<'_>, addr: &ServerAddr) -> Option<Analysis> {
     } else {
         Code::AllIntermediatePrimaryReplicasNotReplicating
     };
-    Some(Analysis::new(code, addr, states(cx, addr)))
+    Some(Analysis::new(code, addr, replica_states(cx, addr)))
 }
 
 /// Returns whether the receiver fails to connect to its source while the applier still runs.

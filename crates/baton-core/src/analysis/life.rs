@@ -12,19 +12,19 @@ use crate::{
 };
 
 /// Minimum number of consecutive failed probes before a server is confirmed unresponsive.
-const LOOKS_MIN: u32 = 2;
+const FAILED_PROBES_MIN: u32 = 2;
 
 /// The liveness of a server according to the operator's probes.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Life<'a> {
+pub(super) enum Liveness<'a> {
     /// The server has not been probed yet.
     Unknown,
     /// The latest probe succeeded.
     Answering(&'a Observation),
     /// The latest probe failed with an error that only a running server can return, such as a refused login.
-    Refusing,
+    Rejecting,
     /// The latest probe found no sign of a running server.
-    Mute {
+    Unresponsive {
         /// Start of the failure, but no earlier than the start of uninterrupted monitoring.
         since: Mono,
         /// Whether enough probes have failed, for long enough, to rely on the result.
@@ -32,22 +32,24 @@ pub(super) enum Life<'a> {
     },
 }
 
-impl<'a> Life<'a> {
+impl<'a> Liveness<'a> {
     pub(super) fn of(state: &'a ServerState, snapshot: &Snapshot, detection: &Detection) -> Self {
         match state.reach() {
             Reach::Unknown => Self::Unknown,
             Reach::Answering(seen) => Self::Answering(seen),
-            Reach::Failing(failure) if failure.kind.alive() => Self::Refusing,
+            Reach::Failing(failure) if failure.kind.alive() => Self::Rejecting,
             Reach::Failing(failure) => {
                 let since = state.mute_since.unwrap_or(failure.at).max(snapshot.watching_since);
                 // A probe that was in flight while the operator process was paused fails when the process resumes. That
                 // failure proves nothing about the server.
                 let after_gap = snapshot.watching_since.plus_ms(detection.answer_ms);
-                let of_now = state.mute_since >= Some(snapshot.watching_since) || failure.at >= after_gap;
-                let long = failure.kind == FailureKind::Refused || snapshot.at.since_ms(since) >= detection.answer_ms;
-                Self::Mute {
+                let failed_since_resume = state.mute_since >= Some(snapshot.watching_since) || failure.at >= after_gap;
+                let long_enough =
+                    failure.kind == FailureKind::Refused || snapshot.at.since_ms(since) >= detection.answer_ms;
+                Self::Unresponsive {
                     since,
-                    confirmed: !holds(Rule::LooksTwice) || of_now && state.mute_looks >= LOOKS_MIN && long,
+                    confirmed: !holds(Rule::LooksTwice)
+                        || failed_since_resume && state.mute_looks >= FAILED_PROBES_MIN && long_enough,
                 }
             }
         }
@@ -56,9 +58,9 @@ impl<'a> Life<'a> {
 
 /// Returns the servers that have not been probed since monitoring started or resumed. Returns none once two probe
 /// rounds have had time to finish.
-pub(super) fn not_looked_at(snapshot: &Snapshot, detection: &Detection) -> Vec<ServerAddr> {
-    let patience_ms = detection.interval_ms.saturating_add(detection.answer_ms).saturating_mul(2);
-    if snapshot.at.since_ms(snapshot.watching_since) > patience_ms {
+pub(super) fn unprobed(snapshot: &Snapshot, detection: &Detection) -> Vec<ServerAddr> {
+    let wait_ms = detection.interval_ms.saturating_add(detection.answer_ms).saturating_mul(2);
+    if snapshot.at.since_ms(snapshot.watching_since) > wait_ms {
         return Vec::new();
     }
     let waiting = |state: &ServerState| state.looked_at().is_none_or(|at| at < snapshot.watching_since);

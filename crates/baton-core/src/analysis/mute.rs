@@ -4,7 +4,7 @@
 use super::{
     Context,
     evidence::Evidence,
-    life::Life,
+    life::Liveness,
     witness::{self, Suspect, Verdict, Witness},
 };
 use crate::{
@@ -21,18 +21,18 @@ pub(super) enum Outcome {
     /// The source has no replicas.
     NoReplicas,
     /// None of the source's replicas responds.
-    NobodyAnswers,
+    NoReplicaResponds,
     /// A replica still receives from the source, or that cannot be ruled out yet.
-    Heard,
+    InContact,
     /// No replica shows a sign of the source, but some would show none anyway because their heartbeats are off or too
     /// rare.
-    Deaf,
+    NoHeartbeats,
     /// No replica receives from the source, but none provably lost it because of this failure.
     NoEvidence,
     /// Every replica responds, none receives from the source, and at least one provably lost it.
     Dead,
     /// Like `Dead`, except that some replicas do not respond.
-    DeadAndSome,
+    DeadWithUnreachableReplicas,
 }
 
 /// The conclusion about an unresponsive source, with its evidence.
@@ -47,30 +47,30 @@ pub(super) struct Finding {
 /// Examines an unresponsive server. Returns `None` if the server responds or has not been probed.
 pub(super) fn examine(cx: &Context<'_>, addr: &ServerAddr) -> Option<Finding> {
     let state = cx.snapshot.servers.get(addr)?;
-    let Life::Mute { since, confirmed } = cx.life(state) else { return None };
-    let witnesses = witness::ask(cx, Suspect { addr, since, alive_at: state.alive_at });
-    let mute_ms = cx.snapshot.at.since_ms(since);
-    let patient = mute_ms >= cx.policy.detection.answer_ms.saturating_mul(2);
-    let outcome = if confirmed { conclude(&witnesses, patient) } else { Outcome::Unconfirmed };
+    let Liveness::Unresponsive { since, confirmed } = cx.life(state) else { return None };
+    let witnesses = witness::collect(cx, Suspect { addr, since, alive_at: state.alive_at });
+    let unresponsive_ms = cx.snapshot.at.since_ms(since);
+    let restart_justified = unresponsive_ms >= cx.policy.detection.answer_ms.saturating_mul(2);
+    let outcome = if confirmed { conclude(&witnesses, restart_justified) } else { Outcome::Unconfirmed };
     let mut evidence = Evidence::of_failure(addr, state);
     let replicas = witnesses.len();
     evidence.extend(witnesses.into_iter().map(|witness| witness.evidence));
     Some(Finding { outcome, since, replicas, evidence })
 }
 
-/// Combines the replicas' verdicts. `patient` is true once the failure has lasted long enough to justify restarting
+/// Combines the replicas' verdicts. `restart_justified` is true once the failure has lasted long enough to justify restarting
 /// receivers for a definite answer.
-fn conclude(witnesses: &[Witness], patient: bool) -> Outcome {
+fn conclude(witnesses: &[Witness], restart_justified: bool) -> Outcome {
     let count = |verdict| witnesses.iter().filter(|witness| witness.verdict == verdict).count();
     let absent = count(Verdict::Absent);
     match () {
         () if witnesses.is_empty() => Outcome::NoReplicas,
-        () if absent == witnesses.len() => Outcome::NobodyAnswers,
-        () if holds(Rule::OneHears) && count(Verdict::Hears) + count(Verdict::Waiting) > 0 => Outcome::Heard,
-        () if count(Verdict::Deaf) > 0 && patient => Outcome::Deaf,
-        () if count(Verdict::Deaf) > 0 => Outcome::Heard,
+        () if absent == witnesses.len() => Outcome::NoReplicaResponds,
+        () if holds(Rule::OneHears) && count(Verdict::InContact) + count(Verdict::Waiting) > 0 => Outcome::InContact,
+        () if count(Verdict::NoHeartbeats) > 0 && restart_justified => Outcome::NoHeartbeats,
+        () if count(Verdict::NoHeartbeats) > 0 => Outcome::InContact,
         () if holds(Rule::LostByItself) && count(Verdict::Lost) == 0 => Outcome::NoEvidence,
         () if absent == 0 => Outcome::Dead,
-        () => Outcome::DeadAndSome,
+        () => Outcome::DeadWithUnreachableReplicas,
     }
 }

@@ -14,25 +14,25 @@ use crate::{id::ServerAddr, observation::Observation};
 /// Returns the problems of a server that has no source. Only the cluster's primary gets an action, because failing over
 /// any other server would not make the cluster writable.
 pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
-    let ours = cx.topology.primary.as_ref() == Some(addr);
+    let is_primary = cx.topology.primary.as_ref() == Some(addr);
     let mut found = match mute::examine(cx, addr) {
-        Some(finding) if ours || finding.replicas > 0 => vec![dead(cx, addr, finding)],
+        Some(finding) if is_primary || finding.replicas > 0 => vec![dead(cx, addr, finding)],
         Some(_) => Vec::new(),
-        None => cx.answering(addr).map(|seen| answering(cx, addr, seen, ours)).unwrap_or_default(),
+        None => cx.answering(addr).map(|seen| answering(cx, addr, seen, is_primary)).unwrap_or_default(),
     };
-    if !ours {
-        found.iter_mut().for_each(|analysis| leave_alone(cx, analysis));
+    if !is_primary {
+        found.iter_mut().for_each(|analysis| disable_action(cx, analysis));
     }
     found
 }
 
 /// Disables the action for a server that is not the primary. A server that was never seen alive is not taken for the
 /// primary: it may still be starting, or its replicas may point to a server that is long gone.
-fn leave_alone(cx: &Context<'_>, analysis: &mut Analysis) {
-    let lived = cx.snapshot.servers.get(&analysis.server).is_some_and(|state| state.alive_at.is_some());
-    if analysis.act == Act::Failover && cx.topology.primary.is_none() && !lived {
-        let saw = "was never seen to live: nothing is done about it";
-        analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, saw));
+fn disable_action(cx: &Context<'_>, analysis: &mut Analysis) {
+    let seen_alive = cx.snapshot.servers.get(&analysis.server).is_some_and(|state| state.alive_at.is_some());
+    if analysis.act == Act::Failover && cx.topology.primary.is_none() && !seen_alive {
+        let description = "was never seen to live: nothing is done about it";
+        analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, description));
     }
     analysis.act = Act::Nothing;
 }
@@ -40,11 +40,11 @@ fn leave_alone(cx: &Context<'_>, analysis: &mut Analysis) {
 fn dead(cx: &Context<'_>, addr: &ServerAddr, finding: Finding) -> Analysis {
     let code = match finding.outcome {
         Outcome::NoReplicas => Code::DeadPrimaryWithoutReplicas,
-        Outcome::NobodyAnswers => Code::DeadPrimaryAndReplicas,
+        Outcome::NoReplicaResponds => Code::DeadPrimaryAndReplicas,
         Outcome::Dead => Code::DeadPrimary,
-        Outcome::DeadAndSome => Code::DeadPrimaryAndSomeReplicas,
-        Outcome::Deaf => Code::UnreachablePrimaryWithLaggingReplicas,
-        Outcome::Unconfirmed | Outcome::Heard | Outcome::NoEvidence => Code::UnreachablePrimary,
+        Outcome::DeadWithUnreachableReplicas => Code::DeadPrimaryAndSomeReplicas,
+        Outcome::NoHeartbeats => Code::UnreachablePrimaryWithLaggingReplicas,
+        Outcome::Unconfirmed | Outcome::InContact | Outcome::NoEvidence => Code::UnreachablePrimary,
     };
     unless_replaced(cx, unless_isolated(cx, Analysis::of(finding, code, addr)))
 }
@@ -62,8 +62,8 @@ fn unless_replaced(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
     if analysis.act == Act::Failover
         && let Some(rival) = cx.topology.rivals.iter().find(succeeds)
     {
-        let saw = "accepts writes in place of the lost primary: nothing is done about it";
-        analysis.evidence.push(Evidence::new(rival, cx.snapshot.at, saw));
+        let description = "accepts writes in place of the lost primary: nothing is done about it";
+        analysis.evidence.push(Evidence::new(rival, cx.snapshot.at, description));
         analysis.act = Act::Nothing;
     }
     analysis
@@ -72,28 +72,29 @@ fn unless_replaced(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
 /// Suppresses the action for a dead server if a network partition of the operator would explain the failure as well
 /// (safety.md, "Deciding", 4).
 pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
-    let nobody_answers = matches!(analysis.code, Code::DeadPrimaryWithoutReplicas | Code::DeadPrimaryAndReplicas);
-    if !nobody_answers && analysis.act == Act::Nothing {
+    let no_replica_responds = matches!(analysis.code, Code::DeadPrimaryWithoutReplicas | Code::DeadPrimaryAndReplicas);
+    if !no_replica_responds && analysis.act == Act::Nothing {
         return analysis;
     }
-    let states: Vec<_> = cx.snapshot.servers.values().filter(|state| !state.is_binlog_reader()).collect();
-    let unseen = states.iter().filter(|state| state.last.is_none()).count();
-    if unseen.saturating_mul(2) > states.len() {
+    let replica_states: Vec<_> = cx.snapshot.servers.values().filter(|state| !state.is_binlog_reader()).collect();
+    let unseen = replica_states.iter().filter(|state| state.last.is_none()).count();
+    if unseen.saturating_mul(2) > replica_states.len() {
         // Those servers may be starting, or unreachable for this operator only. Their evidence is missing.
-        let saw = format!("{unseen} of {} servers were never seen: nothing is done about it", states.len());
-        analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, saw));
+        let description =
+            format!("{unseen} of {} servers were never seen: nothing is done about it", replica_states.len());
+        analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, description));
         analysis.act = Act::Nothing;
         return analysis;
     }
     let Some(silent) = life::isolated(cx, &analysis.server) else { return analysis };
-    if nobody_answers {
+    if no_replica_responds {
         return Analysis { evidence: silent, ..Analysis { since: analysis.since, ..isolated(&analysis.server) } };
     }
     // A minority of the servers responds and has also lost the suspect. That minority may be on the operator's side of
     // a partition.
     let known = cx.snapshot.servers.len();
-    let saw = format!("{} of {known} servers fell silent at once: nothing is done about it", silent.len());
-    analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, saw));
+    let description = format!("{} of {known} servers fell silent at once: nothing is done about it", silent.len());
+    analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, description));
     analysis.act = Act::Nothing;
     analysis
 }
@@ -102,36 +103,36 @@ fn isolated(addr: &ServerAddr) -> Analysis {
     Analysis::new(Code::OperatorIsolated, addr, Vec::new())
 }
 
-fn answering(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation, ours: bool) -> Vec<Analysis> {
+fn answering(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation, is_primary: bool) -> Vec<Analysis> {
     let mut found = Vec::new();
     let replicas = cx.topology.replicas(addr).count();
-    if ours && replicas > 0 && !seen.settings.writable() {
+    if is_primary && replicas > 0 && !seen.settings.writable() {
         found.push(read_only(addr, seen));
     }
-    let answers = cx.replicas_answering(addr);
-    if answers.iter().any(|(_, _, channel)| replicates(channel)) {
+    let responding = cx.responding_replicas(addr);
+    if responding.iter().any(|(_, _, channel)| replicates(channel)) {
         return found;
     }
-    let code = match (replicas, answers.len()) {
+    let code = match (replicas, responding.len()) {
         (0, _) => return found,
         (1, 0) => Code::PrimarySingleReplicaDead,
         (1, _) => Code::PrimarySingleReplicaNotReplicating,
         (all, some) if some == all => Code::AllPrimaryReplicasNotReplicating,
         _ => Code::AllPrimaryReplicasNotReplicatingOrDead,
     };
-    found.push(Analysis::new(code, addr, states(cx, addr)));
+    found.push(Analysis::new(code, addr, replica_states(cx, addr)));
     found
 }
 
 /// Returns the diagnosis for a primary that is read-only or in offline mode.
 pub(super) fn read_only(addr: &ServerAddr, seen: &Observation) -> Analysis {
-    let saw = if seen.settings.offline_mode { "is in offline mode" } else { "is read-only" };
-    Analysis::new(Code::NoWritablePrimary, addr, vec![Evidence::new(addr, seen.at, saw)])
+    let description = if seen.settings.offline_mode { "is in offline mode" } else { "is read-only" };
+    Analysis::new(Code::NoWritablePrimary, addr, vec![Evidence::new(addr, seen.at, description)])
 }
 
 /// Describes the replication state of each direct replica.
-pub(super) fn states(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Evidence> {
-    let words = |replica: &ServerAddr| {
+pub(super) fn replica_states(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Evidence> {
+    let describe = |replica: &ServerAddr| {
         let state = cx.snapshot.servers.get(replica)?;
         let Some(seen) = state.answering() else {
             return state.failure.as_ref().map(|failure| Evidence::of_one_failure(replica, failure));
@@ -139,7 +140,7 @@ pub(super) fn states(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Evidence> {
         let broken = cx.channels_to(seen, addr).find_map(not_replicating);
         Some(Evidence::new(replica, seen.at, broken.unwrap_or_else(|| "replicates".to_owned())))
     };
-    cx.topology.replicas(addr).filter_map(words).collect()
+    cx.topology.replicas(addr).filter_map(describe).collect()
 }
 
 /// Diagnoses writable servers other than the primary, and a cluster in which no primary can be identified.
@@ -148,7 +149,7 @@ pub(super) fn rivals(cx: &Context<'_>) -> Vec<Analysis> {
     let (first, rest) = match (&topology.primary, topology.rivals.split_first()) {
         (Some(primary), Some(_)) => (primary, topology.rivals.as_slice()),
         (None, Some((first, rest))) => (first, rest),
-        (None, None) => return nobody(cx).into_iter().collect(),
+        (None, None) => return no_primary(cx).into_iter().collect(),
         (Some(_), None) => return Vec::new(),
     };
     let Some(seen) = cx.answering(first).filter(|seen| seen.settings.writable()) else { return Vec::new() };
@@ -166,14 +167,14 @@ fn two_writable(
     // brain.
     let apart = cx.topology.co_primary(first) != Some(addr);
     let code = if differ && apart { Code::SplitBrainSuspected } else { Code::TwoWritable };
-    let saw = |addr: &ServerAddr, seen: &Observation, other: &Observation| {
+    let description = |addr: &ServerAddr, seen: &Observation, other: &Observation| {
         let own = seen.executed.subtract(&other.executed).count();
         Evidence::new(addr, seen.at, format!("accepts writes and has {own} transactions that the other lacks"))
     };
-    Analysis::new(code, addr, vec![saw(first, seen, other), saw(addr, other, seen)])
+    Analysis::new(code, addr, vec![description(first, seen, other), description(addr, other, seen)])
 }
 
-fn nobody(cx: &Context<'_>) -> Option<Analysis> {
+fn no_primary(cx: &Context<'_>) -> Option<Analysis> {
     let answering = cx.snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let evidence: Vec<_> = answering
         .map(|(addr, seen)| Evidence::new(addr, seen.at, "answers and cannot be told to be the primary"))

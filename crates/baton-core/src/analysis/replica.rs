@@ -23,7 +23,7 @@ const NET_TIMEOUT_S_BAD: u64 = 60;
 const CONNECT_RETRY_S_BAD: u64 = 60;
 /// Minimum time for which a receiver should keep reconnecting, in seconds. A receiver that gives up sooner stays
 /// stopped after an outage.
-const GIVES_UP_S_MIN: u64 = 3600;
+const RECONNECT_S_MIN: u64 = 3600;
 
 /// Returns the diagnosis for a running server that rejects the probe.
 pub(super) fn refusing(addr: &ServerAddr, state: &ServerState) -> Vec<Analysis> {
@@ -33,23 +33,24 @@ pub(super) fn refusing(addr: &ServerAddr, state: &ServerState) -> Vec<Analysis> 
 }
 
 /// Diagnoses a server that serves existing connections but accepts no new ones.
-pub(super) fn refusing_new(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
+pub(super) fn rejecting_new_connections(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let failure = seen.refuses_new.as_ref()?;
     let code = if failure.kind == FailureKind::Saturated { Code::Saturated } else { Code::NoNewConnections };
     Some(Analysis::new(code, addr, vec![Evidence::new_connection(addr, failure)]))
 }
 
 /// Diagnoses a server on which Baton's account lacks a privilege that a failover step needs.
-pub(super) fn without_rights(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
+pub(super) fn missing_privileges(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let lacks: Vec<&str> = seen.lacks.iter().chain(&seen.setup.optional_rights).map(String::as_str).collect();
-    let saw = || format!("grants the account no {}", lacks.join(", "));
-    (!lacks.is_empty()).then(|| Analysis::new(Code::MissingRights, addr, vec![Evidence::new(addr, seen.at, saw())]))
+    let description = || format!("grants the account no {}", lacks.join(", "));
+    (!lacks.is_empty())
+        .then(|| Analysis::new(Code::MissingRights, addr, vec![Evidence::new(addr, seen.at, description())]))
 }
 
 /// Diagnoses a running server whose statements fail because a disk or a table is full.
-pub(super) fn full(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
-    let saw = "said within the last minutes that a disk or a table is full";
-    seen.full.then(|| Analysis::new(Code::DiskFull, addr, vec![Evidence::new(addr, seen.at, saw)]))
+pub(super) fn disk_full(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
+    let description = "said within the last minutes that a disk or a table is full";
+    seen.full.then(|| Analysis::new(Code::DiskFull, addr, vec![Evidence::new(addr, seen.at, description)]))
 }
 
 /// Diagnoses a server that would become writable, or start replicating, by itself after a restart.
@@ -57,14 +58,14 @@ pub(super) fn full(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
 /// A setting is reported only if Baton is configured to perform that step itself. Otherwise, following the advice would
 /// leave the server read-only or stopped. `skip_replica_start` matters only on a semi-sync replica, which could send
 /// ACKs to an old primary.
-pub(super) fn open_at_start(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
+pub(super) fn unsafe_after_restart(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let matters = |name: &&String| match name.as_str() {
         "skip_replica_start" => cx.policy.repair_replicas && seen.semi_sync.acknowledges(),
         _ => cx.policy.failover.mode == Mode::Automatic,
     };
     let off: Vec<_> = seen.open_at_start.iter().filter(matters).map(String::as_str).collect();
-    let saw = || format!("would start without {}", off.join(" and without "));
-    (!off.is_empty()).then(|| Analysis::new(Code::OpenAtStart, addr, vec![Evidence::new(addr, seen.at, saw())]))
+    let description = || format!("would start without {}", off.join(" and without "));
+    (!off.is_empty()).then(|| Analysis::new(Code::OpenAtStart, addr, vec![Evidence::new(addr, seen.at, description())]))
 }
 
 /// Returns the problems of a server that has a replication channel.
@@ -72,16 +73,20 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -
     if seen.channels.is_empty() {
         return Vec::new();
     }
-    let say = |code, saw: String| Analysis::new(code, addr, vec![Evidence::new(addr, seen.at, saw)]);
-    let below = !matches!(cx.topology.role_of(addr), Role::Primary | Role::CoPrimary);
-    let writable = (below && seen.settings.writable())
-        .then(|| say(Code::ReplicaWritable, "replicates and accepts writes".to_owned()));
+    let diagnose =
+        |code, description: String| Analysis::new(code, addr, vec![Evidence::new(addr, seen.at, description)]);
+    let is_replica = !matches!(cx.topology.role_of(addr), Role::Primary | Role::CoPrimary);
+    let writable = (is_replica && seen.settings.writable())
+        .then(|| diagnose(Code::ReplicaWritable, "replicates and accepts writes".to_owned()));
     let acks = seen.semi_sync.replica_active || seen.semi_sync.replica_enabled == Some(true);
-    let recovery = (acks && seen.settings.relay_log_recovery)
-        .then(|| say(Code::RelayLogRecoveryOnAcker, "acknowledges commits and has relay_log_recovery on".to_owned()));
-    let first_tier = first_tier(cx, addr, seen).map(|saw| say(Code::FirstTierReplicaFailingToConnectToPrimary, saw));
-    let defeated = defeated(seen).map(|saw| say(Code::DetectionDefeated, saw));
-    [writable, recovery, first_tier, defeated].into_iter().flatten().collect()
+    let recovery = (acks && seen.settings.relay_log_recovery).then(|| {
+        diagnose(Code::RelayLogRecoveryOnAcker, "acknowledges commits and has relay_log_recovery on".to_owned())
+    });
+    let first_tier = first_tier(cx, addr, seen)
+        .map(|description| diagnose(Code::FirstTierReplicaFailingToConnectToPrimary, description));
+    let slow_detection_settings =
+        slow_detection_settings(seen).map(|description| diagnose(Code::DetectionDefeated, description));
+    [writable, recovery, first_tier, slow_detection_settings].into_iter().flatten().collect()
 }
 
 fn first_tier(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
@@ -92,7 +97,7 @@ fn first_tier(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option
 
 /// Describes the settings that hide the death of a source or delay the reconnect afterwards. Returns `None` if there
 /// are none.
-fn defeated(seen: &Observation) -> Option<String> {
+fn slow_detection_settings(seen: &Observation) -> Option<String> {
     let net_timeout = (seen.settings.net_timeout_s >= NET_TIMEOUT_S_BAD)
         .then(|| format!("has a net timeout of {} s", seen.settings.net_timeout_s));
     let of_channels = seen.channels.iter().flat_map(of_channel);
@@ -111,8 +116,8 @@ fn of_channel(channel: &Channel) -> Vec<String> {
     let retry_s = channel.connect_retry_s;
     let retry = (retry_s >= CONNECT_RETRY_S_BAD).then(|| format!("connects again only every {retry_s} s"));
     // A retry count of 0 means unlimited retries.
-    let patience_s = channel.retry_count.saturating_mul(retry_s);
-    let gives_up = (channel.retry_count > 0 && patience_s < GIVES_UP_S_MIN)
-        .then(|| format!("gives up after {patience_s} s without its source"));
+    let reconnect_s = channel.retry_count.saturating_mul(retry_s);
+    let gives_up = (channel.retry_count > 0 && reconnect_s < RECONNECT_S_MIN)
+        .then(|| format!("gives up after {reconnect_s} s without its source"));
     [heartbeat, retry, gives_up].into_iter().flatten().collect()
 }

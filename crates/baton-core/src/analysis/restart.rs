@@ -17,8 +17,8 @@ use crate::{
 #[must_use]
 pub fn receivers_to_restart(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<Duty> {
     let wanted = analyses.iter().filter(|analysis| analysis.actionable() && analysis.act == Act::RestartReceivers);
-    let free = |duty: &Duty| policy.rests(&duty.server).is_none();
-    wanted.flat_map(|analysis| of_source(snapshot, &analysis.server)).filter(free).collect()
+    let allowed = |duty: &Duty| policy.rests(&duty.server).is_none();
+    wanted.flat_map(|analysis| of_source(snapshot, &analysis.server)).filter(allowed).collect()
 }
 
 fn of_source(snapshot: &Snapshot, source: &ServerAddr) -> Vec<Duty> {

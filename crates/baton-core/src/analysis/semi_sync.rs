@@ -37,27 +37,27 @@ pub(super) fn analyse(
         (_, true) if stuck => Code::LockedSemiSyncPrimary,
         (true, true) => Code::LockedSemiSyncPrimaryHypothesis,
         (true, false) => Code::NotEnoughValidSemiSyncReplicas,
-        (false, _) => return strangers(cx, addr, seen),
+        (false, _) => return unknown_replicas(cx, addr, seen),
     };
-    let evidence = vec![Evidence::new(addr, seen.at, words(source))];
+    let evidence = vec![Evidence::new(addr, seen.at, describe(source))];
     let since = state.stuck_since.filter(|_| code == Code::LockedSemiSyncPrimary);
     Some(Analysis { since, ..Analysis::new(code, addr, evidence) })
 }
 
-fn words(source: &SemiSyncSource) -> String {
+fn describe(source: &SemiSyncSource) -> String {
     let SemiSyncSource { clients, wait_count, waiting, .. } = source;
     format!("waits for {wait_count} acknowledgements, {clients} replicas can give one, {waiting} sessions wait")
 }
 
 /// Diagnoses a primary that counts more semi-sync clients than Baton knows replicas. Reports nothing until every known
 /// server has been probed successfully.
-fn strangers(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
+fn unknown_replicas(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let known = cx.snapshot.servers.values().all(|state| state.last.is_some());
     let unknown = Durability::strangers(cx.snapshot, addr);
     let clients = seen.semi_sync.source.as_ref()?.clients;
     (known && unknown > 0).then(|| {
-        let saw = format!("counts {clients} acknowledging replicas, {unknown} of them unknown");
-        Analysis::new(Code::PrimaryWithTooManySemiSyncReplicas, addr, vec![Evidence::new(addr, seen.at, saw)])
+        let description = format!("counts {clients} acknowledging replicas, {unknown} of them unknown");
+        Analysis::new(Code::PrimaryWithTooManySemiSyncReplicas, addr, vec![Evidence::new(addr, seen.at, description)])
     })
 }
 

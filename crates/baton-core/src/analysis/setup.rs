@@ -28,7 +28,8 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -
         (Code::ActionWithheld, withheld(cx, seen)),
     ];
     let analysis = |(code, findings): (Code, Vec<String>)| {
-        let evidence: Vec<_> = findings.into_iter().map(|saw| Evidence::new(addr, seen.at, saw)).collect();
+        let evidence: Vec<_> =
+            findings.into_iter().map(|description| Evidence::new(addr, seen.at, description)).collect();
         (!evidence.is_empty()).then(|| Analysis::new(code, addr, evidence))
     };
     findings.into_iter().filter_map(analysis).collect()

@@ -27,36 +27,36 @@ pub(super) fn analyse(
     if hung_ms < Stall::TELL_MS {
         return None;
     }
-    let saw = "commits hang: nothing is executed, nothing is written to its binary log";
-    let mut evidence = vec![Evidence::new(addr, seen.at, saw)];
-    let held_back = why_not(cx, addr, seen).or_else(|| too_early(cx, stall, hung_ms));
-    let act = if held_back.is_some() { Act::Nothing } else { Act::Failover };
-    evidence.extend(held_back.map(|reason| Evidence::new(addr, seen.at, reason)));
+    let description = "commits hang: nothing is executed, nothing is written to its binary log";
+    let mut evidence = vec![Evidence::new(addr, seen.at, description)];
+    let obstacle = failover_obstacle(cx, addr, seen).or_else(|| too_early(cx, stall, hung_ms));
+    let act = if obstacle.is_some() { Act::Nothing } else { Act::Failover };
+    evidence.extend(obstacle.map(|reason| Evidence::new(addr, seen.at, reason)));
     Some(Analysis { since: Some(stall.since), act, ..Analysis::new(Code::StalledPrimary, addr, evidence) })
 }
 
 fn too_early(cx: &Context<'_>, stall: Stall, hung_ms: u64) -> Option<String> {
-    let wanted_ms = cx.policy.detection.stall_ms;
-    let limit_ms = if stall.binlog_writes.is_some() { wanted_ms } else { wanted_ms.max(Stall::BLIND_MS) };
+    let configured_ms = cx.policy.detection.stall_ms;
+    let limit_ms = if stall.binlog_writes.is_some() { configured_ms } else { configured_ms.max(Stall::BLIND_MS) };
     (hung_ms < limit_ms).then(|| format!("nothing is done about it before it has lasted {} s", limit_ms / 1000))
 }
 
 /// Returns the reason that rules out a failover however long the stall lasts, if any.
-fn why_not(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+fn failover_obstacle(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     if cx.policy.failover.stalled == Mode::DetectOnly {
         return Some("nothing is done about it: failover.stalledPrimary is DetectOnly".to_owned());
     }
     // Setting `read_only` blocks behind the hanging commits. Only `offline_mode` can fence the server without blocking.
     let version = seen.identity.version;
     if Durability::found(cx.snapshot, addr).wait_count == 0 && !version.has_offline_mode() {
-        let saw = "its commits wait for no acknowledgement and it has no offline mode: it cannot be fenced while they \
+        let description = "its commits wait for no acknowledgement and it has no offline mode: it cannot be fenced while they \
                    hang; end its process to fail over";
-        return Some(saw.to_owned());
+        return Some(description.to_owned());
     }
-    let well = |(_, seen, channel): &(&ServerAddr, &Observation, &Channel)| {
+    let caught_up = |(_, seen, channel): &(&ServerAddr, &Observation, &Channel)| {
         channel.receiver == Receiver::Running && channel.applier_running && channel.drained(&seen.executed)
     };
-    if !cx.replicas_answering(addr).iter().any(well) {
+    if !cx.responding_replicas(addr).iter().any(caught_up) {
         return Some("no replica has applied all that it received: nothing is done about it".to_owned());
     }
     None

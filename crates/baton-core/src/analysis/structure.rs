@@ -11,7 +11,7 @@ use crate::{
 /// Returns the weaknesses in the binary log and GTID settings of one server.
 pub(super) fn of_server(addr: &ServerAddr, seen: &Observation) -> Vec<Analysis> {
     let settings = &seen.settings;
-    let say = |code, saw: &str| Analysis::new(code, addr, vec![Evidence::new(addr, seen.at, saw)]);
+    let diagnose = |code, description: &str| Analysis::new(code, addr, vec![Evidence::new(addr, seen.at, description)]);
     let binlog = match settings {
         Settings { log_bin: false, .. } => Some("has no binary log"),
         Settings { log_replica_updates: false, .. } if !seen.channels.is_empty() => {
@@ -19,15 +19,15 @@ pub(super) fn of_server(addr: &ServerAddr, seen: &Observation) -> Vec<Analysis> 
         }
         _ => None,
     };
-    let binlog = binlog.map(|saw| say(Code::NoBinaryLog, saw));
+    let binlog = binlog.map(|description| diagnose(Code::NoBinaryLog, description));
     let gtid = (settings.gtid_mode != GtidMode::On)
-        .then(|| say(Code::GtidOff, &format!("has GTID mode {}", gtid_words(settings.gtid_mode))));
+        .then(|| diagnose(Code::GtidOff, &format!("has GTID mode {}", gtid_mode_name(settings.gtid_mode))));
     let statement = (settings.log_bin && settings.binlog_format == BinlogFormat::Statement)
-        .then(|| say(Code::StatementBinlog, "logs statements"));
+        .then(|| diagnose(Code::StatementBinlog, "logs statements"));
     [binlog, gtid, statement].into_iter().flatten().collect()
 }
 
-fn gtid_words(mode: GtidMode) -> &'static str {
+fn gtid_mode_name(mode: GtidMode) -> &'static str {
     match mode {
         GtidMode::Off => "OFF",
         GtidMode::OffPermissive => "OFF_PERMISSIVE",
@@ -44,18 +44,18 @@ pub(super) fn of_source(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation)
     let mode = seen.settings.gtid_mode;
     let differing: Vec<_> = replicas.iter().filter(|(_, replica)| replica.settings.gtid_mode != mode).collect();
     if !differing.is_empty() {
-        let words = |(addr, seen): &&(&ServerAddr, &Observation)| {
-            Evidence::new(addr, seen.at, format!("has GTID mode {}", gtid_words(seen.settings.gtid_mode)))
+        let describe = |(addr, seen): &&(&ServerAddr, &Observation)| {
+            Evidence::new(addr, seen.at, format!("has GTID mode {}", gtid_mode_name(seen.settings.gtid_mode)))
         };
-        found.push(Analysis::new(Code::DifferentGtidModes, addr, differing.iter().map(words).collect()));
+        found.push(Analysis::new(Code::DifferentGtidModes, addr, differing.iter().map(describe).collect()));
     }
     if cx.topology.primary.as_ref() != Some(addr) {
         return found;
     }
     if !replicas.is_empty() && !cx.snapshot.has_account(addr, cx.policy.replication_account) {
-        let saw = "has no channel whose account it could use, the Secret has no replication-username, \
+        let description = "has no channel whose account it could use, the Secret has no replication-username, \
                    and no replica shows one";
-        found.push(Analysis::new(Code::NoReplicationAccount, addr, vec![Evidence::new(addr, seen.at, saw)]));
+        found.push(Analysis::new(Code::NoReplicationAccount, addr, vec![Evidence::new(addr, seen.at, description)]));
     }
     if replicas.len() > 1 {
         found.extend(of_primary(cx, addr, &replicas));
@@ -66,29 +66,29 @@ pub(super) fn of_source(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation)
 fn of_primary(cx: &Context<'_>, addr: &ServerAddr, replicas: &[(&ServerAddr, &Observation)]) -> Vec<Analysis> {
     let logs = |seen: &Observation| seen.settings.log_bin && seen.settings.log_replica_updates;
     let logging: Vec<_> = replicas.iter().copied().filter(|(_, seen)| logs(seen)).collect();
-    let evidence = |about: &[(&ServerAddr, &Observation)], words: &dyn Fn(&Observation) -> String| {
-        about.iter().map(|(addr, seen)| Evidence::new(addr, seen.at, words(seen))).collect::<Vec<_>>()
+    let evidence = |about: &[(&ServerAddr, &Observation)], describe: &dyn Fn(&Observation) -> String| {
+        about.iter().map(|(addr, seen)| Evidence::new(addr, seen.at, describe(seen))).collect::<Vec<_>>()
     };
     let mut found = Vec::new();
     if logging.is_empty() {
-        let words = |_: &Observation| "does not log what it replicates".to_owned();
-        found.push(Analysis::new(Code::NoLoggingReplicas, addr, evidence(replicas, &words)));
+        let describe = |_: &Observation| "does not log what it replicates".to_owned();
+        found.push(Analysis::new(Code::NoLoggingReplicas, addr, evidence(replicas, &describe)));
     }
     let by_gtid = |seen: &Observation| cx.channels_to(seen, addr).all(|channel| channel.auto_position);
-    let stuck: Vec<_> = replicas.iter().copied().filter(|(_, seen)| !by_gtid(seen)).collect();
-    if !stuck.is_empty() {
-        let words = |_: &Observation| "replicates by file and position".to_owned();
-        found.push(Analysis::new(Code::NoFailoverSupport, addr, evidence(&stuck, &words)));
+    let by_position: Vec<_> = replicas.iter().copied().filter(|(_, seen)| !by_gtid(seen)).collect();
+    if !by_position.is_empty() {
+        let describe = |_: &Observation| "replicates by file and position".to_owned();
+        found.push(Analysis::new(Code::NoFailoverSupport, addr, evidence(&by_position, &describe)));
     }
     let series: BTreeSet<_> = logging.iter().map(|(_, seen)| seen.identity.version.series()).collect();
     if series.len() > 1 {
-        let words = |seen: &Observation| format!("is version {}", seen.identity.version);
-        found.push(Analysis::new(Code::MultipleMajorVersionsLoggingReplicas, addr, evidence(&logging, &words)));
+        let describe = |seen: &Observation| format!("is version {}", seen.identity.version);
+        found.push(Analysis::new(Code::MultipleMajorVersionsLoggingReplicas, addr, evidence(&logging, &describe)));
     }
-    let words = |seen: &Observation| format!("logs in format {:?}", seen.settings.binlog_format);
+    let describe = |seen: &Observation| format!("logs in format {:?}", seen.settings.binlog_format);
     let formats: BTreeSet<_> = logging.iter().map(|(_, seen)| seen.settings.binlog_format).collect();
     let mixed = mixtures(&formats);
-    found.extend(mixed.map(|code| Analysis::new(code, addr, evidence(&logging, &words))));
+    found.extend(mixed.map(|code| Analysis::new(code, addr, evidence(&logging, &describe))));
     found
 }
 
@@ -106,11 +106,11 @@ fn mixtures(formats: &BTreeSet<BinlogFormat>) -> impl Iterator<Item = Code> {
 pub(super) fn rings(cx: &Context<'_>) -> Vec<Analysis> {
     let ring = |servers: &Vec<ServerAddr>| {
         let first = servers.first()?;
-        let saw = |addr: &ServerAddr| {
+        let description = |addr: &ServerAddr| {
             let at = cx.snapshot.last(addr).map_or(cx.snapshot.at, |seen| seen.at);
             Evidence::new(addr, at, format!("replicates in a ring of {} servers", servers.len()))
         };
-        Some(Analysis::new(Code::CycleDetected, first, servers.iter().map(saw).collect()))
+        Some(Analysis::new(Code::CycleDetected, first, servers.iter().map(description).collect()))
     };
     cx.topology.rings.iter().filter_map(ring).collect()
 }

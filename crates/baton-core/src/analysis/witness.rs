@@ -14,7 +14,7 @@ use crate::{
 
 /// Time after a source stops responding during which a replica is not accepted as a witness, if that replica already
 /// failed to connect while the source was alive. In milliseconds.
-const APART_MS: u64 = 10_000;
+const PARTITION_MS: u64 = 10_000;
 /// Longest useful heartbeat interval, in milliseconds. With a longer one, waiting for a missed heartbeat would take too
 /// long.
 pub(super) const HEARTBEAT_MS_MAX: u64 = 10_000;
@@ -25,11 +25,11 @@ const CONNECT_MS: u64 = 2000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Verdict {
     /// The replica received something from the source after the failure began.
-    Hears,
+    InContact,
     /// No conclusion yet: the replica's latest probe is too old, or the source has not been quiet for long enough.
     Waiting,
     /// The receiver runs, but heartbeats are off or too rare to show whether the source is alive.
-    Deaf,
+    NoHeartbeats,
     /// The replica receives nothing, but the cause need not be the source. For example, a user stopped the receiver.
     NoEvidence,
     /// The replica lost its connection in this failure, or its heartbeats are overdue.
@@ -54,13 +54,13 @@ pub(super) struct Suspect<'a> {
 }
 
 /// Returns the verdict of every direct replica of the suspect.
-pub(super) fn ask(cx: &Context<'_>, suspect: Suspect<'_>) -> Vec<Witness> {
+pub(super) fn collect(cx: &Context<'_>, suspect: Suspect<'_>) -> Vec<Witness> {
     let replicas = cx.topology.replicas(suspect.addr);
     let states = replicas.filter_map(|addr| Some((addr, cx.snapshot.servers.get(addr)?)));
-    states.map(|(addr, state)| question(cx, suspect, addr, state)).collect()
+    states.map(|(addr, state)| evaluate_replica(cx, suspect, addr, state)).collect()
 }
 
-fn question(cx: &Context<'_>, suspect: Suspect<'_>, addr: &ServerAddr, state: &ServerState) -> Witness {
+fn evaluate_replica(cx: &Context<'_>, suspect: Suspect<'_>, addr: &ServerAddr, state: &ServerState) -> Witness {
     let Some(seen) = state.answering() else {
         let failed = Evidence::of_failure(addr, state).into_iter().next();
         let evidence = failed.unwrap_or_else(|| Evidence::new(addr, cx.snapshot.at, "was not looked at yet"));
@@ -68,14 +68,14 @@ fn question(cx: &Context<'_>, suspect: Suspect<'_>, addr: &ServerAddr, state: &S
     };
     // If a replica has several channels to the source, any channel that still receives decides the verdict.
     let channels = cx.channels_to(seen, suspect.addr);
-    let verdicts = channels.map(|channel| judge(cx, suspect, state, seen, channel));
-    let (verdict, saw) = verdicts
+    let verdicts = channels.map(|channel| evaluate_channel(cx, suspect, state, seen, channel));
+    let (verdict, description) = verdicts
         .min_by_key(|(verdict, _)| *verdict)
         .unwrap_or((Verdict::NoEvidence, "it does not replicate from it".to_owned()));
-    Witness { verdict, evidence: Evidence::new(addr, seen.at, saw) }
+    Witness { verdict, evidence: Evidence::new(addr, seen.at, description) }
 }
 
-fn judge(
+fn evaluate_channel(
     cx: &Context<'_>,
     suspect: Suspect<'_>,
     state: &ServerState,
@@ -87,60 +87,67 @@ fn judge(
     if seen.at < suspect.since {
         return (Verdict::Waiting, "was not looked at since the failure began".to_owned());
     }
-    let heard_since = known.heard_after >= Some(suspect.since);
+    let contact_since_failure = known.heard_after >= Some(suspect.since);
     if channel.receiver == Receiver::Running {
         let heard_at = known.heard_at.unwrap_or(seen.at).max(cx.snapshot.watching_since).max(back.unwrap_or_default());
         // Measure up to the start of the probe, because a slow probe may show the state at that time.
-        return running(cx, channel, seen.began().since_ms(heard_at), heard_since);
+        return running(cx, channel, seen.began().since_ms(heard_at), contact_since_failure);
     }
-    let words = receiver(channel);
-    if heard_since && known.lost_at.is_none() && channel.receiver == Receiver::Connecting {
-        return (Verdict::Hears, format!("was refused by it after the failure began: {words}"));
+    let receiver_state = receiver(channel);
+    if contact_since_failure && known.lost_at.is_none() && channel.receiver == Receiver::Connecting {
+        return (Verdict::InContact, format!("was refused by it after the failure began: {receiver_state}"));
     }
     let slack_ms = cx.policy.detection.answer_ms;
     if let Some(back) = back
         && known.lost_at <= Some(back)
         && !failed_again(channel, seen.at, back, slack_ms)
     {
-        return (Verdict::NoEvidence, format!("{words}, and it may have been cut off itself until a moment ago"));
+        return (
+            Verdict::NoEvidence,
+            format!("{receiver_state}, and it may have been cut off itself until a moment ago"),
+        );
     }
-    if apart(cx, suspect, seen, channel, known.trying_since) {
-        return (Verdict::NoEvidence, format!("{words}, as it did for long while its source lived"));
+    if partitioned_earlier(cx, suspect, seen, channel, known.trying_since) {
+        return (Verdict::NoEvidence, format!("{receiver_state}, as it did for long while its source lived"));
     }
     let in_this_failure = |at: Option<Mono>| at.is_some_and(|at| Some(at.plus_ms(slack_ms)) >= suspect.alive_at);
     if in_this_failure(known.lost_at) || failed_again(channel, seen.at, suspect.since, slack_ms) {
-        return (Verdict::Lost, format!("lost it: {words}"));
+        return (Verdict::Lost, format!("lost it: {receiver_state}"));
     }
     let left_at = known.left_at.filter(|_| channel.receiver == Receiver::Connecting && in_this_failure(known.left_at));
     // A reconnect that began before the failure may be an ordinary restart, and gets extra time. One that began later
     // means that the receiver lost the source, or that Baton restarted it as a test.
-    let patience_ms = if left_at < Some(suspect.since) { slack_ms.max(CONNECT_MS) } else { slack_ms };
+    let connect_ms = if left_at < Some(suspect.since) { slack_ms.max(CONNECT_MS) } else { slack_ms };
     match left_at {
         // A receiver that was just restarted also shows `Connecting` until it has connected.
-        Some(left) if seen.at.since_ms(left) < patience_ms => (Verdict::Waiting, format!("{words} since a moment ago")),
-        Some(_) => (Verdict::Lost, format!("lost it: {words}")),
-        None if channel.receiver == Receiver::Stopped && known.lost_at.is_none() => {
-            (Verdict::NoEvidence, format!("{words} and was not stopped by the failure"))
+        Some(left) if seen.at.since_ms(left) < connect_ms => {
+            (Verdict::Waiting, format!("{receiver_state} since a moment ago"))
         }
-        None => (Verdict::NoEvidence, format!("{words} and proves nothing about this failure")),
+        Some(_) => (Verdict::Lost, format!("lost it: {receiver_state}")),
+        None if channel.receiver == Receiver::Stopped && known.lost_at.is_none() => {
+            (Verdict::NoEvidence, format!("{receiver_state} and was not stopped by the failure"))
+        }
+        None => (Verdict::NoEvidence, format!("{receiver_state} and proves nothing about this failure")),
     }
 }
 
-fn running(cx: &Context<'_>, channel: &Channel, quiet_ms: u64, heard_since: bool) -> (Verdict, String) {
+fn running(cx: &Context<'_>, channel: &Channel, quiet_ms: u64, contact_since_failure: bool) -> (Verdict, String) {
     let interval_ms = channel.heartbeat_interval_ms.filter(|interval_ms| *interval_ms > 0);
     match interval_ms {
         Some(interval_ms) if quiet_ms >= cx.policy.detection.silence_ms(interval_ms) => (
             Verdict::Lost,
             format!("heard nothing from it for {quiet_ms} ms, heartbeats are due every {interval_ms} ms"),
         ),
-        _ if heard_since => (Verdict::Hears, "heard it after the failure began".to_owned()),
+        _ if contact_since_failure => (Verdict::InContact, "heard it after the failure began".to_owned()),
         Some(interval_ms) if interval_ms <= HEARTBEAT_MS_MAX => {
             (Verdict::Waiting, format!("its receiver runs and has been quiet for only {quiet_ms} ms"))
         }
         Some(interval_ms) => {
-            (Verdict::Deaf, format!("its receiver runs, and a heartbeat is due only every {interval_ms} ms"))
+            (Verdict::NoHeartbeats, format!("its receiver runs, and a heartbeat is due only every {interval_ms} ms"))
         }
-        None => (Verdict::Deaf, "its receiver runs, and no heartbeat would show whether it hears it".to_owned()),
+        None => {
+            (Verdict::NoHeartbeats, "its receiver runs, and no heartbeat would show whether it hears it".to_owned())
+        }
     }
 }
 
@@ -148,8 +155,8 @@ fn running(cx: &Context<'_>, channel: &Channel, quiet_ms: u64, heard_since: bool
 /// assumed if the receiver had been reconnecting for longer than one attempt takes while the source was still alive.
 ///
 /// Returns false if the source refuses connections, because its process is then gone. Also returns false once the
-/// source has been unresponsive for `APART_MS`, because its host may have failed gradually.
-fn apart(
+/// source has been unresponsive for `PARTITION_MS`, because its host may have failed gradually.
+fn partitioned_earlier(
     cx: &Context<'_>,
     suspect: Suspect<'_>,
     seen: &Observation,
@@ -161,8 +168,8 @@ fn apart(
     let attempt_s = channel.connect_retry_s.saturating_add(seen.settings.net_timeout_s);
     let attempt_ms = attempt_s.saturating_mul(1000).saturating_add(cx.policy.detection.answer_ms);
     let tried = trying_since.map(|since| since.plus_ms(attempt_ms));
-    let lately = cx.snapshot.at.since_ms(suspect.since) < APART_MS;
-    silent && lately && tried.is_some() && tried <= suspect.alive_at
+    let recent = cx.snapshot.at.since_ms(suspect.since) < PARTITION_MS;
+    silent && recent && tried.is_some() && tried <= suspect.alive_at
 }
 
 #[cfg(test)]
@@ -173,13 +180,13 @@ mod tests {
         testing::snapshot::{Cluster, policy},
     };
 
-    /// Probes `looks` times, 500 ms apart, with a new failed connection attempt of the replica before each probe.
+    /// Probes `probes` times, 500 ms apart, with a new failed connection attempt of the replica before each probe.
     /// Returns whether the analysis then calls for a failover.
-    fn tries(cluster: &mut Cluster, looks: u32) -> bool {
-        for attempt in 0..looks {
+    fn tries(cluster: &mut Cluster, probes: u32) -> bool {
+        for attempt in 0..probes {
             let channel = &mut cluster.server("r1").observation.channels[0];
             channel.receiver = Receiver::Connecting;
-            channel.receiver_error = Some(ThreadError { code: 2003, message: format!("{looks}, attempt {attempt}") });
+            channel.receiver_error = Some(ThreadError { code: 2003, message: format!("{probes}, attempt {attempt}") });
             cluster.advance(500);
             cluster.look();
         }
@@ -193,7 +200,7 @@ mod tests {
     /// The replica reports a new error with each attempt, but the cause is the network between it and the source.
     #[test]
     fn replica_cut_off_before_the_failure_is_no_evidence_at_first() {
-        for (before, kind, looks, dead) in [
+        for (before, kind, probes, dead) in [
             (2, FailureKind::Silent, 3, true),
             (40, FailureKind::Silent, 3, false),
             (40, FailureKind::Silent, 22, true),
@@ -203,7 +210,7 @@ mod tests {
             cluster.look();
             assert!(!tries(&mut cluster, before));
             cluster.fail("p", kind);
-            assert_eq!(tries(&mut cluster, looks), dead, "{kind:?} for {looks} looks after {before}");
+            assert_eq!(tries(&mut cluster, probes), dead, "{kind:?} for {probes} looks after {before}");
         }
     }
 
@@ -214,12 +221,12 @@ mod tests {
         cluster.server("r1").observation.channels[0].receiver = Receiver::Connecting;
         cluster.look();
         cluster.fail("p", FailureKind::Silent);
-        for (looks, dead) in [(3, false), (1, true)] {
-            for _ in 0..looks {
+        for (probes, dead) in [(3, false), (1, true)] {
+            for _ in 0..probes {
                 cluster.advance(500);
                 cluster.look();
             }
-            assert_eq!(fails_over(&cluster), dead, "{looks}");
+            assert_eq!(fails_over(&cluster), dead, "{probes}");
         }
     }
 }

@@ -15,10 +15,10 @@ pub fn decide_acked(ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool)
         Ok(chosen) if hangs(chosen) => chosen.server.clone(),
         _ => return (first, false),
     };
-    let mut passed = ballot.rejected.clone();
+    let mut skipped = ballot.rejected.clone();
     for _ in 1..TRIED_MAX {
-        passed.insert(last, "too few replicas would be left to acknowledge for it".to_owned());
-        let next = decide(&Ballot { rejected: &passed, ..*ballot });
+        skipped.insert(last, "too few replicas would be left to acknowledge for it".to_owned());
+        let next = decide(&Ballot { rejected: &skipped, ..*ballot });
         last = match &next.outcome {
             Ok(chosen) if hangs(chosen) => chosen.server.clone(),
             Ok(_) => return (next, false),

@@ -13,16 +13,16 @@ const PREFERRED_MS: u64 = 3000;
 
 /// Returns the server to catch up and promote, or `None` if a catch-up is impossible or unnecessary.
 ///
-/// `complete` lists the eligible servers that have every transaction. `front` is the most advanced server, and `set` is
+/// `complete` lists the eligible servers that have every transaction. `leading` is the most advanced server, and `set` is
 /// its GTID set.
-pub(super) fn catcher(
+pub(super) fn catch_up_candidate(
     ballot: &Ballot<'_>,
     all: &BTreeMap<&ServerAddr, GtidSet>,
     eligible: &BTreeSet<&ServerAddr>,
     complete: &[&ServerAddr],
-    (front, set): (&ServerAddr, &GtidSet),
+    (leading, set): (&ServerAddr, &GtidSet),
 ) -> Option<Chosen> {
-    let from = ballot.replicas.get(front).filter(|_| serves(ballot, front))?;
+    let from = ballot.replicas.get(leading).filter(|_| can_be_source(ballot, leading))?;
     let can = |addr: &&ServerAddr| {
         let seen = ballot.replicas.get(*addr);
         let missing = all.get(*addr).map(|own| set.subtract(own)).unwrap_or_default();
@@ -47,12 +47,12 @@ pub(super) fn catcher(
         Some(_) => return None,
     };
     let loss = loss(ballot, set, set);
-    let catch_up = Some(CatchUp { from: front.clone(), patience_ms });
+    let catch_up = Some(CatchUp { from: leading.clone(), patience_ms });
     (!matches!(loss, Loss::AtLeast(_))).then(|| Chosen { server: best.clone(), set: set.clone(), catch_up, loss })
 }
 
 /// Checks whether a replica can be a catch-up source: it can pass on all its transactions, and none of them is errant.
-fn serves(ballot: &Ballot<'_>, addr: &ServerAddr) -> bool {
+fn can_be_source(ballot: &Ballot<'_>, addr: &ServerAddr) -> bool {
     let Some(seen) = ballot.replicas.get(addr) else { return false };
     let applies =
         seen.channels.iter().all(|channel| channel.applier_error.is_none() || channel.drained(&seen.executed));

@@ -8,22 +8,22 @@ use crate::{id::ServerAddr, observation::Observation};
 
 /// Restricts `pool` to the writable co-primary, if there is one. Fails if that server cannot be chosen.
 pub(super) fn narrow<'a>(ballot: &Ballot<'a>, pool: Vec<&'a ServerAddr>) -> Result<Vec<&'a ServerAddr>, NoCandidate> {
-    match open(ballot).map(|(open, _)| open) {
-        Some(open) if !pool.contains(&open) || ballot.wanted.is_some_and(|wanted| wanted != open) => {
-            Err(NoCandidate::CoPrimary(open.clone()))
+    match find_writable(ballot).map(|(writable, _)| writable) {
+        Some(writable) if !pool.contains(&writable) || ballot.wanted.is_some_and(|wanted| wanted != writable) => {
+            Err(NoCandidate::CoPrimary(writable.clone()))
         }
-        Some(open) => Ok(vec![open]),
+        Some(writable) => Ok(vec![writable]),
         None => Ok(pool),
     }
 }
 
 /// Checks that no co-primary other than `server` is writable.
 pub(super) fn allows(ballot: &Ballot<'_>, server: &ServerAddr) -> bool {
-    open(ballot).is_none_or(|(open, _)| open == server)
+    find_writable(ballot).is_none_or(|(writable, _)| writable == server)
 }
 
 /// Returns the replica that the old primary replicated from, if that replica is writable.
-pub(super) fn open<'a>(ballot: &Ballot<'a>) -> Option<(&'a ServerAddr, &'a Observation)> {
+pub(super) fn find_writable<'a>(ballot: &Ballot<'a>) -> Option<(&'a ServerAddr, &'a Observation)> {
     let followed = &ballot.old.filter(|old| !old.channels.is_empty())?.channels;
     ballot.replicas.iter().find(|(addr, seen)| {
         let names = |uuid: &String| *uuid == seen.identity.uuid;
@@ -47,9 +47,9 @@ mod tests {
     };
 
     /// Selects a candidate after `a` fails. `a` and `b` replicate from each other, and the preferred `r` replicates
-    /// from `a`. `open` makes `b` writable. `more` gives `b` additional transactions written by the server with that
+    /// from `a`. `writable` makes `b` writable. `more` gives `b` additional transactions written by the server with that
     /// number.
-    fn chosen(open: bool, more: Option<u32>, wanted: Option<&ServerAddr>) -> Result<ServerAddr, NoCandidate> {
+    fn chosen(writable: bool, more: Option<u32>, wanted: Option<&ServerAddr>) -> Result<ServerAddr, NoCandidate> {
         let mut cluster = Cluster::default();
         ["a", "b", "r"].into_iter().for_each(|name| {
             cluster.add(name);
@@ -58,7 +58,7 @@ mod tests {
         cluster.follow("r", "a");
         cluster.follow("a", "b");
         let b = &mut cluster.server("b").observation;
-        (b.settings.read_only, b.settings.super_read_only) = (!open, !open);
+        (b.settings.read_only, b.settings.super_read_only) = (!writable, !writable);
         if let Some(writer) = more {
             b.executed = b.executed.union(&transactions(writer, 3));
         }

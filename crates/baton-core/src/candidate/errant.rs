@@ -15,20 +15,20 @@ pub(super) fn errant(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation)
     let source_uuid = || seen.channels.iter().find_map(|channel| channel.source_uuid.as_deref());
     let old_uuid = ballot.old_uuid.or_else(source_uuid);
     let unseen = match seen.identity.version.flavor {
-        Flavor::MySql => seen.total().subtract(&shown(ballot, addr)),
+        Flavor::MySql => seen.total().subtract(&known_on_old_primary(ballot, addr)),
         // Without the old primary's server ID, its writes since the last probe cannot be distinguished from errant
         // ones.
         Flavor::MariaDb if old_uuid.is_none() => GtidSet::default(),
         Flavor::MariaDb => unseen_in_binlog(ballot, seen),
     };
-    let unseen = unseen.subtract(&fed(ballot, seen, &unseen));
-    let co_primary = co_primary::open(ballot).map(|(_, seen)| seen.identity.uuid.as_str());
+    let unseen = unseen.subtract(&from_feeds(ballot, seen, &unseen));
+    let co_primary = co_primary::find_writable(ballot).map(|(_, seen)| seen.identity.uuid.as_str());
     let others = ballot.chosen_before.iter().map(String::as_str).chain(co_primary);
     old_uuid.into_iter().chain(others).fold(unseen, |left, uuid| left.subtract(&left.of_source(uuid)))
 }
 
 /// Returns the part of `unseen` that came through an external feed of the old primary after its last probe.
-fn fed(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
+fn from_feeds(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
     if unseen.is_empty() || ballot.old.is_some_and(|old| old.outside.channels.is_empty()) {
         return GtidSet::default();
     }
@@ -46,7 +46,7 @@ fn fed(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
 }
 
 /// Returns the old primary's known GTID set. If it is unknown, returns the union of the other replicas' executed sets.
-fn shown(ballot: &Ballot<'_>, addr: &ServerAddr) -> GtidSet {
+fn known_on_old_primary(ballot: &Ballot<'_>, addr: &ServerAddr) -> GtidSet {
     ballot.old_set.cloned().unwrap_or_else(|| {
         let others = ballot.replicas.iter().filter(|(other, _)| *other != addr);
         others.fold(GtidSet::default(), |known, (_, other)| known.union(&other.executed))

@@ -15,14 +15,14 @@ pub(super) fn allowed(ballot: &Ballot<'_>, chosen: Chosen, accept: bool) -> Resu
     }
 }
 
-/// Returns the confirmed commits that a server with `set` lacks, as far as that is known. `front` is the set of the
+/// Returns the confirmed commits that a server with `set` lacks, as far as that is known. `leading` is the set of the
 /// most advanced replica.
-pub(super) fn loss(ballot: &Ballot<'_>, set: &GtidSet, front: &GtidSet) -> Loss {
+pub(super) fn loss(ballot: &Ballot<'_>, set: &GtidSet, leading: &GtidSet) -> Loss {
     // A MariaDB primary's position includes commits that still wait for an ACK. With lossless semi-sync, ignore it: the
     // replicas have every confirmed commit.
     let mariadb = ballot.replicas.values().any(|seen| seen.identity.version.flavor == Flavor::MariaDb);
     let seen = ballot.old_set.filter(|_| !mariadb || !ballot.lossless).cloned().unwrap_or_default();
-    let missing = seen.union(front).subtract(set);
+    let missing = seen.union(leading).subtract(set);
     // If every replica has a filter that the old primary was not seen to have, confirmed rows may have been dropped on
     // all of them.
     let shown = ballot.old.map(|old| old.setup.filters.clone()).unwrap_or_default();

@@ -26,12 +26,12 @@ pub(super) fn exclusion(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observati
     let rejected = ballot.rejected.get(addr).cloned();
     rejected
         .or_else(|| owned_elsewhere(ballot))
-        .or_else(|| unwanted(ballot, addr, seen))
+        .or_else(|| excluded_by_spec(ballot, addr, seen))
         .or_else(|| cannot_be_source(seen).map(str::to_owned))
-        .or_else(|| wrong_data(ballot, addr, seen))
+        .or_else(|| data_problem(ballot, addr, seen))
         .or_else(|| cannot_apply(ballot, seen))
         .or_else(|| lagging(ballot, seen))
-        .or_else(|| distance(ballot, addr, seen))
+        .or_else(|| location_problem(ballot, addr, seen))
 }
 
 /// Formats the message for a server whose owner lock is held by another `MysqlCluster`.
@@ -50,7 +50,7 @@ fn owned_elsewhere(ballot: &Ballot<'_>) -> Option<String> {
     old.into_iter().chain(replicas).find_map(|(addr, seen)| Some(other_owner(addr, seen.setup.other_owner?)))
 }
 
-fn unwanted(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+fn excluded_by_spec(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let rule = rule_of(addr, seen, ballot.policy);
     if rule == PromotionRule::MustNot {
         return Some("its promotion rule is MustNot".to_owned());
@@ -75,8 +75,8 @@ fn cannot_be_source(seen: &Observation) -> Option<&'static str> {
     }
 }
 
-fn wrong_data(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
-    if holds(Rule::EmptyIsReset) && seen.total().is_empty() && somebody_wrote(ballot) {
+fn data_problem(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+    if holds(Rule::EmptyIsReset) && seen.total().is_empty() && has_transactions(ballot) {
         return Some(EMPTY.to_owned());
     }
     let errant = errant(ballot, addr, seen);
@@ -94,7 +94,7 @@ fn wrong_data(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Opt
 }
 
 /// Checks whether the cluster has any transaction. Only then is an empty server suspicious.
-fn somebody_wrote(ballot: &Ballot<'_>) -> bool {
+fn has_transactions(ballot: &Ballot<'_>) -> bool {
     let old = ballot.old_set.is_some_and(|old| !old.is_empty());
     old || ballot.replicas.values().any(|seen| !seen.total().is_empty())
 }
@@ -133,7 +133,7 @@ fn lagging(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
 
 /// Returns why `promotion.within` excludes a server: it is in another zone or region than the old primary, or a
 /// location is unknown.
-fn distance(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
+fn location_problem(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let old = facts_of(ballot.old_primary, ballot.old, ballot.policy);
     let own = facts_of(addr, Some(seen), ballot.policy);
     let (what, query, old_place, own_place) = match ballot.policy.promotion.within {
@@ -164,10 +164,10 @@ pub(super) fn too_new(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation
         || ballot.replicas.iter().filter(|(other, it)| *other != addr && !is_broken(it)).map(|(_, other)| other);
     let most = |count: usize| count * 2 > others().count();
     let older = others().filter(|other| other.identity.version.series() < seen.identity.version.series());
-    let plainer = others().filter(|other| other.settings.binlog_format < seen.settings.binlog_format);
+    let lower_format = others().filter(|other| other.settings.binlog_format < seen.settings.binlog_format);
     if most(older.count()) {
         Some(NEWER_THAN_MOST)
-    } else if most(plainer.count()) {
+    } else if most(lower_format.count()) {
         Some("most replicas log in a format that cannot follow its own")
     } else {
         None

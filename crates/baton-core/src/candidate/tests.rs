@@ -42,7 +42,7 @@ fn chosen_by(saw: bool, change: impl Fn(&mut Cluster, &mut Policy)) -> (Result<S
         semi_sync: true,
         lossless: true,
     });
-    let first = decision.candidates.iter().find(|judged| judged.server == addr("r1")).unwrap();
+    let first = decision.candidates.iter().find(|listed| listed.server == addr("r1")).unwrap();
     (decision.outcome.map(|chosen| chosen.server), first.reason.clone())
 }
 

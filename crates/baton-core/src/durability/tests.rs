@@ -25,7 +25,7 @@ fn fencing_quorum_is_n_minus_w_plus_one() {
 /// The primary counts a reconnected replica twice. Fencing must not wait for the dead connection.
 #[test]
 fn lingering_connection_is_not_counted_as_another_semi_sync_replica() {
-    let world = |named: Option<&[u32]>| {
+    let found_with = |named: Option<&[u32]>| {
         let mut cluster = Cluster::primary_and_replicas(2);
         cluster.semi_sync(1);
         let source = cluster.server("p").observation.semi_sync.source.as_mut().unwrap();
@@ -33,9 +33,9 @@ fn lingering_connection_is_not_counted_as_another_semi_sync_replica() {
         source.replicas = named.map(|named| named.iter().copied().map(uuid).collect());
         Durability::found(&cluster.look(), &addr("p"))
     };
-    assert_eq!(world(None).ackers_count(), 4, "only counted");
-    assert_eq!(world(Some(&[2, 3])).ackers_count(), 2, "all of them known");
-    assert_eq!(world(Some(&[2, 3, 9])).ackers_count(), 3, "one of them not known");
+    assert_eq!(found_with(None).ackers_count(), 4, "only counted");
+    assert_eq!(found_with(Some(&[2, 3])).ackers_count(), 2, "all of them known");
+    assert_eq!(found_with(Some(&[2, 3, 9])).ackers_count(), 3, "one of them not known");
 }
 
 /// The primary has just listed `r3`. Semi-sync is now disabled there, and the other replicas have all its transactions.
@@ -160,7 +160,7 @@ fn replica_that_lost_its_data_and_channel_still_counts_in_n() {
 #[test]
 fn replica_that_lost_data_counts_once_others_have_the_primary_set() {
     let mut cluster = Cluster::primary_and_replicas(2);
-    let mut looks = |primary: u64, other: u64| {
+    let mut probes = |primary: u64, other: u64| {
         cluster.server("p").observation.executed = transactions(1, primary);
         let seen = &mut cluster.server("r2").observation;
         (seen.executed, seen.channels[0].received) = (transactions(1, other), transactions(1, other));
@@ -170,9 +170,9 @@ fn replica_that_lost_data_counts_once_others_have_the_primary_set() {
         let replicas = ["r1", "r2"].map(addr);
         vouching(&snapshot, &replicas).into_iter().map(|addr| addr.host().to_owned()).collect::<Vec<_>>()
     };
-    assert_eq!(looks(120, 110), ["r2"]);
-    assert_eq!(looks(300, 119), ["r2"]);
-    assert_eq!(looks(300, 120), ["r1", "r2"]);
+    assert_eq!(probes(120, 110), ["r2"]);
+    assert_eq!(probes(300, 119), ["r2"]);
+    assert_eq!(probes(300, 120), ["r1", "r2"]);
 }
 
 /// The number of semi-sync clients is unknown if the primary was never probed.

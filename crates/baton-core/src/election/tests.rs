@@ -136,13 +136,13 @@ fn longer_lease_duration_is_honored_but_shorter_or_invalid_ones_are_not() {
     for (duration, wait_ms) in [("15s", 15_000), ("1s", 3_000), ("-", 3_000), ("-7s", 3_000), ("2147483647s", 600_000)]
     {
         let mut machine = Election::new(ME, Timing::FAST);
-        let mut look = |now| {
+        let mut probe = |now| {
             machine.step(Mono(now), Input::Tick);
             machine.step(Mono(now), Input::Observed(Some(lease(&["b", "1", duration, "-"]))))
         };
-        look(0);
-        assert!(matches!(look(wait_ms - 1), Effect::Sleep { ms: 1 }), "{duration}");
-        let taken = look(wait_ms);
+        probe(0);
+        assert!(matches!(probe(wait_ms - 1), Effect::Sleep { ms: 1 }), "{duration}");
+        let taken = probe(wait_ms);
         assert_eq!(effect_text(&taken), "replace 1 by me 3s x1 acquired", "{duration}");
     }
 }

@@ -172,8 +172,8 @@ fn orchestrator(about: &About<'_>, recovery: &Recovery) -> [String; 23] {
         (false, true) => "master",
         (false, false) => "intermediate-master",
     };
-    let judged: Vec<_> = recovery.candidates.iter().map(|judged| judged.server.clone()).collect();
-    let replicas = if judged.is_empty() { about.replicas } else { &judged };
+    let candidates: Vec<_> = recovery.candidates.iter().map(|candidates| candidates.server.clone()).collect();
+    let replicas = if candidates.is_empty() { about.replicas } else { &candidates };
     let list = |servers: &[ServerAddr]| servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let successor = successor(recovery);
     let automatic = |mode: Mode| (mode == Mode::Automatic && !about.policy.paused).to_string();
@@ -219,7 +219,7 @@ mod tests {
         },
     };
 
-    fn told(recovery: &Recovery, on: Event) -> BTreeMap<&'static str, String> {
+    fn variables_of(recovery: &Recovery, on: Event) -> BTreeMap<&'static str, String> {
         let policy = policy();
         let replicas = [addr("r1"), addr("r2")];
         let about = About {
@@ -238,24 +238,24 @@ mod tests {
         all.into_iter().collect()
     }
 
-    fn is(told: &BTreeMap<&'static str, String>, wanted: &[(&str, &str)]) {
+    fn is(variables_of: &BTreeMap<&'static str, String>, wanted: &[(&str, &str)]) {
         for (name, value) in wanted {
-            assert_eq!(told.get(name).map(String::as_str), Some(*value), "{name}");
+            assert_eq!(variables_of.get(name).map(String::as_str), Some(*value), "{name}");
         }
     }
 
     #[test]
     fn orchestrator_and_baton_variables_describe_the_failover() {
         let mut record = recovery(7, "a", &addr("p"));
-        let told_before = told(&record, Event::OnFailureDetection);
+        let before_start = variables_of(&record, Event::OnFailureDetection);
         is(
-            &told_before,
+            &before_start,
             &[("ORC_FAILURE_TYPE", "DeadMaster"), ("ORC_COUNT_REPLICAS", "2"), ("ORC_SUCCESSOR_HOST", "")],
         );
-        is(&told_before, &[("ORC_IS_SUCCESSFUL", "false"), ("ORC_INSTANCE_TYPE", "master"), ("ORC_COMMAND", "")]);
+        is(&before_start, &[("ORC_IS_SUCCESSFUL", "false"), ("ORC_INSTANCE_TYPE", "master"), ("ORC_COMMAND", "")]);
         record.new_primary = Some(addr("r1"));
         record.phase = Phase::Promoting;
-        is(&told(&record, Event::PostFailover), &[("ORC_SUCCESSOR_HOST", ""), ("BATON_NEW_PRIMARY", "")]);
+        is(&variables_of(&record, Event::PostFailover), &[("ORC_SUCCESSOR_HOST", ""), ("BATON_NEW_PRIMARY", "")]);
         record.phase = Phase::Writable;
         record.lost_replicas = vec![addr("r2"), addr("r3")];
         let step = |step: &str, server, started_ms, took_ms, outcome| StepRecord {
@@ -269,7 +269,7 @@ mod tests {
             step("Unfence", "r1", 40, 7, Outcome::Done),
             step("Repoint", "r2", 50, 9, Outcome::Failed("gone".to_owned())),
         ];
-        let after = told(&record, Event::PostPrimaryFailover);
+        let after = variables_of(&record, Event::PostPrimaryFailover);
         is(&after, &[("ORC_SUCCESSOR_HOST", "r1"), ("ORC_SUCCESSOR_PORT", "3306"), ("ORC_SUCCESSOR_ALIAS", "second")]);
         is(&after, &[("ORC_LOST_REPLICAS", "r2:3306,r3:3306"), ("ORC_IS_SUCCESSFUL", "true")]);
         is(&after, &[("BATON_EVENT", "PostPrimaryFailover"), ("BATON_HOOK", "tell"), ("BATON_EPOCH", "7")]);
@@ -281,9 +281,9 @@ mod tests {
     fn a_forced_failover_to_a_named_server_is_orchestrators_takeover() {
         let mut record = recovery(7, "a", &addr("p"));
         FORCED.clone_into(&mut record.cause.analysis);
-        is(&told(&record, Event::PreFailover), &[("ORC_COMMAND", "force-master-failover")]);
+        is(&variables_of(&record, Event::PreFailover), &[("ORC_COMMAND", "force-master-failover")]);
         record.candidate = Some(addr("r2"));
-        is(&told(&record, Event::PreFailover), &[("ORC_COMMAND", "force-master-takeover")]);
+        is(&variables_of(&record, Event::PreFailover), &[("ORC_COMMAND", "force-master-takeover")]);
     }
 
     #[test]
@@ -297,13 +297,13 @@ mod tests {
             max_block_ms: 1000,
             requested_by: "ann".to_owned(),
         });
-        let before = told(&record, Event::PreSwitchover);
+        let before = variables_of(&record, Event::PreSwitchover);
         is(&before, &[("BATON_NEW_PRIMARY", "r2:3306"), ("BATON_SWITCHOVER", "tonight")]);
         is(&before, &[("ORC_COMMAND", "graceful-master-takeover"), ("ORC_FAILURE_TYPE", "DeadMaster")]);
         is(&before, &[("BATON_REQUESTED_BY", "ann"), ("BATON_TIME", "2026-06-01T10:00:00Z")]);
         record.phase = Phase::Failed;
         is(
-            &told(&record, Event::PostUnsuccessfulFailover),
+            &variables_of(&record, Event::PostUnsuccessfulFailover),
             &[("BATON_NEW_PRIMARY", ""), ("ORC_IS_SUCCESSFUL", "false")],
         );
     }

@@ -14,19 +14,19 @@ use crate::{
 };
 
 /// `ER_CON_COUNT_ERROR`: the source has no free connection.
-const FULL: u32 = 1040;
+const TOO_MANY_CONNECTIONS: u32 = 1040;
 /// Minimum time for which commits must have waited, in milliseconds.
 const WAITED_MS: u64 = 1000;
 /// Increase of `max_connections` per action. Clients compete with the replicas for the new connections.
-const MORE: u32 = 10;
+const EXTRA_CONNECTIONS: u32 = 10;
 
 /// Returns actions that raise `max_connections` and restart the rejected receivers, so that they reconnect at once.
 pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, primary: &Observation) -> Vec<Duty> {
-    if !wait(snapshot, addr, primary) || attached(primary) || policy.rests(addr).is_some() {
+    if !commits_wait(snapshot, addr, primary) || enough_connected(primary) || policy.rests(addr).is_some() {
         return Vec::new();
     }
     let full = |channel: &Channel| {
-        let refused = channel.receiver_error.as_ref().is_some_and(|error| error.code == FULL);
+        let refused = channel.receiver_error.as_ref().is_some_and(|error| error.code == TOO_MANY_CONNECTIONS);
         refused && snapshot.source_of(channel) == Some(addr)
     };
     let refused = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
@@ -34,7 +34,7 @@ pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, prima
     let duty = |server: &ServerAddr, action, reason| Duty { server: server.clone(), action, reason };
     let more = (!refused.is_empty()).then(|| {
         let reason = "commits wait for replicas that it refuses, as all its connections are used";
-        duty(addr, Action::AllowConnections { more: MORE }, reason)
+        duty(addr, Action::AllowConnections { more: EXTRA_CONNECTIONS }, reason)
     });
     // Restarting a MariaDB receiver can discard relay logs, so wait for its own retry.
     let again = refused
@@ -45,14 +45,14 @@ pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, prima
 }
 
 /// Returns whether commits on the primary have waited for semi-sync ACKs for `WAITED_MS`, with none completing.
-pub(super) fn wait(snapshot: &Snapshot, addr: &ServerAddr, primary: &Observation) -> bool {
+pub(super) fn commits_wait(snapshot: &Snapshot, addr: &ServerAddr, primary: &Observation) -> bool {
     let enabled = primary.semi_sync.source.as_ref().is_some_and(|source| source.enabled);
     let since = snapshot.servers.get(addr).and_then(|state| state.stuck_since);
     enabled && since.is_some_and(|since| primary.at.since_ms(since) >= WAITED_MS)
 }
 
 /// Returns whether at least as many semi-sync replicas are connected as a commit waits for.
-pub(super) fn attached(primary: &Observation) -> bool {
+pub(super) fn enough_connected(primary: &Observation) -> bool {
     primary.semi_sync.source.as_ref().is_some_and(|source| source.clients >= source.wait_count)
 }
 
@@ -70,7 +70,7 @@ mod tests {
         for name in ["r1", "r2"] {
             let channel = &mut cluster.server(name).observation.channels[0];
             channel.receiver = Receiver::Connecting;
-            channel.receiver_error = Some(ThreadError { code: FULL, message: String::new() });
+            channel.receiver_error = Some(ThreadError { code: TOO_MANY_CONNECTIONS, message: String::new() });
         }
         let source = cluster.server("p").observation.semi_sync.source.as_mut().unwrap();
         (source.clients, source.waiting) = (0, 3);

@@ -35,9 +35,9 @@ pub(super) fn after_failover(
     let follows = |channel: &Channel| snapshot.source_of(channel) == Some(primary_addr);
     let duty = |action, reason| Some(Duty { server: addr.clone(), action, reason });
     // If Baton manages semi-sync, a replica may send ACKs only after it is in the persisted membership.
-    let acks = || policy.semi_sync.map(|_| written(snapshot, primary_addr, addr));
-    let wish = if record.cause.hands_over() { OldPrimary::Rejoin } else { policy.failover.old_primary };
-    let leave = wish == OldPrimary::Leave;
+    let acks = || policy.semi_sync.map(|_| in_persisted_membership(snapshot, primary_addr, addr));
+    let handling = if record.cause.hands_over() { OldPrimary::Rejoin } else { policy.failover.old_primary };
+    let leave = handling == OldPrimary::Leave;
     let unsettled = !seen.settings.closed() || !seen.channels.iter().any(follows) && waits(seen);
     if holds(Rule::FenceOld) && !leave && unsettled && was_primary(snapshot, record, addr, seen, primary) {
         return duty(Action::Fence, "it was the primary before and does not refuse writes");
@@ -45,14 +45,14 @@ pub(super) fn after_failover(
     let left_out = || {
         let named = snapshot.servers.get(addr).is_some_and(|state| state.named);
         let lost = record.lost_replicas.contains(addr);
-        let expected = record.pending_replicas.contains(addr) || was_left(record, addr) || lost;
+        let expected = record.pending_replicas.contains(addr) || was_abandoned(record, addr) || lost;
         let follows = || !lost || candidate::cannot_follow(seen, primary, &primary.executed).is_none();
         named && expected && seen.channels.is_empty() && !seen.settings.writable() && follows()
     };
     if *addr == record.old_primary || rejoins(snapshot, seen, (primary_addr, primary)) || left_out() {
         return match () {
-            () if wish == OldPrimary::Leave => None,
-            () if wish == OldPrimary::Fence => None,
+            () if handling == OldPrimary::Leave => None,
+            () if handling == OldPrimary::Fence => None,
             // The server has already rejoined, and a user may have moved it below another replica since.
             () if has_rejoined(snapshot, record, seen) => None,
             () if seen.channels.is_empty() && holds_feed(snapshot, seen) => None,
@@ -61,7 +61,8 @@ pub(super) fn after_failover(
             // An empty server is not just behind: it has lost its data, or a clone to it was interrupted.
             () if seen.executed.is_empty() && !primary.executed.is_empty() && !was_empty(policy, record, seen) => None,
             () if !seen.channels.iter().any(follows)
-                && (nothing_alone(seen, primary) || extra(seen, primary).is_some() && !holds(Rule::Quarantine)) =>
+                && (has_no_errant_transactions(seen, primary)
+                    || extra(seen, primary).is_some() && !holds(Rule::Quarantine)) =>
             {
                 duty(
                     Action::Repoint { source: primary_addr.clone(), semi_sync: acks() },
@@ -95,8 +96,8 @@ fn late_replica(
         let former = former_source(snapshot, channel, (primary_addr, primary));
         // A replica may deliberately follow a former primary that now replicates from the primary. Below any other
         // former primary it would receive no writes.
-        let astray = former.is_some_and(|source| unmoved || !snapshot.leads_to(source, primary_addr));
-        astray || left_behind(snapshot, record, addr, channel)
+        let cut_off = former.is_some_and(|source| unmoved || !snapshot.leads_to(source, primary_addr));
+        cut_off || left_behind(snapshot, record, addr, channel)
     })?;
     // An action affects all of the cluster's channels on the server, so require exactly one.
     let [_] = &seen.channels[..] else { return None };
@@ -137,7 +138,7 @@ fn late_replica(
 /// The new primary may have restarted before any replica was repointed, and Baton makes it writable again only once a
 /// replica follows it. Replicas that have transactions from the new epoch are skipped. They already followed the new
 /// primary, so their current source is deliberate.
-pub(super) fn unfollowed(
+pub(super) fn repoint_to_read_only_primary(
     snapshot: &Snapshot,
     policy: &Policy,
     last: &Recovery,
@@ -178,17 +179,17 @@ fn waits(seen: &Observation) -> bool {
 /// failover, so a user, or a failover that this process does not know yet, has promoted it.
 #[must_use]
 pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<Duty> {
-    let made = |record: &&Recovery| record.phase.promoted() && record.new_primary == snapshot.primary;
+    let promoted_current = |record: &&Recovery| record.phase.promoted() && record.new_primary == snapshot.primary;
     let leave = policy.failover.old_primary == OldPrimary::Leave;
-    let Some(record) = last.filter(made).filter(|record| record.cause.hands_over() || !leave) else {
+    let Some(record) = last.filter(promoted_current).filter(|record| record.cause.hands_over() || !leave) else {
         return Vec::new();
     };
     let lost = record.left().chain([&record.old_primary]).collect::<BTreeSet<_>>();
     let open = |addr: &&ServerAddr| {
         let seen = snapshot.servers.get(*addr).and_then(|state| state.answering());
-        let rests = policy.maintenance.contains(*addr) || snapshot.primary.as_ref() == Some(*addr);
+        let exempt = policy.maintenance.contains(*addr) || snapshot.primary.as_ref() == Some(*addr);
         let lost = |seen: &Observation| !seen.channels.is_empty() || record.missed_by(seen);
-        !rests && seen.is_some_and(|seen| !seen.settings.closed() && lost(seen)) && holds(Rule::FenceOld)
+        !exempt && seen.is_some_and(|seen| !seen.settings.closed() && lost(seen)) && holds(Rule::FenceOld)
     };
     let reason = "it was the primary before and does not refuse writes";
     let fence = |addr: &ServerAddr| Duty { server: addr.clone(), action: Action::Fence, reason };
@@ -226,7 +227,7 @@ pub(super) fn leftover(
 }
 
 /// Returns whether the server is known for certain to be in the persisted semi-sync membership of `primary`.
-fn written(snapshot: &Snapshot, primary: &ServerAddr, addr: &ServerAddr) -> bool {
+fn in_persisted_membership(snapshot: &Snapshot, primary: &ServerAddr, addr: &ServerAddr) -> bool {
     let known = snapshot.ledger.newest().filter(|known| known.source == *primary);
     snapshot.ledger.certain() && known.is_some_and(|known| known.ackers.contains(addr))
 }
@@ -239,7 +240,7 @@ fn left_behind(snapshot: &Snapshot, record: &Recovery, addr: &ServerAddr, channe
     let waited_for = record.pending_replicas.contains(addr) || record.lost_replicas.contains(addr);
     let chain = record.new_primary.as_ref().is_some_and(|primary| snapshot.leads_to(source, primary));
     *source == record.old_primary && (waited_for || !chain)
-        || record.pending_replicas.contains(addr) && was_left(record, source)
+        || record.pending_replicas.contains(addr) && was_abandoned(record, source)
 }
 
 /// Returns the source of a channel if that server was the primary in an earlier epoch. The evidence is that the current
@@ -255,7 +256,7 @@ fn former_source<'a>(
 }
 
 /// Returns whether the recovery chose this server and then abandoned it for another.
-fn was_left(record: &Recovery, addr: &ServerAddr) -> bool {
+fn was_abandoned(record: &Recovery, addr: &ServerAddr) -> bool {
     record.left().any(|left| left == addr)
 }
 
@@ -270,12 +271,12 @@ fn was_primary(
     primary: &Observation,
 ) -> bool {
     let alone = || seen.channels.iter().all(|channel| snapshot.source_of(channel).is_none());
-    *addr == record.old_primary || was_left(record, addr) || alone() && inherited(seen, primary)
+    *addr == record.old_primary || was_abandoned(record, addr) || alone() && inherited(seen, primary)
 }
 
 /// Returns whether the primary has all transactions of the server. On MySQL the order of the two probes does not
 /// matter: GTID sets only grow, so the primary still has whatever an earlier probe showed.
-fn nothing_alone(seen: &Observation, primary: &Observation) -> bool {
+fn has_no_errant_transactions(seen: &Observation, primary: &Observation) -> bool {
     let mysql = |seen: &Observation| seen.identity.version.flavor == Flavor::MySql;
     match mysql(seen) && mysql(primary) {
         true => primary.executed.contains(&seen.executed),

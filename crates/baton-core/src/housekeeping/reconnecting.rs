@@ -30,7 +30,7 @@ pub(super) fn due(
     let tries = channel.receiver == Receiver::Connecting && channel.applier_running && channel.auto_position;
     let keeps = seen.identity.version.can_repoint_receiver_alone() || channel.drained(&seen.executed);
     let missed = misses(addr, channel, source, policy)
-        && in_vain(snapshot, (addr, seen), channel, source, policy.detection.answer_ms);
+        && retry_failed(snapshot, (addr, seen), channel, source, policy.detection.answer_ms);
     // Never repoint a replica to a primary that has been replaced.
     (acts && tries && keeps && missed && snapshot.leads_to(source, primary)).then(|| Duty {
         server: addr.clone(),
@@ -41,7 +41,7 @@ pub(super) fn due(
 
 /// Returns whether the replica has retried and failed since its source became reachable again. After a mere network
 /// outage the retry succeeds, even through an address that a user configured and Baton does not know.
-fn in_vain(
+fn retry_failed(
     snapshot: &Snapshot,
     (addr, seen): (&ServerAddr, &Observation),
     channel: &Channel,
@@ -72,7 +72,7 @@ mod tests {
 
     /// Builds a cluster in which the pod `p` was recreated and the pod `r1` still connects to its old address. Then
     /// applies `change`.
-    fn astray(change: impl Fn(&mut Cluster, &mut Policy, &mut Channel)) -> (Cluster, Policy) {
+    fn at_old_address(change: impl Fn(&mut Cluster, &mut Policy, &mut Channel)) -> (Cluster, Policy) {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
         policy.servers = ["p", "r1"].map(|name| (addr(name), ServerFacts { pod: true, ..Default::default() })).into();
         let mut channel = cluster.server("r1").observation.channels[0].clone();
@@ -92,8 +92,11 @@ mod tests {
         })
     }
 
-    fn led(last: Option<&Recovery>, change: impl Fn(&mut Cluster, &mut Policy, &mut Channel)) -> Option<ServerAddr> {
-        let (mut cluster, policy) = astray(change);
+    fn repointed(
+        last: Option<&Recovery>,
+        change: impl Fn(&mut Cluster, &mut Policy, &mut Channel),
+    ) -> Option<ServerAddr> {
+        let (mut cluster, policy) = at_old_address(change);
         cluster.look();
         cluster.advance(AGAIN_MS);
         next(&mut cluster, &policy, last)
@@ -101,32 +104,32 @@ mod tests {
 
     #[test]
     fn replicas_follow_a_pod_to_its_new_address() {
-        assert_eq!(led(None, |_, _, _| {}), Some(addr("p")));
-        let only_looks =
+        assert_eq!(repointed(None, |_, _, _| {}), Some(addr("p")));
+        let detect_only =
             |_: &mut Cluster, policy: &mut Policy, _: &mut Channel| policy.failover.mode = Mode::DetectOnly;
-        assert_eq!(led(None, only_looks), None, "Baton never told it an address");
+        assert_eq!(repointed(None, detect_only), None, "Baton never told it an address");
         let mut last = recovery(1, "a", &addr("x"));
         last.phase = crate::recovery::Phase::Succeeded;
-        assert_eq!(led(Some(&last), only_looks), Some(addr("p")));
+        assert_eq!(repointed(Some(&last), detect_only), Some(addr("p")));
     }
 
     #[test]
     fn user_configured_or_stopped_channel_is_not_repointed() {
-        assert_eq!(led(None, |_, _, channel| channel.source = Some(addr("name-of-p"))), None);
-        assert_eq!(led(None, |_, _, channel| channel.receiver = Receiver::Stopped), None);
-        assert_eq!(led(None, |_, _, channel| channel.receiver = Receiver::Running), None);
+        assert_eq!(repointed(None, |_, _, channel| channel.source = Some(addr("name-of-p"))), None);
+        assert_eq!(repointed(None, |_, _, channel| channel.receiver = Receiver::Stopped), None);
+        assert_eq!(repointed(None, |_, _, channel| channel.receiver = Receiver::Running), None);
         for name in ["p", "r1"] {
             let outside = |_: &mut Cluster, policy: &mut Policy, _: &mut Channel| {
                 policy.servers.remove(&addr(name));
             };
-            assert_eq!(led(None, outside), None, "{name} is no pod, and the address may lead there all the same");
+            assert_eq!(repointed(None, outside), None, "{name} is no pod, and the address may lead there all the same");
         }
-        assert_eq!(led(None, |_, policy, _| assert!(policy.maintenance.insert(addr("r1")))), None);
+        assert_eq!(repointed(None, |_, policy, _| assert!(policy.maintenance.insert(addr("r1")))), None);
     }
 
     #[test]
     fn replica_may_retry_after_a_network_outage_before_it_is_repointed() {
-        let (mut cluster, policy) = astray(|cluster, _, _| cluster.fail("p", FailureKind::Silent));
+        let (mut cluster, policy) = at_old_address(|cluster, _, _| cluster.fail("p", FailureKind::Silent));
         for _ in 0..3 {
             cluster.look();
             cluster.advance(AGAIN_MS);

@@ -16,7 +16,7 @@ use crate::{
 /// names this primary, or if the latest failover, `last`, did not promote it with semi-sync.
 #[must_use]
 pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Option<Membership> {
-    let (wish, primary) = (policy.semi_sync?, snapshot.primary.as_ref()?);
+    let (spec, primary) = (policy.semi_sync?, snapshot.primary.as_ref()?);
     let known = snapshot.ledger.newest().filter(|known| known.source != *primary)?;
     let made = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(primary);
     let last = last.filter(made).filter(|last| last.wait_count > 0)?;
@@ -34,7 +34,7 @@ pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>)
     let uuids = ackers.iter().chain([primary]).filter_map(uuid).collect();
     // The commits that this primary has confirmed waited for at most `last.wait_count` ACKs, so do not persist a higher
     // count.
-    Some(Membership { source: primary.clone(), acks: wish.acks.min(last.wait_count), uuids, ackers })
+    Some(Membership { source: primary.clone(), acks: spec.acks.min(last.wait_count), uuids, ackers })
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use super::{
     Duty,
-    admission::{attached, wait},
+    admission::{commits_wait, enough_connected},
 };
 use crate::{
     id::ServerAddr, observation::Observation, policy::Policy, snapshot::Snapshot, step::Action, version::Flavor,
@@ -15,7 +15,8 @@ use crate::{
 /// Returns an action that makes an empty commit on the primary, if one is needed.
 pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, primary: &Observation) -> Option<Duty> {
     let logs = primary.identity.version.flavor == Flavor::MySql;
-    let due = logs && wait(snapshot, addr, primary) && attached(primary) && policy.rests(addr).is_none();
+    let due =
+        logs && commits_wait(snapshot, addr, primary) && enough_connected(primary) && policy.rests(addr).is_none();
     let reason = "commits wait, and what its replicas had before they connected they do not acknowledge";
     due.then(|| Duty { server: addr.clone(), action: Action::EmptyCommit, reason })
 }

@@ -3,7 +3,7 @@
 
 use super::{
     Course, Next,
-    goal::{Scene, act, compared, done, never},
+    goal::{Context, act, await_comparison, done, refuse},
 };
 use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, step::Action, version::Flavor};
 
@@ -12,20 +12,22 @@ const INJECTED_MAX: u64 = 1000;
 /// Maximum number of empty transactions per action. Each commit may wait for a semi-sync ACK.
 const INJECTED_AT_ONCE: u64 = 50;
 
-impl Scene<'_> {
-    pub(super) fn skip(&self, addr: &ServerAddr, seen: &Observation, course: &Course) -> Next {
+impl Context<'_> {
+    pub(super) fn skip(&self, addr: &ServerAddr, seen: &Observation, progress: &Course) -> Next {
         let stopped = seen.channels.iter().any(|channel| !channel.applier_running && channel.applier_error.is_some());
         match () {
-            () if stopped && course.acted => Next::Done("its applier stopped again, at another transaction".to_owned()),
+            () if stopped && progress.acted => {
+                Next::Done("its applier stopped again, at another transaction".to_owned())
+            }
             // The failed skip may have taken effect, and the applier may have stopped at the next transaction since. Do
             // not retry.
-            () if stopped && course.failures > 0 => Next::Never(course.error.clone()),
-            () if stopped && course.operation.begun => {
-                never("whoever began it did not say whether it was done: look, and ask again")
+            () if stopped && progress.failures > 0 => Next::Never(progress.error.clone()),
+            () if stopped && progress.operation.begun => {
+                refuse("whoever began it did not say whether it was done: look, and ask again")
             }
             () if stopped => act(addr, Action::SkipTransaction),
-            () if course.acted || course.operation.begun => done(),
-            () => never("its applier did not stop with an error"),
+            () if progress.acted || progress.operation.begun => done(),
+            () => refuse("its applier did not stop with an error"),
         }
     }
 
@@ -45,30 +47,30 @@ impl Scene<'_> {
             return Some("the old primary has them too, and would follow without their rows");
         }
         // No probe has shown the last writes of an old primary that does not respond.
-        let answers = self.snapshot.servers.get(&last.old_primary)?.answering().is_some();
+        let responds = self.snapshot.servers.get(&last.old_primary)?.answering().is_some();
         let wrote = last.old_primary_uuid.as_ref().is_some_and(|uuid| !set.of_source(uuid).is_empty());
-        (wrote && !answers).then_some("the old primary may have them too, and does not answer")
+        (wrote && !responds).then_some("the old primary may have them too, and does not answer")
     }
 
     /// Plans empty transactions on the primary for the server's errant GTIDs. The rows of those transactions stay on
     /// the server and are not copied.
-    pub(super) fn inject_empty(&self, addr: &ServerAddr, seen: &Observation, course: &Course) -> Next {
+    pub(super) fn inject_empty(&self, addr: &ServerAddr, seen: &Observation, progress: &Course) -> Next {
         let (primary, at_primary) = self.primary;
         let set = self.errant(addr);
         let count = set.count();
         let unmatched = seen.executed.subtract(&at_primary.executed);
         match () {
-            () if addr == primary => never("it is the primary"),
-            () if at_primary.identity.version.flavor == Flavor::MariaDb => never("MariaDB has no such transactions"),
-            () if at_primary.at < seen.at => compared(),
+            () if addr == primary => refuse("it is the primary"),
+            () if at_primary.identity.version.flavor == Flavor::MariaDb => refuse("MariaDB has no such transactions"),
+            () if at_primary.at < seen.at => await_comparison(),
             // Overlapping probes prove nothing, so the server may have errant transactions that are not recorded yet.
-            () if set.is_empty() && !at_primary.not_originated(&unmatched).is_empty() => compared(),
+            () if set.is_empty() && !at_primary.not_originated(&unmatched).is_empty() => await_comparison(),
             () if set.is_empty() => done(),
-            () if self.replaced(addr) => never("it was the primary, and clients may know of them: see its quarantine"),
-            () if let Some(reason) = self.quarantined(&set) => never(reason),
+            () if self.replaced(addr) => refuse("it was the primary, and clients may know of them: see its quarantine"),
+            () if let Some(reason) = self.quarantined(&set) => refuse(reason),
             // An earlier injection also makes the server appear to be a former primary, so check this only before the
             // operation starts.
-            () if !course.begun() && self.former(addr, seen) && !self.policy.maintenance.contains(addr) => never(
+            () if !progress.begun() && self.former(addr, seen) && !self.policy.maintenance.contains(addr) => refuse(
                 "it may have been the primary, and clients may know of them: put it under maintenance if you are sure",
             ),
             () if count > INJECTED_MAX => {

@@ -1,7 +1,7 @@
 //! Evaluates operations on the threads and settings of one server: whether the requested state holds, and which action
 //! is needed next.
 
-use super::{Course, Next, OPENING_MS, Task};
+use super::{Course, MAKE_WRITABLE_MS, Next, Task};
 use crate::{
     durability::Durability,
     housekeeping::{Duty, has_rejoined},
@@ -17,13 +17,13 @@ use crate::{
 };
 
 /// Refusal message for changes to semi-sync that Baton manages.
-const KEPT: &str = "Baton keeps semi-sync here: durability.mode";
+const MANAGED_SEMI_SYNC: &str = "Baton keeps semi-sync here: durability.mode";
 /// The reason attached to every action of an operation.
-const ASKED: &str = "it was asked for";
+const REQUESTED: &str = "it was asked for";
 
 /// The inputs for evaluating an operation.
 #[derive(Clone, Copy)]
-pub(super) struct Scene<'a> {
+pub(super) struct Context<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) topology: &'a Topology,
     pub(super) policy: &'a Policy,
@@ -36,10 +36,10 @@ pub(super) struct Scene<'a> {
 }
 
 pub(super) fn act(server: &ServerAddr, action: Action) -> Next {
-    Next::Do(vec![Duty { server: server.clone(), action, reason: ASKED }])
+    Next::Do(vec![Duty { server: server.clone(), action, reason: REQUESTED }])
 }
 
-pub(super) fn never(reason: &str) -> Next {
+pub(super) fn refuse(reason: &str) -> Next {
     Next::Never(reason.to_owned())
 }
 
@@ -48,43 +48,43 @@ pub(super) fn done() -> Next {
 }
 
 /// Waits for a newer probe of the primary, which is needed to determine errant transactions.
-pub(super) fn compared() -> Next {
+pub(super) fn await_comparison() -> Next {
     Next::Wait("it is being compared with the primary".to_owned())
 }
 
-impl<'a> Scene<'a> {
+impl<'a> Context<'a> {
     /// Returns the next step. `Err` is also a next step: the early result for a server that is unknown or unavailable.
-    pub(super) fn next(self, task: Task, course: &mut Course) -> Result<Next, Next> {
+    pub(super) fn next(self, task: Task, progress: &mut Course) -> Result<Next, Next> {
         let addr = self.server;
         self.known(addr)?;
         let seen = || self.answering(addr);
         Ok(match task {
             Task::Relocate(source) => self.relocate(addr, &self.source(source)),
             // The named server need not respond, because only its replicas are changed.
-            Task::RelocateReplicas(source) => self.relocate_replicas(&self.source(source), course),
-            Task::Regroup => self.regroup(course),
+            Task::RelocateReplicas(source) => self.relocate_replicas(&self.source(source), progress),
+            Task::Regroup => self.regroup(progress),
             Task::MakeCoPrimary => self.make_co_primary(addr, seen()?),
             Task::Detach => self.detach(addr, seen()?),
-            Task::StartReplica => start(addr, seen()?, course.acted),
+            Task::StartReplica => start(addr, seen()?, progress.acted),
             Task::StopReplica => self.stop(addr, seen()?),
-            Task::RestartReplica => restart(addr, seen()?, course.acted),
-            Task::SetReadOnly => self.close(addr, seen()?, course.operation.asked_ms),
+            Task::RestartReplica => restart(addr, seen()?, progress.acted),
+            Task::SetReadOnly => self.set_read_only(addr, seen()?, progress.operation.asked_ms),
             // Do not call `seen()`, which rejects a fenced server. A primary that was left fenced can be made writable
             // too.
-            Task::SetWritable => self.open(addr, course),
+            Task::SetWritable => self.set_writable(addr, progress),
             Task::AwaitAcknowledgements(on) => self.await_acknowledgements(addr, seen()?, on),
-            Task::Acknowledge(on) => self.acknowledge(addr, seen()?, on, course.acted),
-            Task::SkipTransaction => self.skip(addr, seen()?, course),
-            Task::InjectEmpty => self.inject_empty(addr, seen()?, course),
-            Task::ResetErrant => self.reset_errant(addr, seen()?, course),
-            Task::PurgeBinaryLogs(to) => self.purge(addr, seen()?, to, course.acted),
-            Task::FlushBinaryLogs(to) => flush(addr, seen()?, to, course.acted),
-            Task::DelayReplication(seconds) => self.delay(addr, seen()?, seconds, course),
+            Task::Acknowledge(on) => self.acknowledge(addr, seen()?, on, progress.acted),
+            Task::SkipTransaction => self.skip(addr, seen()?, progress),
+            Task::InjectEmpty => self.inject_empty(addr, seen()?, progress),
+            Task::ResetErrant => self.reset_errant(addr, seen()?, progress),
+            Task::PurgeBinaryLogs(to) => self.purge(addr, seen()?, to, progress.acted),
+            Task::FlushBinaryLogs(to) => flush(addr, seen()?, to, progress.acted),
+            Task::DelayReplication(seconds) => self.delay(addr, seen()?, seconds, progress),
         })
     }
 
-    fn source(&self, asked: Option<ServerAddr>) -> ServerAddr {
-        asked.unwrap_or_else(|| self.primary.0.clone())
+    fn source(&self, requested: Option<ServerAddr>) -> ServerAddr {
+        requested.unwrap_or_else(|| self.primary.0.clone())
     }
 
     /// Returns the state of a cluster member, whether or not it responds.
@@ -115,7 +115,7 @@ impl<'a> Scene<'a> {
         let few = u32::try_from(others).unwrap_or(u32::MAX) < durability.wait_count;
         let needed = few && durability.ackers.contains(addr) && self.acknowledges(addr);
         needed.then(|| {
-            never("commits on the primary wait for its acknowledgements: let another replica acknowledge first")
+            refuse("commits on the primary wait for its acknowledgements: let another replica acknowledge first")
         })
     }
 
@@ -164,23 +164,23 @@ impl<'a> Scene<'a> {
         match self.needed(addr) {
             Some(needed) => needed,
             None if self.policy.repair_replicas && !self.policy.maintenance.contains(addr) => {
-                never("Baton would start it again: put it under maintenance first")
+                refuse("Baton would start it again: put it under maintenance first")
             }
             None => act(addr, Action::StopReplication),
         }
     }
 
-    fn close(&self, addr: &ServerAddr, seen: &Observation, asked_ms: u64) -> Next {
+    fn set_read_only(&self, addr: &ServerAddr, seen: &Observation, asked_ms: u64) -> Next {
         // A recovery that this process has just run has no start time yet. Treat it as newer than the request.
         let since = |last: &Recovery| last.began_ms.is_none_or(|began_ms| began_ms >= asked_ms);
-        let made = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(addr);
+        let promoted = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(addr);
         match () {
             () if seen.settings.closed() => done(),
-            () if addr == self.primary.0 && self.last.filter(made).is_some_and(since) => {
-                never("it became the primary after that was asked for")
+            () if addr == self.primary.0 && self.last.filter(promoted).is_some_and(since) => {
+                refuse("it became the primary after that was asked for")
             }
             () if addr == self.primary.0 && self.policy.failover.read_only != Mode::DetectOnly => {
-                never("Baton would make the primary writable again: failover.readOnlyPrimary")
+                refuse("Baton would make the primary writable again: failover.readOnlyPrimary")
             }
             () => act(addr, Action::SetReadOnly),
         }
@@ -188,23 +188,23 @@ impl<'a> Scene<'a> {
 
     /// Evaluates `SetWritable`. This is done by a recovery, not by an action: the recovery proves that no other server
     /// has more transactions, and persists a new epoch.
-    fn open(&self, addr: &ServerAddr, course: &mut Course) -> Next {
+    fn set_writable(&self, addr: &ServerAddr, progress: &mut Course) -> Next {
         let (primary, seen) = self.primary;
         match () {
-            () if addr != primary => never("only the primary accepts writes: replace it with a MysqlSwitchover"),
+            () if addr != primary => refuse("only the primary accepts writes: replace it with a MysqlSwitchover"),
             () if seen.settings.writable() => done(),
             // The earlier attempt may have succeeded, and a user may have made the primary read-only again since.
-            () if course.operation.begun => {
-                never("whoever began it did not say whether it was done: look, and ask again")
+            () if progress.operation.begun => {
+                refuse("whoever began it did not say whether it was done: look, and ask again")
             }
             () => match reopen::objection(self.snapshot, self.policy, addr, true) {
-                Some(reason) if course.recorded => Next::Never(reason),
+                Some(reason) if progress.recorded => Next::Never(reason),
                 Some(reason) => Next::Wait(reason),
-                None if self.snapshot.at.since_ms(course.since) >= OPENING_MS => {
-                    never("the recovery that makes it writable did not: see the newest MysqlFailover")
+                None if self.snapshot.at.since_ms(progress.since) >= MAKE_WRITABLE_MS => {
+                    refuse("the recovery that makes it writable did not: see the newest MysqlFailover")
                 }
                 None => {
-                    course.opening = true;
+                    progress.opening = true;
                     Next::Wait("it was not made writable in time".to_owned())
                 }
             },
@@ -212,17 +212,17 @@ impl<'a> Scene<'a> {
     }
 
     fn await_acknowledgements(&self, addr: &ServerAddr, seen: &Observation, on: bool) -> Next {
-        let Some(source) = &seen.semi_sync.source else { return never("it has no plugin for that") };
+        let Some(source) = &seen.semi_sync.source else { return refuse("it has no plugin for that") };
         let acking = self.snapshot.servers.keys().filter(|other| self.acknowledges(other)).count();
         let enough = u32::try_from(acking).unwrap_or(u32::MAX) >= source.wait_count;
         match () {
-            () if self.policy.semi_sync.is_some() => never(KEPT),
+            () if self.policy.semi_sync.is_some() => refuse(MANAGED_SEMI_SYNC),
             () if source.enabled == on => done(),
-            () if on && addr != self.primary.0 => never("nobody acknowledges what a replica applies"),
-            () if on && !enough => never("too few replicas acknowledge: commits would wait"),
+            () if on && addr != self.primary.0 => refuse("nobody acknowledges what a replica applies"),
+            () if on && !enough => refuse("too few replicas acknowledge: commits would wait"),
             // Disabling semi-sync would confirm the waiting commits to their clients without an ACK.
             () if !on && (source.waiting > 0 || !enough && seen.settings.writable()) => {
-                never("commits wait for acknowledgements, and would be acknowledged without")
+                refuse("commits wait for acknowledgements, and would be acknowledged without")
             }
             () => act(addr, Action::SemiSyncSource { on, wait_count: source.wait_count }),
         }
@@ -230,8 +230,8 @@ impl<'a> Scene<'a> {
 
     fn acknowledge(&self, addr: &ServerAddr, seen: &Observation, on: bool, acted: bool) -> Next {
         match seen.semi_sync.replica_enabled {
-            _ if self.policy.semi_sync.is_some() => never(KEPT),
-            None => never("it has no plugin for that"),
+            _ if self.policy.semi_sync.is_some() => refuse(MANAGED_SEMI_SYNC),
+            None => refuse("it has no plugin for that"),
             // The setting takes effect only when the receiver reconnects.
             Some(is) if is == on && (!on || acted || seen.semi_sync.replica_active) => done(),
             Some(_) if on => act(addr, Action::Acknowledge { on }),
@@ -249,34 +249,36 @@ impl<'a> Scene<'a> {
         };
         match self.topology.replicas(addr).find(|replica| !reads(replica)) {
             _ if acted => done(),
-            _ if addr != self.primary.0 && self.primary.1.at < seen.at => compared(),
+            _ if addr != self.primary.0 && self.primary.1.at < seen.at => await_comparison(),
             _ if addr != self.primary.0 && !self.errant(addr).is_empty() => {
-                never("it has transactions that the primary lacks, and they are nowhere but in its binary logs")
+                refuse("it has transactions that the primary lacks, and they are nowhere but in its binary logs")
             }
-            Some(away) => Next::Never(format!("{away}, a replica of it, is not connected and may need them")),
+            Some(disconnected) => {
+                Next::Never(format!("{disconnected}, a replica of it, is not connected and may need them"))
+            }
             None => act(addr, Action::PurgeBinaryLogs { to }),
         }
     }
 
-    fn delay(&self, addr: &ServerAddr, seen: &Observation, seconds: u32, course: &Course) -> Next {
+    fn delay(&self, addr: &ServerAddr, seen: &Observation, seconds: u32, progress: &Course) -> Next {
         let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped || !channel.applier_running;
         match () {
-            () if addr == self.primary.0 => never("it is the primary"),
+            () if addr == self.primary.0 => refuse("it is the primary"),
             // Check this only before the start, because the operation itself stops the threads.
-            () if !course.begun() && seen.channels.iter().any(stopped) => never("it is stopped: start it first"),
+            () if !progress.begun() && seen.channels.iter().any(stopped) => refuse("it is stopped: start it first"),
             () if seen.channels.iter().all(|channel| channel.delay_s == u64::from(seconds)) => {
-                start(addr, seen, course.acted)
+                start(addr, seen, progress.acted)
             }
             // A failover could not rely on commits that only a delayed replica has. If Baton manages semi-sync, it
             // chooses another semi-sync replica itself where there is one.
             () if seconds > 0 && self.policy.semi_sync.is_none() && self.acknowledges(addr) => {
-                never("it acknowledges for the primary: switch that off first (DisableSemiSyncReplica)")
+                refuse("it acknowledges for the primary: switch that off first (DisableSemiSyncReplica)")
             }
             () if let Some(needed) = self.needed(addr).filter(|_| seconds > 0) => needed,
             // A `STOP REPLICA` that timed out during a long transaction still takes effect afterwards, so start
             // replication again.
-            () if course.failures == 1 && !course.acted => act(addr, Action::StartReplication),
-            () if course.failures > 0 => Next::Never(course.error.clone()),
+            () if progress.failures == 1 && !progress.acted => act(addr, Action::StartReplication),
+            () if progress.failures > 0 => Next::Never(progress.error.clone()),
             () => act(addr, Action::DelayReplication { seconds }),
         }
     }
@@ -286,7 +288,7 @@ impl<'a> Scene<'a> {
 fn flush(addr: &ServerAddr, seen: &Observation, to: Option<String>, acted: bool) -> Next {
     match () {
         () if acted => done(),
-        () if !seen.settings.log_bin => never("it has no binary log"),
+        () if !seen.settings.log_bin => refuse("it has no binary log"),
         () => act(addr, Action::FlushBinaryLogs { to }),
     }
 }
@@ -295,7 +297,7 @@ pub(super) fn start(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next 
     let runs = |channel: &Channel| channel.receiver != Receiver::Stopped && channel.applier_running;
     let errors = seen.channels.iter().flat_map(|channel| channel.applier_error.iter().chain(&channel.receiver_error));
     match errors.map(|error| format!("it stopped with error {}: {}", error.code, error.message)).next() {
-        _ if seen.channels.is_empty() => never("it replicates from nobody: relocate it"),
+        _ if seen.channels.is_empty() => refuse("it replicates from nobody: relocate it"),
         _ if seen.channels.iter().all(runs) => done(),
         Some(error) if acted => Next::Never(error),
         _ => act(addr, Action::StartReplication),
@@ -304,10 +306,10 @@ pub(super) fn start(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next 
 
 fn restart(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next {
     match () {
-        () if seen.channels.is_empty() => never("it replicates from nobody"),
+        () if seen.channels.is_empty() => refuse("it replicates from nobody"),
         () if acted => done(),
         () if seen.channels.iter().any(|channel| !channel.applier_running) => {
-            never("its applier is stopped: start it first")
+            refuse("its applier is stopped: start it first")
         }
         () => act(addr, Action::RestartReceiver),
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     Course, Next,
-    goal::{Scene, act, done, never},
+    goal::{Context, act, done, refuse},
 };
 use crate::{
     housekeeping::Duty,
@@ -17,10 +17,10 @@ use crate::{
 
 /// Maximum number of replicas that are repointed concurrently.
 const AT_ONCE: usize = 5;
-pub(super) const BROUGHT_BACK: &str =
+pub(super) const WOULD_BE_UNDONE: &str =
     "Baton would have it replicate from the primary again: put it under maintenance first";
 
-impl Scene<'_> {
+impl Context<'_> {
     pub(super) fn relocate(&self, addr: &ServerAddr, source: &ServerAddr) -> Next {
         let (seen, other) = match (self.answering(addr), self.answering(source)) {
             (Ok(seen), Ok(other)) => (seen, other),
@@ -28,17 +28,17 @@ impl Scene<'_> {
         };
         if let [channel] = &seen.channels[..]
             && self.snapshot.source_of(channel) == Some(source)
-            && !astray(channel, source)
+            && !at_old_address(channel, source)
         {
             return arrived(addr, channel);
         }
         match () {
-            () if addr == self.primary.0 => return never("it is the primary: make a MysqlSwitchover"),
+            () if addr == self.primary.0 => return refuse("it is the primary: make a MysqlSwitchover"),
             () if self.snapshot.leads_to(source, addr) => return Next::Never(format!("{source} replicates from it")),
             () if let Some(reason) = self.unfit(source) => return Next::Never(format!("{source}: {reason}")),
             () if source == self.primary.0 => {}
             () if let Some(needed) = self.needed(addr) => return needed,
-            () if self.undone(addr, Some(source)) => return never(BROUGHT_BACK),
+            () if self.undone(addr, Some(source)) => return refuse(WOULD_BE_UNDONE),
             () => {}
         }
         match obstacle(seen, other, self.primary.1) {
@@ -46,22 +46,22 @@ impl Scene<'_> {
             Some(Obstacle::NotYet(reason)) => return Next::Wait(reason),
             None => {}
         }
-        let go = |action| act(addr, silenced(action, self.policy));
+        let execute = |action| act(addr, silenced(action, self.policy));
         // Repoint directly. The live source can resend any discarded relay log, and the action itself waits for
         // received transactions to be applied.
         if seen.channels.is_empty() || seen.channels.len() == 1 && seen.channels.iter().all(|one| one.applier_running) {
-            return go(Action::Repoint { source: source.clone(), semi_sync: None });
+            return execute(Action::Repoint { source: source.clone(), semi_sync: None });
         }
-        toward(seen, source).map_or_else(Next::Never, |(action, _)| go(action))
+        toward(seen, source).map_or_else(Next::Never, |(action, _)| execute(action))
     }
 
     /// Repoints the replicas that the server had when the operation started.
-    pub(super) fn relocate_replicas(&self, source: &ServerAddr, course: &mut Course) -> Next {
+    pub(super) fn relocate_replicas(&self, source: &ServerAddr, progress: &mut Course) -> Next {
         let server = self.server;
         let known = || self.topology.replicas(server).filter(|addr| *addr != source).cloned().collect();
-        let wanted: &BTreeSet<_> = course.wanted.get_or_insert_with(known);
+        let wanted: &BTreeSet<_> = progress.wanted.get_or_insert_with(known);
         if source == server {
-            return never("they replicate from it");
+            return refuse("they replicate from it");
         }
         let (mut due, mut waits, mut left, mut moved) = (Vec::new(), None, Vec::new(), 0);
         for addr in wanted {
@@ -93,7 +93,7 @@ impl Scene<'_> {
 
     /// Repoints the server's replicas to the one that most of the others can follow. Ties go to the most advanced
     /// replica.
-    pub(super) fn regroup(&self, course: &mut Course) -> Next {
+    pub(super) fn regroup(&self, progress: &mut Course) -> Next {
         let replicas: Vec<_> =
             self.topology.replicas(self.server).filter(|addr| self.answering(addr).is_ok()).collect();
         let follows = |addr: &ServerAddr, leader: &ServerAddr| {
@@ -107,16 +107,16 @@ impl Scene<'_> {
         // Remaining ties go to the lowest address.
         let best = best.max_by_key(|addr| (followers(addr), has(addr)));
         let best = best.filter(|addr| followers(addr) > 0).map(|addr| (*addr).clone());
-        match course.leader.clone().or(best) {
+        match progress.leader.clone().or(best) {
             Some(leader) => {
-                course.leader = Some(leader.clone());
-                self.relocate_replicas(&leader, course)
+                progress.leader = Some(leader.clone());
+                self.relocate_replicas(&leader, progress)
             }
             None if self.answering(self.server).is_err() => {
-                never("it does not answer: RelocateReplicas moves them away")
+                refuse("it does not answer: RelocateReplicas moves them away")
             }
             None if replicas.len() < 2 => done(),
-            None => never("none of its replicas can follow another"),
+            None => refuse("none of its replicas can follow another"),
         }
     }
 
@@ -124,20 +124,20 @@ impl Scene<'_> {
         let (primary, at_primary) = self.primary;
         let below = |channel: &Channel| self.snapshot.source_of(channel) == Some(primary);
         match &at_primary.channels[..] {
-            _ if addr == primary => return never("it is the primary"),
+            _ if addr == primary => return refuse("it is the primary"),
             [channel] if self.snapshot.source_of(channel) == Some(addr) => {
-                if !astray(channel, addr) {
+                if !at_old_address(channel, addr) {
                     return arrived(primary, channel);
                 }
             }
             [] => {}
-            _ => return never("the primary replicates from another server"),
+            _ => return refuse("the primary replicates from another server"),
         }
         match () {
             () if !matches!(&seen.channels[..], [channel] if below(channel)) => {
-                never("it does not replicate from the primary alone")
+                refuse("it does not replicate from the primary alone")
             }
-            () if !seen.settings.closed() => never("it accepts writes: both would"),
+            () if !seen.settings.closed() => refuse("it accepts writes: both would"),
             // The primary would replicate any errant transactions of the server.
             () if let Some(reason) = self.unfit(addr) => Next::Never(reason),
             () => match obstacle(at_primary, seen, at_primary) {
@@ -154,7 +154,7 @@ impl Scene<'_> {
         match self.needed(addr) {
             Some(needed) => needed,
             None if addr == self.primary.0 || self.policy.maintenance.contains(addr) => act(addr, Action::ForgetSource),
-            None if self.undone(addr, None) || self.former(addr, seen) => never(BROUGHT_BACK),
+            None if self.undone(addr, None) || self.former(addr, seen) => refuse(WOULD_BE_UNDONE),
             None => act(addr, Action::ForgetSource),
         }
     }
@@ -162,9 +162,10 @@ impl Scene<'_> {
 
 /// Returns whether the receiver fails to connect to an address that is not the source's current one, as after the
 /// source pod was recreated.
-fn astray(channel: &Channel, source: &ServerAddr) -> bool {
-    let vain = channel.receiver == Receiver::Connecting && channel.receiver_error.as_ref().is_some_and(no_connection);
-    vain && channel.source.as_ref() != Some(source)
+fn at_old_address(channel: &Channel, source: &ServerAddr) -> bool {
+    let failing =
+        channel.receiver == Receiver::Connecting && channel.receiver_error.as_ref().is_some_and(no_connection);
+    failing && channel.source.as_ref() != Some(source)
 }
 
 /// Returns the next step for a replica that already points to the requested source.

@@ -7,7 +7,7 @@
 
 use super::{
     Course, Next,
-    goal::{Scene, act, compared, done, never, start},
+    goal::{Context, act, await_comparison, done, refuse, start},
 };
 use crate::{
     gtid::GtidSet,
@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Suffix for the message of every failure that may have left the server without GTIDs.
-pub(super) const BY_HAND: &str =
+pub(super) const RESTORE_HINT: &str =
     " (if it has its data and no GTIDs, set gtid_purged to status.kept.gtids before it starts)";
 
 /// The state to restore after a GTID reset.
@@ -31,47 +31,47 @@ pub struct Kept {
     pub gtids: GtidSet,
 }
 
-impl Scene<'_> {
-    pub(super) fn reset_errant(&self, addr: &ServerAddr, seen: &Observation, course: &mut Course) -> Next {
+impl Context<'_> {
+    pub(super) fn reset_errant(&self, addr: &ServerAddr, seen: &Observation, progress: &mut Course) -> Next {
         let (primary, at_primary) = self.primary;
         let has = &seen.executed;
         let reset = |to: &GtidSet| act(addr, Action::ResetGtids { from: has.clone(), to: to.clone() });
         let stopped = seen.channels.iter().all(Channel::stopped);
         let maria = [seen, at_primary].iter().any(|one| one.identity.version.flavor == Flavor::MariaDb);
-        match &course.operation.kept {
-            _ if addr == primary => return never("it is the primary"),
-            _ if maria => return never("MariaDB has no such transactions"),
-            Some(kept) if kept.uuid != seen.identity.uuid => return never("another server is at its address now"),
+        match &progress.operation.kept {
+            _ if addr == primary => return refuse("it is the primary"),
+            _ if maria => return refuse("MariaDB has no such transactions"),
+            Some(kept) if kept.uuid != seen.identity.uuid => return refuse("another server is at its address now"),
             Some(kept) if has.contains(&kept.gtids) => {}
             Some(kept) if has.is_empty() && stopped => return reset(&kept.gtids),
             Some(_) if has.is_empty() => return act(addr, Action::StopReplication),
-            Some(_) => return never("it has lost its GTIDs, and has committed others since: rebuild it"),
+            Some(_) => return refuse("it has lost its GTIDs, and has committed others since: rebuild it"),
             None if has.is_empty() && !at_primary.executed.is_empty() => {
-                return never("it has no GTIDs: where a reset took them, status.kept.gtids of that has them");
+                return refuse("it has no GTIDs: where a reset took them, status.kept.gtids of that has them");
             }
             None => {}
         }
-        let Some(extra) = extra(seen, at_primary) else { return compared() };
+        let Some(extra) = extra(seen, at_primary) else { return await_comparison() };
         // Exclude transactions that originate on the primary, which may still be committing them.
         let errant = at_primary.not_originated(&extra);
         if errant.is_empty() {
-            return self.go_on(addr, seen, course);
+            return self.resume_replication(addr, seen, progress);
         }
         let gtids = has.subtract(&errant);
-        match (self.against_reset(addr, seen, &errant), &course.operation.kept) {
+        match (self.reset_objection(addr, seen, &errant), &progress.operation.kept) {
             (Some(objection), _) => return objection,
             // The persisted set is never replaced, so no leader can act on an outdated version of it.
             (_, Some(kept)) if kept.gtids != gtids => {
-                return never("it or the primary has changed meanwhile: ask again");
+                return refuse("it or the primary has changed meanwhile: ask again");
             }
             _ if !stopped => return act(addr, Action::StopReplication),
             (_, Some(_)) => {}
-            (_, None) => course.keep(Kept { uuid: seen.identity.uuid.clone(), gtids: gtids.clone() }),
+            (_, None) => progress.keep(Kept { uuid: seen.identity.uuid.clone(), gtids: gtids.clone() }),
         }
         reset(&gtids)
     }
 
-    fn against_reset(&self, addr: &ServerAddr, seen: &Observation, errant: &GtidSet) -> Option<Next> {
+    fn reset_objection(&self, addr: &ServerAddr, seen: &Observation, errant: &GtidSet) -> Option<Next> {
         let last = self.last.filter(|last| last.phase.promoted());
         let old = last.and_then(|last| last.old_primary_uuid.as_ref());
         let lacks = |set: &GtidSet| errant.subtract(set) == *errant;
@@ -79,7 +79,7 @@ impl Scene<'_> {
             let source = self.snapshot.source_of(channel).and_then(|source| self.snapshot.last(source));
             source.is_some_and(|source| lacks(&source.total())) && lacks(&channel.received)
         };
-        Some(never(match () {
+        Some(refuse(match () {
             () if self.replaced(addr) || last.is_some_and(|last| last.left().any(|left| left == addr)) => {
                 "it was the primary, or was to be, and clients may know of them: see its quarantine"
             }
@@ -100,13 +100,13 @@ impl Scene<'_> {
 
     /// Restarts replication once the errant GTIDs are gone. A replica that does not lead to the current primary stays
     /// stopped: a failover may have left it pointing to an old primary, to which it must not send ACKs.
-    fn go_on(&self, addr: &ServerAddr, seen: &Observation, course: &Course) -> Next {
-        let started = course.steps.iter().any(|step| step.step == Action::StartReplication.name());
+    fn resume_replication(&self, addr: &ServerAddr, seen: &Observation, progress: &Course) -> Next {
+        let started = progress.steps.iter().any(|step| step.step == Action::StartReplication.name());
         let below = |channel: &Channel| {
             self.snapshot.source_of(channel).is_some_and(|source| self.snapshot.leads_to(source, self.primary.0))
         };
         match () {
-            () if !course.begun() => done(),
+            () if !progress.begun() => done(),
             () if seen.channels.is_empty() || !seen.channels.iter().all(below) => {
                 Next::Done("it is not started, as it is not below the primary: relocate it".to_owned())
             }

@@ -47,42 +47,42 @@ fn done(cluster: &mut Cluster, server: &str, action: &Action) {
     }
 }
 
-fn course(server: &str, task: Task) -> Course {
+fn progress(server: &str, task: Task) -> Course {
     Course::new(Operation::new("a".to_owned(), "1".to_owned(), addr(server), task), Mono(0))
 }
 
 /// Runs an operation to its end. Returns its final phase, its message and its steps.
-fn carry(cluster: &mut Cluster, policy: &Policy, server: &str, task: Task) -> (Phase, String, Vec<String>) {
-    let mut course = course(server, task);
-    course.since = cluster.snapshot.at;
+fn run_to_end(cluster: &mut Cluster, policy: &Policy, server: &str, task: Task) -> (Phase, String, Vec<String>) {
+    let mut progress = progress(server, task);
+    progress.since = cluster.snapshot.at;
     for _ in 0..1000 {
         cluster.advance(200);
         let snapshot = cluster.look();
-        let due = course.pass(&snapshot, &Topology::of(&snapshot), policy, None);
-        if course.finished() {
-            let Report { phase, message, steps, .. } = course.report();
+        let due = progress.pass(&snapshot, &Topology::of(&snapshot), policy, None);
+        if progress.finished() {
+            let Report { phase, message, steps, .. } = progress.report();
             return (phase, message, steps.into_iter().map(|step| format!("{} {}", step.step, step.server)).collect());
         }
         if !due.is_empty() {
-            course.record();
+            progress.record();
         }
         for Duty { server, action, .. } in due {
-            course.started(snapshot.at, &server, action.clone());
+            progress.started(snapshot.at, &server, action.clone());
             done(cluster, server.host(), &action);
-            course.acted(snapshot.at, &server, None);
+            progress.acted(snapshot.at, &server, None);
         }
     }
-    panic!("it never ends: {course:?}");
+    panic!("it never ends: {progress:?}");
 }
 
 fn succeeds(cluster: &mut Cluster, server: &str, task: Task) -> Vec<String> {
-    let (phase, message, steps) = carry(cluster, &policy(), server, task);
+    let (phase, message, steps) = run_to_end(cluster, &policy(), server, task);
     assert_eq!((phase, message.as_str()), (Phase::Succeeded, ""));
     steps
 }
 
 fn refused(cluster: &mut Cluster, server: &str, task: Task) -> String {
-    let (phase, message, steps) = carry(cluster, &policy(), server, task);
+    let (phase, message, steps) = run_to_end(cluster, &policy(), server, task);
     assert_eq!((phase, steps), (Phase::Refused, Vec::new()), "{message}");
     message
 }
@@ -124,7 +124,7 @@ fn regroup_picks_the_most_advanced_replica_and_reports_those_not_moved() {
     let old = &mut cluster.server("r4").observation;
     old.identity.version = crate::version::Version::mysql(5, 7, 40);
     old.settings.log_replica_updates = false;
-    let (phase, left, steps) = carry(&mut cluster, &policy(), "p", Task::Regroup);
+    let (phase, left, steps) = run_to_end(&mut cluster, &policy(), "p", Task::Regroup);
     assert_eq!((phase, steps), (Phase::Succeeded, vec!["Repoint r1:3306".to_owned(), "Repoint r3:3306".to_owned()]));
     assert_eq!(left, "not moved: r4:3306 (its version is older than the new source's)");
     assert_eq!(source_of(&cluster, "r3").as_deref(), Some("r2"));
@@ -143,7 +143,7 @@ fn semi_sync_replica_that_commits_depend_on_is_not_stopped_or_moved() {
     assert!(refused(&mut cluster, "r2", Task::StopReplica).starts_with("commits on the primary wait"));
     assert_eq!(succeeds(&mut cluster, "r1", Task::StartReplica), ["StartReplication r1:3306"]);
     // Only one semi-sync replica is moved, and no other follows it.
-    let (phase, left, steps) = carry(&mut cluster, &policy(), "p", Task::RelocateReplicas(Some(addr("r2"))));
+    let (phase, left, steps) = run_to_end(&mut cluster, &policy(), "p", Task::RelocateReplicas(Some(addr("r2"))));
     assert_eq!((phase, left.as_str(), steps.len()), (Phase::Succeeded, "", 1));
 }
 
@@ -152,8 +152,8 @@ fn relocate_disables_replica_acks_under_managed_semi_sync() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let snapshot = cluster.look();
     let kept = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy() };
-    let mut course = course("r1", Task::Relocate(Some(addr("r2"))));
-    let due = course.pass(&snapshot, &Topology::of(&snapshot), &kept, None);
+    let mut progress = progress("r1", Task::Relocate(Some(addr("r2"))));
+    let due = progress.pass(&snapshot, &Topology::of(&snapshot), &kept, None);
     assert_eq!(due[0].action, Action::Repoint { source: addr("r2"), semi_sync: Some(false) });
 }
 
@@ -166,13 +166,13 @@ fn thread_and_read_only_operations_reach_their_goal_or_are_refused() {
     assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(None)), ["Repoint r1:3306"]);
     assert_eq!(succeeds(&mut cluster, "r1", Task::SetReadOnly), [""; 0]);
     assert_eq!(refused(&mut cluster, "r1", Task::Acknowledge(true)), "it has no plugin for that");
-    let mut wants = policy();
-    wants.repair_replicas = true;
-    assert!(carry(&mut cluster, &wants, "r1", Task::StopReplica).1.contains("under maintenance first"));
-    wants.maintenance.insert(addr("r1"));
-    assert_eq!(carry(&mut cluster, &wants, "r1", Task::StopReplica).0, Phase::Succeeded);
-    wants.failover.read_only = Mode::Automatic;
-    assert!(carry(&mut cluster, &wants, "p", Task::SetReadOnly).1.contains("failover.readOnlyPrimary"));
+    let mut spec = policy();
+    spec.repair_replicas = true;
+    assert!(run_to_end(&mut cluster, &spec, "r1", Task::StopReplica).1.contains("under maintenance first"));
+    spec.maintenance.insert(addr("r1"));
+    assert_eq!(run_to_end(&mut cluster, &spec, "r1", Task::StopReplica).0, Phase::Succeeded);
+    spec.failover.read_only = Mode::Automatic;
+    assert!(run_to_end(&mut cluster, &spec, "p", Task::SetReadOnly).1.contains("failover.readOnlyPrimary"));
     cluster.server("r2").observation.settings.offline_mode = true;
     assert_eq!(refused(&mut cluster, "r2", Task::SetReadOnly), "r2:3306 is fenced");
 }
@@ -184,22 +184,22 @@ fn failover(old: &str, new: &str, began_ms: u64) -> Recovery {
 }
 
 /// Runs one pass. Returns the name of the first due action, or else the operation's message.
-fn judged(cluster: &mut Cluster, mut course: Course, last: &Recovery) -> String {
-    course.since = cluster.snapshot.at;
+fn compared(cluster: &mut Cluster, mut progress: Course, last: &Recovery) -> String {
+    progress.since = cluster.snapshot.at;
     let snapshot = cluster.look();
-    let due = course.pass(&snapshot, &Topology::of(&snapshot), &policy(), Some(last));
-    if due.is_empty() { course.report().message } else { due[0].action.name().to_owned() }
+    let due = progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), Some(last));
+    if due.is_empty() { progress.report().message } else { due[0].action.name().to_owned() }
 }
 
 #[test]
 fn set_read_only_is_refused_if_the_server_was_promoted_after_the_request() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.advance(200);
-    let mut asked = course("p", Task::SetReadOnly);
-    asked.operation.asked_ms = 5_000;
-    let after = judged(&mut cluster, asked.clone(), &failover("r1", "p", 6_000));
+    let mut requested = progress("p", Task::SetReadOnly);
+    requested.operation.asked_ms = 5_000;
+    let after = compared(&mut cluster, requested.clone(), &failover("r1", "p", 6_000));
     assert_eq!(after, "it became the primary after that was asked for");
-    assert_eq!(judged(&mut cluster, asked, &failover("r1", "p", 4_000)), "SetReadOnly");
+    assert_eq!(compared(&mut cluster, requested, &failover("r1", "p", 4_000)), "SetReadOnly");
 }
 
 /// After the injection the old primary would rejoin, and its differing rows would go unnoticed.
@@ -213,7 +213,7 @@ fn inject_empty_is_refused_if_the_old_primary_has_the_transactions() {
     }
     cluster.look();
     cluster.advance(200);
-    let message = judged(&mut cluster, course("r1", Task::InjectEmpty), &failover("r2", "p", 1));
+    let message = compared(&mut cluster, progress("r1", Task::InjectEmpty), &failover("r2", "p", 1));
     assert_eq!(message, "the old primary has them too, and would follow without their rows");
 }
 
@@ -228,17 +228,17 @@ fn only_the_primary_is_made_writable_and_not_by_an_action() {
     cluster.server("r1").observation.channels[0].received = transactions(1, 100);
     // A request that names another server must never make the primary writable.
     for server in ["r1", "p"] {
-        let mut course = course(server, Task::SetWritable);
-        course.since = cluster.snapshot.at;
+        let mut progress = progress(server, Task::SetWritable);
+        progress.since = cluster.snapshot.at;
         for recorded in [false, true] {
             cluster.advance(200);
             let snapshot = cluster.look();
-            let due = course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
-            assert_eq!((due.len(), course.needs_record(&due)), (0, server == "p" && !recorded));
-            let opens = course.opens(snapshot.at);
+            let due = progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
+            assert_eq!((due.len(), progress.needs_record(&due)), (0, server == "p" && !recorded));
+            let opens = progress.opens(snapshot.at);
             assert_eq!(opens, Some(&addr("p")).filter(|_| server == "p" && recorded));
-            assert_eq!(course.opens(snapshot.at.plus_ms(OPENING_MS)), None, "nobody waits for it for ever");
-            course.record();
+            assert_eq!(progress.opens(snapshot.at.plus_ms(MAKE_WRITABLE_MS)), None, "nobody waits for it for ever");
+            progress.record();
         }
     }
 }
@@ -249,11 +249,11 @@ fn resumed_set_writable_fails_instead_of_repeating() {
     cluster.server("p").observation.settings.read_only = true;
     cluster.look();
     cluster.advance(200);
-    let mut course = course("p", Task::SetWritable);
-    course.operation.begun = true;
+    let mut progress = progress("p", Task::SetWritable);
+    progress.operation.begun = true;
     let snapshot = cluster.look();
-    assert!(course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty());
-    assert_eq!((course.report().phase, course.opens(snapshot.at)), (Phase::Failed, None));
+    assert!(progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty());
+    assert_eq!((progress.report().phase, progress.opens(snapshot.at)), (Phase::Failed, None));
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn failing_transaction_is_skipped_and_errant_ones_are_injected_empty() {
     let mut sure = policy();
     sure.maintenance.insert(addr("r1"));
     again(&mut cluster, 100);
-    let (phase, left, steps) = carry(&mut cluster, &sure, "r1", Task::InjectEmpty);
+    let (phase, left, steps) = run_to_end(&mut cluster, &sure, "r1", Task::InjectEmpty);
     assert_eq!((phase, left.as_str(), steps.len()), (Phase::Succeeded, "", 2), "a few at a time");
 }
 
@@ -317,11 +317,11 @@ fn resumed_skip_transaction_fails_instead_of_repeating() {
     let channel = &mut cluster.server("r1").observation.channels[0];
     channel.applier_running = false;
     channel.applier_error = Some(ThreadError { code: 1062, message: "Duplicate entry".to_owned() });
-    let mut course = course("r1", Task::SkipTransaction);
-    course.operation.begun = true;
+    let mut progress = progress("r1", Task::SkipTransaction);
+    progress.operation.begun = true;
     let snapshot = cluster.look();
-    assert!(course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty());
-    assert_eq!(course.report().phase, Phase::Failed);
+    assert!(progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty());
+    assert_eq!(progress.report().phase, Phase::Failed);
 }
 
 #[test]
@@ -330,19 +330,19 @@ fn former_primary_can_be_relocated_once_it_has_rejoined_but_not_detached() {
     let snapshot = cluster.look();
     let mut last = recovery(1, "a", &addr("r1"));
     (last.phase, last.new_primary) = (crate::recovery::Phase::Succeeded, Some(addr("p")));
-    let mut wants = policy();
-    let told = |wants: &Policy, task: Task| {
-        let mut course = course("r1", task);
-        let due = course.pass(&snapshot, &Topology::of(&snapshot), wants, Some(&last));
-        (due.len(), course.report().message)
+    let mut spec = policy();
+    let events = |spec: &Policy, task: Task| {
+        let mut progress = progress("r1", task);
+        let due = progress.pass(&snapshot, &Topology::of(&snapshot), spec, Some(&last));
+        (due.len(), progress.report().message)
     };
     let relocate = Task::Relocate(Some(addr("r2")));
-    assert_eq!(told(&wants, relocate.clone()), (1, String::new()));
-    assert_eq!(told(&wants, Task::Detach), (0, moves::BROUGHT_BACK.to_owned()));
-    wants.maintenance.insert(addr("r1"));
-    assert_eq!(told(&wants, Task::Detach).0, 1);
+    assert_eq!(events(&spec, relocate.clone()), (1, String::new()));
+    assert_eq!(events(&spec, Task::Detach), (0, moves::WOULD_BE_UNDONE.to_owned()));
+    spec.maintenance.insert(addr("r1"));
+    assert_eq!(events(&spec, Task::Detach).0, 1);
     cluster.server("r1").observation.channels.clear();
-    assert_eq!(judged(&mut cluster, course("r1", relocate), &last), moves::BROUGHT_BACK);
+    assert_eq!(compared(&mut cluster, progress("r1", relocate), &last), moves::WOULD_BE_UNDONE);
 }
 
 #[test]
@@ -360,17 +360,17 @@ fn purge_is_refused_for_disconnected_replicas_and_errant_transactions() {
 #[test]
 fn operation_fails_with_the_last_error_after_repeated_failures() {
     let mut cluster = Cluster::primary_and_replicas(1);
-    let mut course = course("r1", Task::StopReplica);
+    let mut progress = progress("r1", Task::StopReplica);
     let snapshot = cluster.look();
-    course.record();
+    progress.record();
     let reason = || ActionError::Precondition { server: addr("r1"), reason: "not now".to_owned() };
     for _ in 0..FAILURES_MAX {
-        let due = course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
-        course.started(snapshot.at, &due[0].server, due[0].action.clone());
-        assert!(course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty(), "one at a time");
-        course.acted(snapshot.at, &addr("r1"), Some(&reason()));
+        let due = progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
+        progress.started(snapshot.at, &due[0].server, due[0].action.clone());
+        assert!(progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty(), "one at a time");
+        progress.acted(snapshot.at, &addr("r1"), Some(&reason()));
     }
-    course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
-    let Report { phase, message, steps, .. } = course.report();
+    progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
+    let Report { phase, message, steps, .. } = progress.report();
     assert_eq!((phase, message.as_str(), steps.len()), (Phase::Failed, "r1:3306: not now", 3));
 }

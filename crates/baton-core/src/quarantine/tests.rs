@@ -45,7 +45,7 @@ fn replaced() -> Cluster {
     cluster
 }
 
-fn judged(cluster: &mut Cluster, record: &Recovery) -> Vec<Quarantined> {
+fn evaluated(cluster: &mut Cluster, record: &Recovery) -> Vec<Quarantined> {
     cluster.advance(10);
     cluster.look_at("p");
     cluster.advance(10);
@@ -55,7 +55,7 @@ fn judged(cluster: &mut Cluster, record: &Recovery) -> Vec<Quarantined> {
 
 #[test]
 fn errant_transactions_of_a_fenced_primary_were_never_confirmed() {
-    let found = judged(&mut replaced(), &record(&["r1", "r2"], 1, &["r1", "r2"]));
+    let found = evaluated(&mut replaced(), &record(&["r1", "r2"], 1, &["r1", "r2"]));
     let [one] = found.as_slice() else { panic!("{found:?}") };
     assert_eq!((one.server.clone(), one.record.as_deref()), (addr("p"), Some("shop-7")));
     assert_eq!(one.extra, Some(transactions(1, 103).subtract(&transactions(1, 100))));
@@ -68,13 +68,13 @@ fn grown_errant_set_is_reported_only_after_the_next_primary_probe() {
     let mut cluster = replaced();
     let record = record(&["r1", "r2"], 1, &["r1", "r2"]);
     cluster.server("p").observation.executed = transactions(1, 102);
-    judged(&mut cluster, &record);
+    evaluated(&mut cluster, &record);
     cluster.server("p").observation.executed = transactions(1, 103);
     cluster.advance(10);
     cluster.look_at("p");
     let found = find(&cluster.snapshot, &analyse(&cluster.snapshot, &policy()), Some(&record));
     assert_eq!(found[0].extra, None);
-    let found = judged(&mut cluster, &record);
+    let found = evaluated(&mut cluster, &record);
     assert_eq!(found[0].extra, Some(transactions(1, 103).subtract(&transactions(1, 100))));
 }
 
@@ -110,7 +110,7 @@ fn any_gap_in_the_proof_means_commits_may_have_been_confirmed() {
     for (name, gap) in gaps {
         let mut record = whole.clone();
         gap(&mut record);
-        let found = judged(&mut replaced(), &record);
+        let found = evaluated(&mut replaced(), &record);
         assert_eq!(found[0].acknowledged, Acknowledged::Possible, "{name}");
     }
 }
@@ -122,10 +122,10 @@ fn old_primary_that_returns_writable_may_have_confirmed_commits() {
     let settings = cluster.server("p").observation.settings.clone();
     let open = &mut cluster.server("p").observation.settings;
     (open.super_read_only, open.read_only) = (false, false);
-    let found = judged(&mut cluster, &record);
+    let found = evaluated(&mut cluster, &record);
     assert_eq!((found[0].acknowledged, found[0].extra.clone()), (Acknowledged::Possible, None), "it may become more");
     cluster.server("p").observation.settings = settings;
-    let found = judged(&mut cluster, &record);
+    let found = evaluated(&mut cluster, &record);
     assert_eq!(found[0].acknowledged, Acknowledged::Possible, "{}", found[0].reason);
     assert!(found[0].extra.is_some());
     // An old primary that resumes with lossless semi-sync still on cannot confirm any commit.
@@ -134,9 +134,9 @@ fn old_primary_that_returns_writable_may_have_confirmed_commits() {
     cluster.semi_sync(1);
     let open = &mut cluster.server("p").observation.settings;
     (open.super_read_only, open.read_only) = (false, false);
-    judged(&mut cluster, &record);
+    evaluated(&mut cluster, &record);
     cluster.server("p").observation.settings = asleep;
-    assert_eq!(judged(&mut cluster, &record)[0].acknowledged, Acknowledged::Impossible);
+    assert_eq!(evaluated(&mut cluster, &record)[0].acknowledged, Acknowledged::Impossible);
 }
 
 #[test]
@@ -147,13 +147,13 @@ fn errant_transactions_on_a_replica_count_as_possibly_confirmed() {
     let executed = cluster.server("r1").observation.executed.clone();
     cluster.server("r1").observation.executed = executed.union(&errant);
     cluster.server("r1").observation.settings.super_read_only = false;
-    let look = |cluster: &mut Cluster| {
+    let probe = |cluster: &mut Cluster| {
         cluster.look_at("r1");
         cluster.advance(10);
         cluster.look_at("p");
         find(&cluster.snapshot, &analyse(&cluster.snapshot, &policy()), None)
     };
-    let found = look(&mut cluster);
+    let found = probe(&mut cluster);
     assert_eq!(
         (found.len(), found[0].record.clone(), found[0].extra.clone()),
         (1, None, None),
@@ -162,11 +162,11 @@ fn errant_transactions_on_a_replica_count_as_possibly_confirmed() {
     assert_eq!(found[0].acknowledged, Acknowledged::Possible);
     for _ in 0..31 {
         cluster.advance(1000);
-        look(&mut cluster);
+        probe(&mut cluster);
     }
-    assert_eq!(look(&mut cluster)[0].extra, Some(errant), "it has been the same for a while");
+    assert_eq!(probe(&mut cluster)[0].extra, Some(errant), "it has been the same for a while");
     cluster.server("r1").observation.executed = executed.union(&transactions(2, 5));
-    assert_eq!(look(&mut cluster)[0].extra, None, "it grows");
+    assert_eq!(probe(&mut cluster)[0].extra, None, "it grows");
 }
 
 proptest! {
@@ -193,7 +193,7 @@ proptest! {
         let mut cluster = replaced();
         cluster.server("p").observation.executed = transactions(1, shared + own);
         cluster.server("r1").observation.executed = transactions(1, shared).union(&transactions(2, 9));
-        let found = judged(&mut cluster, &record(&["r1", "r2"], 1, &["r1", "r2"]));
+        let found = evaluated(&mut cluster, &record(&["r1", "r2"], 1, &["r1", "r2"]));
         let count = found.first().and_then(|one| one.extra.as_ref()).map_or(0, GtidSet::count);
         prop_assert_eq!((count, found.is_empty()), (own, own == 0));
     }

@@ -21,13 +21,13 @@ use crate::{
 };
 
 /// Time limit of a relocation, in milliseconds. Replicas that remain are left to the next relocation.
-const COURSE_MS: u64 = 120_000;
+const TIME_LIMIT_MS: u64 = 120_000;
 /// Maximum time that replicas wait for the replica that is moved first, in milliseconds.
 const REGROUP_MS: u64 = 10_000;
 /// Maximum wait for moved replicas to connect, in milliseconds.
 const SETTLE_MS: u64 = 10_000;
 /// Time without a failure diagnosis after which the server counts as recovered, in milliseconds.
-const BACK_MS: u64 = 3000;
+const RECOVERED_MS: u64 = 3000;
 /// Maximum number of attempts per move.
 const ATTEMPTS_MAX: u32 = 3;
 /// Maximum number of replicas that a message names.
@@ -43,7 +43,7 @@ pub struct Course {
     wanted: BTreeSet<ServerAddr>,
     tried: Tried,
     attempts: BTreeMap<(ServerAddr, ServerAddr), u32>,
-    flying: BTreeMap<ServerAddr, (Action, Mono)>,
+    in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
     /// Replicas that were waiting for another replica when its move began.
     waiting: BTreeSet<ServerAddr>,
     acted_at: Mono,
@@ -105,7 +105,7 @@ impl Course {
             since: now,
             tried: Tried::default(),
             attempts: BTreeMap::new(),
-            flying: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             waiting: BTreeSet::new(),
             acted_at: now,
             back_since: None,
@@ -145,35 +145,35 @@ impl Course {
         }
         let now = snapshot.at;
         self.tried.direct = now.since_ms(self.since) >= REGROUP_MS;
-        self.learn(snapshot, topology);
+        self.track_moves(snapshot, topology);
         let plan = plan(snapshot, topology, policy, &self.record.old_primary, &self.tried);
         self.back_since = if called_for { None } else { self.back_since.or(Some(now)) };
-        let back = self.back_since.is_some_and(|since| now.since_ms(since) >= BACK_MS);
+        let back = self.back_since.is_some_and(|since| now.since_ms(since) >= RECOVERED_MS);
         let idle = plan.movable().is_empty() && (self.settled(snapshot) || now.since_ms(self.acted_at) >= SETTLE_MS);
-        let late = now.since_ms(self.since) >= COURSE_MS;
-        if self.flying.is_empty() && (idle || late || back && self.tried.astray.is_empty()) {
+        let late = now.since_ms(self.since) >= TIME_LIMIT_MS;
+        if self.in_flight.is_empty() && (idle || late || back && self.tried.astray.is_empty()) {
             self.finish(snapshot, &plan, now);
             return Vec::new();
         }
         // Keep the waiting set while a repoint runs. The moving replica has both threads stopped, so it would not be
         // recognized as the future source of the others.
-        if !self.flying.values().any(|(action, _)| matches!(action, Action::Repoint { .. })) {
+        if !self.in_flight.values().any(|(action, _)| matches!(action, Action::Repoint { .. })) {
             let waits = plan.orphans.iter().filter(|(_, fate)| matches!(fate, Fate::Waits(_)));
             self.waiting = waits.map(|(addr, _)| addr.clone()).collect();
         }
         let may = |addr: &ServerAddr| (called_for || self.tried.astray.contains(addr)) && !self.waiting.contains(addr);
-        let due = plan.due.into_iter().filter(|(addr, ..)| may(addr) && !self.flying.contains_key(addr));
+        let due = plan.due.into_iter().filter(|(addr, ..)| may(addr) && !self.in_flight.contains_key(addr));
         due.map(|(server, action, reason)| Duty { server, action, reason }).collect()
     }
 
     /// Records the start of an action that [`Self::pass`] returned.
     pub fn started(&mut self, now: Mono, server: &ServerAddr, action: Action) {
-        self.flying.insert(server.clone(), (action, now));
+        self.in_flight.insert(server.clone(), (action, now));
     }
 
     /// Records the result of an action.
     pub fn acted(&mut self, now: Mono, server: &ServerAddr, error: Option<&ActionError>) {
-        let Some((action, started)) = self.flying.remove(server) else { return };
+        let Some((action, started)) = self.in_flight.remove(server) else { return };
         self.acted_at = now;
         self.record.note(StepRecord {
             step: action.name().to_owned(),
@@ -194,7 +194,7 @@ impl Course {
 
     /// Determines from the snapshot which replicas have been moved, and which of them cannot replicate from their new
     /// source.
-    fn learn(&mut self, snapshot: &Snapshot, topology: &Topology) {
+    fn track_moves(&mut self, snapshot: &Snapshot, topology: &Topology) {
         let orphans: BTreeSet<_> = topology.replicas(&self.record.old_primary).cloned().collect();
         self.tried.astray.clear();
         self.tried.moved.clear();
@@ -236,7 +236,7 @@ impl Course {
         (self.record.lost_replicas, self.record.pending_replicas) = (of(true), of(false));
         let sources = self.sources(snapshot);
         self.record.candidates.clone_from(&plan.candidates);
-        for candidate in self.record.candidates.iter_mut().filter(|judged| sources.contains_key(&judged.server)) {
+        for candidate in self.record.candidates.iter_mut().filter(|listed| sources.contains_key(&listed.server)) {
             candidate.verdict = Verdict::Chosen;
         }
         // Report the source with the most moved replicas. On a tie prefer a replica that was moved first, because users
@@ -244,7 +244,7 @@ impl Course {
         let key = |(addr, count): &(&ServerAddr, &usize)| (**count, self.tried.moved.contains(*addr));
         self.record.new_primary = sources.iter().max_by_key(key).map(|(addr, _)| addr.clone());
         self.record.timings.completed = Some(now.since_ms(self.first_sign));
-        self.record.message = told(&left);
+        self.record.message = not_moved_message(&left);
         let nothing = self.tried.moved.is_empty() && !left.is_empty();
         self.record.phase = if nothing { Phase::Failed } else { Phase::Succeeded };
     }
@@ -262,7 +262,7 @@ impl Course {
 }
 
 /// Formats the message that lists the replicas that were not moved, with the reasons.
-fn told(left: &[(&ServerAddr, &Fate)]) -> String {
+fn not_moved_message(left: &[(&ServerAddr, &Fate)]) -> String {
     let one = |(addr, fate): &(&ServerAddr, &Fate)| match fate.reason() {
         Some(reason) => format!("{addr} ({reason})"),
         None => addr.to_string(),

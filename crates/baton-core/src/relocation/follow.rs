@@ -32,7 +32,7 @@ impl Obstacle {
 #[must_use]
 pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observation) -> Option<Obstacle> {
     let never = |reason: &str| Some(Obstacle::Never(reason.to_owned()));
-    if let Some(reason) = unlike(replica, source) {
+    if let Some(reason) = incompatibility(replica, source) {
         return never(reason);
     }
     let own = replica.total();
@@ -43,12 +43,12 @@ pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observati
     }
     let known = source.total().union(&primary.executed).union(&primary.originated(&own));
     let extra = own.subtract(&known);
-    let forgotten = own.of_source(&source.identity.uuid).subtract(&source.executed);
+    let lost_by_source = own.of_source(&source.identity.uuid).subtract(&source.executed);
     match () {
         () if !extra.is_empty() => never("it has transactions that neither the new source nor the primary has"),
         // A source rejects a replica that has more of the source's own transactions than the source has (error 1236).
         // The primary is exempt, because it may still be committing them.
-        () if !forgotten.is_empty() && source.identity.uuid != primary.identity.uuid => {
+        () if !lost_by_source.is_empty() && source.identity.uuid != primary.identity.uuid => {
             never("it has transactions of the new source that this one has lost")
         }
         () if !own.contains(&source.purged) => {
@@ -59,7 +59,7 @@ pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observati
 }
 
 /// Returns an incompatibility in the versions, identities or settings of the two servers, if any.
-fn unlike(replica: &Observation, source: &Observation) -> Option<&'static str> {
+fn incompatibility(replica: &Observation, source: &Observation) -> Option<&'static str> {
     let gtid = |seen: &Observation| seen.settings.gtid_mode == GtidMode::On;
     let logs = replica.settings.log_bin && replica.settings.log_replica_updates;
     match () {

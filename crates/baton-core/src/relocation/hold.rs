@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{id::ServerAddr, recovery::Phase};
 
 /// Initial backoff before replicas that were not moved are retried, in milliseconds.
-const AGAIN_MS: u64 = 30_000;
+const BACKOFF_MS: u64 = 30_000;
 
 /// Summary of an earlier relocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,8 +44,8 @@ pub fn held(history: &[Earlier], block_ms: u64, lost: &ServerAddr, movable: &BTr
     let newest = recent.iter().min_by_key(|past| past.age_ms)?;
     let left_over = movable.iter().all(|addr| newest.left.contains(addr));
     let doublings = u32::try_from(recent.len().saturating_sub(1)).unwrap_or(u32::MAX);
-    let again_ms = AGAIN_MS.saturating_mul(2u64.saturating_pow(doublings)).min(block_ms);
-    let wait_ms = if left_over { again_ms } else { block_ms };
+    let backoff_ms = BACKOFF_MS.saturating_mul(2u64.saturating_pow(doublings)).min(block_ms);
+    let wait_ms = if left_over { backoff_ms } else { block_ms };
     (newest.age_ms < wait_ms).then(|| format!("{} moved some a short while ago; acknowledge it or wait", newest.record))
 }
 

@@ -14,7 +14,7 @@ use crate::{
 
 /// The inputs for choosing sources.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Scene<'a> {
+pub(super) struct Context<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) topology: &'a Topology,
     pub(super) policy: &'a Policy,
@@ -26,7 +26,7 @@ pub(super) struct Scene<'a> {
     pub(super) orphans: &'a BTreeSet<ServerAddr>,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> Context<'a> {
     pub(super) fn answering(&self, addr: &ServerAddr) -> Option<&'a Observation> {
         self.snapshot.servers.get(addr)?.answering()
     }

@@ -113,7 +113,7 @@ fn unfit(change: impl Fn(&mut Cluster)) -> String {
     change(&mut cluster);
     let plan = planned(&mut cluster, &policy(), &Tried::default());
     assert!(plan.orphans.values().all(|fate| *fate != moves("s")), "{plan:?}");
-    plan.candidates.into_iter().find(|judged| judged.server == addr("s")).unwrap().reason
+    plan.candidates.into_iter().find(|listed| listed.server == addr("s")).unwrap().reason
 }
 
 #[test]

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use crate::{housekeeping::Duty, id::ServerAddr, time::Mono};
 
 /// Minimum duration of a problem before the first repair, in milliseconds. A user may be working on the server.
-const PATIENCE_MS: u64 = 10_000;
+const FIRST_DELAY_MS: u64 = 10_000;
 /// Base of the backoff, in milliseconds. It is doubled for each attempt made, so the first pause is twice this value.
-const AGAIN_MS: u64 = 10_000;
+const BACKOFF_MS: u64 = 10_000;
 /// Maximum number of attempts before the server is left to the user.
 const ATTEMPTS_MAX: u32 = 5;
 /// Time after the last attempt at which the count of a healthy server is reset, in milliseconds.
@@ -45,9 +45,9 @@ impl Attempts {
         let fresh = Tried { since: None, count: 0, last: now };
         let tried = self.servers.entry(addr.clone()).or_insert(fresh);
         let since = *tried.since.get_or_insert(now);
-        let pause_ms = AGAIN_MS.saturating_mul(1 << tried.count.min(ATTEMPTS_MAX));
-        let rested = tried.count == 0 || now.since_ms(tried.last) >= pause_ms;
-        now.since_ms(since) >= PATIENCE_MS && rested && tried.count < ATTEMPTS_MAX
+        let pause_ms = BACKOFF_MS.saturating_mul(1 << tried.count.min(ATTEMPTS_MAX));
+        let backed_off = tried.count == 0 || now.since_ms(tried.last) >= pause_ms;
+        now.since_ms(since) >= FIRST_DELAY_MS && backed_off && tried.count < ATTEMPTS_MAX
     }
 
     /// Records an attempt. Returns whether it is the last one allowed.

@@ -26,7 +26,7 @@ fn gone(names: &[&str]) -> Request {
     Request { gone: names.iter().map(|name| addr(name)).collect(), ..request(None, None) }
 }
 
-fn asked(cluster: &mut Cluster, request: &Request, open_ms: u64) -> Answer {
+fn decide(cluster: &mut Cluster, request: &Request, open_ms: u64) -> Answer {
     let snapshot = cluster.look();
     let mut policy = policy();
     // These settings block automatic failovers, but must not block requested ones.
@@ -49,8 +49,8 @@ fn begin(dead: bool) -> Answer {
 #[test]
 fn forced_failover_replaces_a_live_primary() {
     let mut cluster = Cluster::primary_and_replicas(2);
-    assert_eq!(asked(&mut cluster, &request(None, None), 0), begin(false));
-    assert_eq!(asked(&mut cluster, &request(Some("p"), Some("r2")), 0), begin(false));
+    assert_eq!(decide(&mut cluster, &request(None, None), 0), begin(false));
+    assert_eq!(decide(&mut cluster, &request(Some("p"), Some("r2")), 0), begin(false));
 }
 
 #[test]
@@ -63,21 +63,21 @@ fn invalid_request_is_refused_with_the_reason() {
         (request(None, Some("r2")), "r2:3306 was asked for and cannot become primary: it writes no binary log"),
         (Request { problem: Some(("InTime", "late".to_owned())), ..request(None, None) }, "late"),
     ] {
-        assert_eq!(refused(asked(&mut cluster, &request, SURE_MS)), why);
+        assert_eq!(refused(decide(&mut cluster, &request, REFUSAL_DELAY_MS)), why);
     }
     cluster.fail("r1", FailureKind::Refused);
-    assert_eq!(asked(&mut cluster, &request(None, None), SURE_MS - 1), Answer::Wait, "a look may be late");
-    assert_eq!(refused(asked(&mut cluster, &request(None, None), SURE_MS)), "every replica is excluded");
+    assert_eq!(decide(&mut cluster, &request(None, None), REFUSAL_DELAY_MS - 1), Answer::Wait, "a look may be late");
+    assert_eq!(refused(decide(&mut cluster, &request(None, None), REFUSAL_DELAY_MS)), "every replica is excluded");
 }
 
 #[test]
 fn a_switchover_from_a_primary_that_was_replaced_meanwhile_is_refused() {
     let mut cluster = Cluster::primary_and_replicas(2);
-    let wish = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 0 };
-    let switchover = |server| Request { switchover: Some(wish), ..request(server, None) };
-    assert_eq!(refused(asked(&mut cluster, &switchover(Some("r1")), 0)), "r1:3306 is not the primary any more");
+    let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 0 };
+    let switchover = |server| Request { switchover: Some(options), ..request(server, None) };
+    assert_eq!(refused(decide(&mut cluster, &switchover(Some("r1")), 0)), "r1:3306 is not the primary any more");
     let due = |answer| matches!(answer, Answer::SwitchOver(checked) if checked.servers().is_some());
-    assert!(due(asked(&mut cluster, &switchover(Some("p")), 0)) && due(asked(&mut cluster, &switchover(None), 0)));
+    assert!(due(decide(&mut cluster, &switchover(Some("p")), 0)) && due(decide(&mut cluster, &switchover(None), 0)));
 }
 
 #[test]
@@ -85,19 +85,19 @@ fn switchover_waits_for_its_target_to_be_repointed_except_in_a_dry_run() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.add("below");
     cluster.follow("below", "r1");
-    let wish = |dry_run| Wish { dry_run, max_block_ms: 3000, patience_ms: 3000 };
+    let options = |dry_run| Wish { dry_run, max_block_ms: 3000, patience_ms: 3000 };
     let [dry, real] =
-        [true, false].map(|dry_run| Request { switchover: Some(wish(dry_run)), ..request(None, Some("below")) });
+        [true, false].map(|dry_run| Request { switchover: Some(options(dry_run)), ..request(None, Some("below")) });
     let moves = |cluster: &mut Cluster, request: &Request| to_move(request, &cluster.look(), &policy()).cloned();
     assert_eq!((moves(&mut cluster, &dry), moves(&mut cluster, &real)), (None, Some(addr("below"))));
-    let found = asked(&mut cluster, &dry, 0);
+    let found = decide(&mut cluster, &dry, 0);
     assert!(matches!(&found, Answer::SwitchOver(checked) if checked.servers().is_some()), "{found:?}");
     // A request can already be old when a new leader takes it over. It must still wait for the move.
-    assert_eq!(asked(&mut cluster, &real, 60_000), Answer::Wait);
+    assert_eq!(decide(&mut cluster, &real, 60_000), Answer::Wait);
     cluster.server("below").observation.channels[0].seconds_behind = Some(60);
     assert_eq!(moves(&mut cluster, &real), None);
-    assert!(matches!(asked(&mut cluster, &real, 0), Answer::PutOff(checked) if checked.waits));
-    let late = asked(&mut cluster, &real, 3000);
+    assert!(matches!(decide(&mut cluster, &real, 0), Answer::PutOff(checked) if checked.waits));
+    let late = decide(&mut cluster, &real, 3000);
     assert!(matches!(&late, Answer::SwitchOver(checked) if checked.servers().is_none()), "{late:?}");
 }
 
@@ -113,16 +113,16 @@ fn unresponsive_primary_is_replaced_only_if_its_semi_sync_replicas_can_fence_it(
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.look();
     cluster.fail("p", FailureKind::Silent);
-    assert_eq!(asked(&mut cluster, &request(None, None), 0), Answer::Wait);
-    let reason = refused(asked(&mut cluster, &request(None, None), TELL_MS));
+    assert_eq!(decide(&mut cluster, &request(None, None), 0), Answer::Wait);
+    let reason = refused(decide(&mut cluster, &request(None, None), DIAGNOSIS_WAIT_MS));
     assert!(reason.contains("could still accept writes"), "{reason}");
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
     cluster.look();
     cluster.fail("p", FailureKind::Silent);
-    assert_eq!(asked(&mut cluster, &request(None, None), TELL_MS), begin(false));
+    assert_eq!(decide(&mut cluster, &request(None, None), DIAGNOSIS_WAIT_MS), begin(false));
     cluster.fail("r1", FailureKind::Silent);
-    assert!(refused(asked(&mut cluster, &request(None, None), TELL_MS)).contains("not proven dead"));
+    assert!(refused(decide(&mut cluster, &request(None, None), DIAGNOSIS_WAIT_MS)).contains("not proven dead"));
 }
 
 /// The hosts of the primary and of one of the two semi-sync replicas are destroyed.
@@ -144,10 +144,10 @@ fn servers_declared_gone_are_not_waited_for() {
             (vec!["p", "r2"], "r2:3306 answers: it is not gone"),
             (vec!["p", "r9"], "r9:3306 is no server of this cluster"),
         ] {
-            let reason = refused(asked(&mut cluster, &gone(&names), TELL_MS));
+            let reason = refused(decide(&mut cluster, &gone(&names), DIAGNOSIS_WAIT_MS));
             assert!(reason.contains(why), "{names:?}: {reason}");
         }
-        assert_eq!(asked(&mut cluster, &gone(&["p", "r1"]), 0), begin(true));
+        assert_eq!(decide(&mut cluster, &gone(&["p", "r1"]), 0), begin(true));
     }
 }
 
@@ -162,8 +162,10 @@ fn primary_is_replaced_if_declared_gone_with_all_its_semi_sync_replicas() {
     ["p", "r1"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Silent));
     cluster.lose_source("r2");
     cluster.look();
-    assert!(refused(asked(&mut cluster, &gone(&["p"]), TELL_MS)).contains("too few replicas answer to prove"));
-    assert_eq!(asked(&mut cluster, &gone(&["p", "r1"]), 0), begin(true));
+    assert!(
+        refused(decide(&mut cluster, &gone(&["p"]), DIAGNOSIS_WAIT_MS)).contains("too few replicas answer to prove")
+    );
+    assert_eq!(decide(&mut cluster, &gone(&["p", "r1"]), 0), begin(true));
 }
 
 /// At first only the network between the operator and the primary is cut. Later the primary's host dies.
@@ -173,12 +175,12 @@ fn primary_that_still_sends_heartbeats_cannot_be_declared_gone() {
     cluster.look();
     cluster.fail("p", FailureKind::Silent);
     for _ in 0..2 {
-        assert_eq!(asked(&mut cluster, &gone(&["p"]), 60_000), Answer::Wait, "no look tells yet");
+        assert_eq!(decide(&mut cluster, &gone(&["p"]), 60_000), Answer::Wait, "no look tells yet");
     }
-    assert_eq!(refused(asked(&mut cluster, &gone(&["p"]), 0)), "p:3306 is not gone: r1:3306 still hears it");
+    assert_eq!(refused(decide(&mut cluster, &gone(&["p"]), 0)), "p:3306 is not gone: r1:3306 still hears it");
     ["r1", "r2"].into_iter().for_each(|name| cluster.server(name).hears = false);
     cluster.advance(1000);
-    assert_eq!(asked(&mut cluster, &gone(&["p"]), 0), begin(true));
+    assert_eq!(decide(&mut cluster, &gone(&["p"]), 0), begin(true));
 }
 
 #[test]
@@ -191,8 +193,8 @@ fn never_seen_primary_is_replaced_if_the_request_names_it() {
         cluster.advance(200);
         cluster.look();
     }
-    assert!(refused(asked(&mut cluster, &request(None, None), 0)).contains("name it in spec.cause.server"));
-    assert_eq!(asked(&mut cluster, &request(Some("p"), None), 0), begin(true));
+    assert!(refused(decide(&mut cluster, &request(None, None), 0)).contains("name it in spec.cause.server"));
+    assert_eq!(decide(&mut cluster, &request(Some("p"), None), 0), begin(true));
 }
 
 #[test]
@@ -207,5 +209,5 @@ fn a_dead_primary_is_replaced() {
         cluster.advance(200);
         cluster.look();
     }
-    assert_eq!(asked(&mut cluster, &request(None, None), 0), begin(true));
+    assert_eq!(decide(&mut cluster, &request(None, None), 0), begin(true));
 }

@@ -112,42 +112,42 @@ pub fn choose(
     replicas: &BTreeMap<&ServerAddr, &Observation>,
     kept: &BTreeSet<ServerAddr>,
     policy: &Policy,
-    wish: SemiSync,
+    spec: SemiSync,
 ) -> Choice {
     let none = |unmet| Choice { ackers: BTreeSet::new(), unmet: Some(unmet) };
-    if wish.acks > 1 && !seen.identity.version.has_semi_sync_count() {
+    if spec.acks > 1 && !seen.identity.version.has_semi_sync_count() {
         return none(Unmet::OneAckOnly(source.clone()));
     }
     let own = candidate::facts_of(source, Some(seen), policy).zone;
-    if wish.zones > 1 && own.is_none() {
+    if spec.zones > 1 && own.is_none() {
         return none(Unmet::ZoneUnknown(source.clone()));
     }
-    let zoned = wish.zones > 1;
+    let zoned = spec.zones > 1;
     let fit = replicas.iter().filter(|(addr, seen)| exclusion(addr, seen, policy).is_none());
     let placed = fit.filter_map(|(addr, seen)| {
         let zone = candidate::facts_of(addr, Some(seen), policy).zone;
-        (!zoned || zone.is_some()).then(|| Seat { addr, rank: rank(addr, seen, kept, policy), zone })
+        (!zoned || zone.is_some()).then(|| Eligible { addr, rank: rank(addr, seen, kept, policy), zone })
     });
-    let mut seats: Vec<_> = placed.collect();
-    seats.sort_by(|left, right| left.rank.cmp(&right.rank));
+    let mut eligible: Vec<_> = placed.collect();
+    eligible.sort_by(|left, right| left.rank.cmp(&right.rank));
     if zoned {
-        spread(&mut seats, own.as_deref());
+        spread(&mut eligible, own.as_deref());
     }
-    let target = usize::try_from(wish.acks).unwrap_or(usize::MAX).saturating_add(1);
-    let mut chosen: Vec<&Seat<'_>> = Vec::new();
-    for seat in &seats {
-        chosen.push(seat);
-        if chosen.len() > target || !cover(chosen.iter().map(|seat| seat.zone.as_deref()), own.as_deref(), wish) {
+    let target = usize::try_from(spec.acks).unwrap_or(usize::MAX).saturating_add(1);
+    let mut chosen: Vec<&Eligible<'_>> = Vec::new();
+    for replica in &eligible {
+        chosen.push(replica);
+        if chosen.len() > target || !cover(chosen.iter().map(|replica| replica.zone.as_deref()), own.as_deref(), spec) {
             chosen.pop();
         }
     }
-    let enough = |count: usize| u32::try_from(count).unwrap_or(u32::MAX) >= wish.acks;
+    let enough = |count: usize| u32::try_from(count).unwrap_or(u32::MAX) >= spec.acks;
     let unmet = match () {
         () if enough(chosen.len()) => None,
-        () if enough(seats.len()) => Some(Unmet::TooFewZones { acks: wish.acks, zones: wish.zones }),
-        () => Some(Unmet::TooFew { can: seats.len(), acks: wish.acks }),
+        () if enough(eligible.len()) => Some(Unmet::TooFewZones { acks: spec.acks, zones: spec.zones }),
+        () => Some(Unmet::TooFew { can: eligible.len(), acks: spec.acks }),
     };
-    Choice { ackers: chosen.into_iter().map(|seat| seat.addr.clone()).collect(), unmet }
+    Choice { ackers: chosen.into_iter().map(|replica| replica.addr.clone()).collect(), unmet }
 }
 
 /// Checks whether the primary and any `wish.acks` of the semi-sync replicas span enough zones. `ackers` yields each
@@ -156,23 +156,23 @@ pub fn choose(
 /// The worst case takes its ACKs first from the primary's zone `own`, and then from whole zones in order of decreasing
 /// size.
 #[must_use]
-pub fn cover<'a>(ackers: impl Iterator<Item = Option<&'a str>>, own: Option<&str>, wish: SemiSync) -> bool {
-    if wish.zones <= 1 {
+pub fn cover<'a>(ackers: impl Iterator<Item = Option<&'a str>>, own: Option<&str>, spec: SemiSync) -> bool {
+    if spec.zones <= 1 {
         return true;
     }
-    let (mut at_home, mut away) = (0_u32, BTreeMap::<Option<&str>, u32>::new());
+    let (mut in_own_zone, mut by_zone) = (0_u32, BTreeMap::<Option<&str>, u32>::new());
     for zone in ackers {
-        let count = if zone.is_none() || zone == own { &mut at_home } else { away.entry(zone).or_default() };
+        let count = if zone.is_none() || zone == own { &mut in_own_zone } else { by_zone.entry(zone).or_default() };
         *count = count.saturating_add(1);
     }
-    let mut fullest: Vec<_> = away.into_values().collect();
+    let mut fullest: Vec<_> = by_zone.into_values().collect();
     fullest.sort_unstable();
-    let few = usize::try_from(wish.zones.saturating_sub(2)).unwrap_or(usize::MAX);
-    at_home.saturating_add(fullest.into_iter().rev().take(few).sum()) < wish.acks
+    let few = usize::try_from(spec.zones.saturating_sub(2)).unwrap_or(usize::MAX);
+    in_own_zone.saturating_add(fullest.into_iter().rev().take(few).sum()) < spec.acks
 }
 
 /// A replica that is eligible to send ACKs.
-struct Seat<'a> {
+struct Eligible<'a> {
     addr: &'a ServerAddr,
     rank: Rank<'a>,
     zone: Option<String>,
@@ -188,15 +188,16 @@ fn rank<'a>(addr: &'a ServerAddr, seen: &Observation, kept: &BTreeSet<ServerAddr
 
 /// Sorts the replicas round-robin by zone, with the primary's zone last. Greedy selection in this order then yields the
 /// largest valid set.
-fn spread(seats: &mut [Seat<'_>], own: Option<&str>) {
+fn spread(eligible: &mut [Eligible<'_>], own: Option<&str>) {
     let mut filled = BTreeMap::<Option<String>, usize>::new();
     let mut level = |zone: &Option<String>| {
         let count = filled.entry(zone.clone()).or_default();
         *count = count.saturating_add(1);
         *count
     };
-    let levels: BTreeMap<ServerAddr, usize> = seats.iter().map(|seat| (seat.addr.clone(), level(&seat.zone))).collect();
-    seats.sort_by_key(|seat| (seat.zone.as_deref() == own, levels.get(seat.addr).copied()));
+    let levels: BTreeMap<ServerAddr, usize> =
+        eligible.iter().map(|replica| (replica.addr.clone(), level(&replica.zone))).collect();
+    eligible.sort_by_key(|replica| (replica.zone.as_deref() == own, levels.get(replica.addr).copied()));
 }
 
 #[cfg(test)]

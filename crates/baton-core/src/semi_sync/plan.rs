@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::{
     ackers::{Unmet, exclusion},
-    scene::Scene,
+    scene::Context,
 };
 use crate::{
     durability::source_side_on,
@@ -26,7 +26,7 @@ use crate::{
 /// Time for which commits must hang before apparently healthy semi-sync replicas are reconnected, in milliseconds.
 const STUCK_MS: u64 = 1000;
 /// Time for which a starting operator waits for the first probe of every server, in milliseconds.
-const FIRST_LOOKS_MS: u64 = 2000;
+const FIRST_PROBES_MS: u64 = 2000;
 
 /// Changes needed to bring semi-sync in line with the spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -41,24 +41,24 @@ pub struct Plan {
 /// writable.
 #[must_use]
 pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
-    let Some(scene) = Scene::of(snapshot, policy).filter(|_| !is_starting(snapshot)) else { return Plan::default() };
-    if !scene.seen.settings.writable() {
-        return Plan { record: stand_ins(&scene), duties: Vec::new() };
+    let Some(cx) = Context::of(snapshot, policy).filter(|_| !is_starting(snapshot)) else { return Plan::default() };
+    if !cx.seen.settings.writable() {
+        return Plan { record: substitutes(&cx), duties: Vec::new() };
     }
-    let choice = scene.choice();
-    if policy.maintenance.contains(scene.primary) || choice.unmet.as_ref().is_some_and(Unmet::hopeless) {
+    let choice = cx.choice();
+    if policy.maintenance.contains(cx.primary) || choice.unmet.as_ref().is_some_and(Unmet::hopeless) {
         return Plan::default();
     }
-    let (wanted, to_write) = (&choice.ackers, record(&scene, &choice.ackers));
-    let written = scene.recorded().filter(|known| **known == to_write);
-    let free = |duty: &Duty| policy.rests(&duty.server).is_none();
-    let replicas = scene.answering().filter_map(|(addr, seen)| replica(&scene, wanted, addr, seen));
-    let mut duties: Vec<_> = replicas.chain(source(&scene, wanted)).filter(free).collect();
-    let sure = written.is_some() && snapshot.ledger.certain() || !holds(Rule::RecordedFirst);
+    let (wanted, to_write) = (&choice.ackers, record(&cx, &choice.ackers));
+    let written = cx.recorded().filter(|known| **known == to_write);
+    let allowed = |duty: &Duty| policy.rests(&duty.server).is_none();
+    let replicas = cx.answering().filter_map(|(addr, seen)| replica(&cx, wanted, addr, seen));
+    let mut duties: Vec<_> = replicas.chain(source(&cx, wanted)).filter(allowed).collect();
+    let persisted = written.is_some() && snapshot.ledger.certain() || !holds(Rule::RecordedFirst);
     let begins =
         |duty: &Duty| matches!(duty.action, Action::Acknowledge { on: true } | Action::LosslessSemiSync { .. });
-    let waits = !sure && duties.iter().any(begins);
-    if !sure {
+    let waits = !persisted && duties.iter().any(begins);
+    if !persisted {
         duties.retain(|duty| !begins(duty));
     }
     Plan { record: (waits || written.is_none()).then_some(to_write), duties }
@@ -68,7 +68,7 @@ pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
 /// moment later.
 fn is_starting(snapshot: &Snapshot) -> bool {
     let unknown = snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
-    unknown && snapshot.at.since_ms(snapshot.watching_since) < FIRST_LOOKS_MS
+    unknown && snapshot.at.since_ms(snapshot.watching_since) < FIRST_PROBES_MS
 }
 
 /// Returns a membership with additional replicas, if a read-only primary has too few semi-sync replicas left to be made
@@ -76,19 +76,19 @@ fn is_starting(snapshot: &Snapshot) -> bool {
 ///
 /// No member is removed: only the primary's next commits show which replicas have everything that the old members
 /// acknowledged.
-fn stand_ins(scene: &Scene<'_>) -> Option<Membership> {
-    let opens = scene.policy.failover.read_only == Mode::Automatic && !scene.policy.maintenance.contains(scene.primary);
-    let known = scene.recorded().filter(|_| opens)?;
+fn substitutes(cx: &Context<'_>) -> Option<Membership> {
+    let opens = cx.policy.failover.read_only == Mode::Automatic && !cx.policy.maintenance.contains(cx.primary);
+    let known = cx.recorded().filter(|_| opens)?;
     // Every member must be reachable. Otherwise a substitute would be assumed to have commits that only the unreachable
     // member acknowledged.
-    let answers = |addr: &ServerAddr| scene.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
-    let below = scene.answering().filter(|(addr, _)| known.ackers.contains(addr)).count();
-    if !known.ackers.iter().all(answers) || scene.enough(below) {
+    let responds = |addr: &ServerAddr| cx.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
+    let below = cx.answering().filter(|(addr, _)| known.ackers.contains(addr)).count();
+    if !known.ackers.iter().all(responds) || cx.enough(below) {
         return None;
     }
     let mut more = known.clone();
-    for addr in scene.choice().ackers.difference(&known.ackers) {
-        more.uuids.extend(pods::uuid(addr, true, Some(known), scene.snapshot, scene.policy));
+    for addr in cx.choice().ackers.difference(&known.ackers) {
+        more.uuids.extend(pods::uuid(addr, true, Some(known), cx.snapshot, cx.policy));
         more.ackers.insert(addr.clone());
     }
     (more != *known).then_some(more)
@@ -96,73 +96,73 @@ fn stand_ins(scene: &Scene<'_>) -> Option<Membership> {
 
 /// Returns the membership to persist: the `wanted` replicas, and every previous member that is not proven to have
 /// stopped sending ACKs.
-fn record(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
-    let known = scene.recorded();
+fn record(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
+    let known = cx.recorded();
     let may_still = |addr: &&ServerAddr| {
-        let Some(state) = scene.snapshot.servers.get(*addr) else { return false };
+        let Some(state) = cx.snapshot.servers.get(*addr) else { return false };
         let semi_sync = state.answering().map(|seen| &seen.semi_sync);
-        let begins = scene.snapshot.ledger.may_begin(addr, state.last.as_ref().map(Observation::began));
+        let begins = cx.snapshot.ledger.may_begin(addr, state.last.as_ref().map(Observation::began));
         let shows = semi_sync.is_none_or(|seen| seen.replica_active || seen.replica_enabled == Some(true));
         // Keep a member until others have its transactions if it no longer replicates from the primary, because a
         // failover would not consult it. On MariaDB this applies to every member, because the primary's position does
         // not show which commits were confirmed.
-        let told = scene.is_direct(addr) && scene.seen.identity.version.flavor == Flavor::MySql;
-        let alone = !told && !scene.copied(state, wanted);
-        *addr != scene.primary && (begins || alone || shows && !scene.has_left(state))
+        let consulted = cx.is_direct(addr) && cx.seen.identity.version.flavor == Flavor::MySql;
+        let alone = !consulted && !cx.copied(state, wanted);
+        *addr != cx.primary && (begins || alone || shows && !cx.has_left(state))
     };
     // A semi-sync replica attached by a failover may become unreachable before the new primary has a persisted
     // membership.
-    let away = scene.away_ackers().filter(|_| known.is_none());
+    let away = cx.unreachable_semi_sync_replicas().filter(|_| known.is_none());
     let before = known.iter().flat_map(|known| &known.ackers).chain(away).filter(may_still);
     let ackers: BTreeSet<_> = wanted.iter().chain(before).cloned().collect();
     let uuid = |addr: &ServerAddr| {
-        let here = wanted.contains(addr) || addr == scene.primary;
-        pods::uuid(addr, here, known, scene.snapshot, scene.policy)
+        let here = wanted.contains(addr) || addr == cx.primary;
+        pods::uuid(addr, here, known, cx.snapshot, cx.policy)
     };
     Membership {
-        source: scene.primary.clone(),
-        acks: acks(scene, known),
-        uuids: ackers.iter().chain([scene.primary]).filter_map(uuid).collect(),
+        source: cx.primary.clone(),
+        acks: acks(cx, known),
+        uuids: ackers.iter().chain([cx.primary]).filter_map(uuid).collect(),
         ackers,
     }
 }
 
 /// Returns the wait count to persist. It is lowered before the primary's setting and raised after it, so it never
 /// exceeds the real one.
-fn acks(scene: &Scene<'_>, known: Option<&Membership>) -> u32 {
-    let waits = scene.seen.semi_sync.source.as_ref().filter(|source| source.enabled).map(|source| source.wait_count);
-    let wish = scene.wish.acks;
+fn acks(cx: &Context<'_>, known: Option<&Membership>) -> u32 {
+    let waits = cx.seen.semi_sync.source.as_ref().filter(|source| source.enabled).map(|source| source.wait_count);
+    let spec = cx.spec.acks;
     match (known.map(|known| known.acks), waits) {
-        (_, None) => wish,
-        (Some(known), Some(waits)) if waits < wish => known.min(wish),
-        (None, Some(waits)) => waits.min(wish),
-        (Some(_), Some(_)) => wish,
+        (_, None) => spec,
+        (Some(known), Some(waits)) if waits < spec => known.min(spec),
+        (None, Some(waits)) => waits.min(spec),
+        (Some(_), Some(_)) => spec,
     }
 }
 
-fn replica(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, seen: &Observation) -> Option<Duty> {
+fn replica(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, seen: &Observation) -> Option<Duty> {
     let duty = |action, reason| Some(Duty { server: addr.clone(), action, reason });
     let enabled = seen.semi_sync.replica_enabled;
     if source_side_on(seen) && !seen.settings.writable() {
         return duty(Action::SemiSyncSource { on: false, wait_count: 0 }, "a replica must not wait for ackers");
     }
-    let attached = scene.attached(wanted);
+    let attached = cx.attached(wanted);
     if !wanted.contains(addr) {
         let acks = enabled == Some(true) || seen.semi_sync.replica_active;
-        let waits = scene.seen.semi_sync.source.as_ref().filter(|source| source.enabled);
-        let spared = waits.is_none_or(|source| scene.enough(attached) && at_least(attached, source.wait_count));
+        let waits = cx.seen.semi_sync.source.as_ref().filter(|source| source.enabled);
+        let spared = waits.is_none_or(|source| cx.enough(attached) && at_least(attached, source.wait_count));
         // Load missing plugins now, so that a later promotion of this replica does not have to.
-        let bare = enabled.is_none() || seen.semi_sync.source.is_none();
+        let lacks_plugin = enabled.is_none() || seen.semi_sync.source.is_none();
         return match () {
             () if acks && spared => duty(Action::Acknowledge { on: false }, "it is not to acknowledge"),
-            () if bare && exclusion(addr, seen, scene.policy).is_none() => load(addr),
+            () if lacks_plugin && exclusion(addr, seen, cx.policy).is_none() => load(addr),
             () => None,
         };
     }
-    let source = scene.seen.semi_sync.source.as_ref()?;
-    let stuck = scene.snapshot.servers.get(scene.primary).and_then(|state| state.stuck_since);
-    let stuck = stuck.is_some_and(|since| scene.seen.at.since_ms(since) >= STUCK_MS);
-    let receives = scene.acknowledges(seen);
+    let source = cx.seen.semi_sync.source.as_ref()?;
+    let stuck = cx.snapshot.servers.get(cx.primary).and_then(|state| state.stuck_since);
+    let stuck = stuck.is_some_and(|since| cx.seen.at.since_ms(since) >= STUCK_MS);
+    let receives = cx.acknowledges(seen);
     match enabled {
         None => load(addr),
         Some(false) => duty(Action::Acknowledge { on: true }, "it is to acknowledge"),
@@ -171,7 +171,7 @@ fn replica(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, 
         }
         Some(true) if receives => seen.semi_sync.source.is_none().then(|| load(addr)).flatten(),
         // The receiver may have been stopped on purpose. Leave it stopped until its ACKs are needed.
-        Some(true) if scene.enough(attached) && !runs(seen) => None,
+        Some(true) if cx.enough(attached) && !runs(seen) => None,
         Some(true) => duty(Action::Acknowledge { on: true }, "it is to acknowledge and does not"),
     }
 }
@@ -190,17 +190,17 @@ fn load(addr: &ServerAddr) -> Option<Duty> {
 }
 
 /// Returns the action needed on the primary, if any.
-fn source(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<Duty> {
-    let semi_sync = &scene.seen.semi_sync;
-    let duty = |action, reason| Some(Duty { server: scene.primary.clone(), action, reason });
-    let Some(found) = &semi_sync.source else { return load(scene.primary) };
-    let acks = scene.wish.acks;
-    let ready = scene.enough(scene.attached(wanted));
-    let shows_late = found.after_sync || !scene.seen.identity.version.has_semi_sync_wait_point();
+fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<Duty> {
+    let semi_sync = &cx.seen.semi_sync;
+    let duty = |action, reason| Some(Duty { server: cx.primary.clone(), action, reason });
+    let Some(found) = &semi_sync.source else { return load(cx.primary) };
+    let acks = cx.spec.acks;
+    let ready = cx.enough(cx.attached(wanted));
+    let shows_late = found.after_sync || !cx.seen.identity.version.has_semi_sync_wait_point();
     let lasts = shows_late && found.timeout_ms >= SemiSyncSource::TIMEOUT_LOSSLESS_MS;
     let waits = found.enabled && found.wait_count == acks && found.wait_no_replica;
     match (lasts && waits, ready) {
-        (true, _) => semi_sync.replica_enabled.is_none().then(|| load(scene.primary)).flatten(),
+        (true, _) => semi_sync.replica_enabled.is_none().then(|| load(cx.primary)).flatten(),
         (false, true) => duty(Action::LosslessSemiSync { acks, on: true }, "semi-sync is not set as it is to be kept"),
         // Fix the timeout and the wait point even with too few replicas connected, because they let commits through
         // without an ACK.

@@ -16,23 +16,23 @@ use crate::{
 
 /// Time for which a semi-sync replica may be unreachable before another replaces it, in milliseconds. It is longer than
 /// a restart. If commits would block, the replica is replaced immediately.
-const AWAY_MS: u64 = 30_000;
+const UNREACHABLE_MS: u64 = 30_000;
 
 /// Inputs of all semi-sync decisions.
-pub(super) struct Scene<'a> {
+pub(super) struct Context<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) policy: &'a Policy,
-    pub(super) wish: SemiSync,
+    pub(super) spec: SemiSync,
     pub(super) primary: &'a ServerAddr,
     pub(super) seen: &'a Observation,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> Context<'a> {
     /// Returns `None` if Baton does not manage semi-sync, or if the primary is unknown or unreachable.
     pub(super) fn of(snapshot: &'a Snapshot, policy: &'a Policy) -> Option<Self> {
         let primary = snapshot.primary.as_ref()?;
         let seen = snapshot.servers.get(primary)?.answering()?;
-        Some(Self { snapshot, policy, wish: policy.semi_sync?, primary, seen })
+        Some(Self { snapshot, policy, spec: policy.semi_sync?, primary, seen })
     }
 
     /// Returns the persisted membership, if it belongs to the current primary.
@@ -46,7 +46,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Returns the unreachable direct replicas that were semi-sync replicas at their last probe.
-    pub(super) fn away_ackers(&self) -> impl Iterator<Item = &'a ServerAddr> {
+    pub(super) fn unreachable_semi_sync_replicas(&self) -> impl Iterator<Item = &'a ServerAddr> {
         let acked = |state: &ServerState| state.last.as_ref().is_some_and(|seen| seen.semi_sync.acknowledges());
         self.replicas().filter(move |(_, state)| state.answering().is_none() && acked(state)).map(|(addr, _)| addr)
     }
@@ -83,7 +83,7 @@ impl<'a> Scene<'a> {
 
     /// Checks whether `count` replicas can send as many ACKs as the spec requires.
     pub(super) fn enough(&self, count: usize) -> bool {
-        u32::try_from(count).unwrap_or(u32::MAX) >= self.wish.acks
+        u32::try_from(count).unwrap_or(u32::MAX) >= self.spec.acks
     }
 
     /// Selects the semi-sync replicas. Current and persisted ones are kept, even while briefly unreachable, unless
@@ -93,13 +93,13 @@ impl<'a> Scene<'a> {
             Some(known) => known.ackers.clone(),
             None => {
                 let here = self.answering().filter(|(_, seen)| self.acknowledges(seen)).map(|(addr, _)| addr);
-                here.chain(self.away_ackers()).cloned().collect()
+                here.chain(self.unreachable_semi_sync_replicas()).cloned().collect()
             }
         };
         let here = |state: &ServerState| state.answering().is_some_and(|seen| self.receives(seen));
         let soon = |addr: &ServerAddr, state: &ServerState| {
             let away_ms = state.failing_since.map_or(0, |since| self.snapshot.at.since_ms(since));
-            kept.contains(addr) && away_ms < AWAY_MS
+            kept.contains(addr) && away_ms < UNREACHABLE_MS
         };
         let present = self.choose(&kept, |addr, state| here(state) || soon(addr, state));
         let serve = present.ackers.iter().filter(|addr| self.snapshot.servers.get(*addr).is_some_and(here)).count();
@@ -117,14 +117,14 @@ impl<'a> Scene<'a> {
             |addr: &ServerAddr, state| self.policy.rests(addr).is_none() && !self.errant(addr) && who(addr, state);
         let may = self.replicas().filter(|(addr, state)| may(addr, state));
         let may: BTreeMap<_, _> = may.filter_map(|(addr, state)| Some((addr, state.last.as_ref()?))).collect();
-        choose((self.primary, self.seen), &may, kept, self.policy, self.wish)
+        choose((self.primary, self.seen), &may, kept, self.policy, self.spec)
     }
 
     /// Checks whether the primary and any W of `ackers` span the required number of zones.
     pub(super) fn covered(&self, ackers: &BTreeSet<ServerAddr>) -> bool {
         let zone = |addr: &ServerAddr| candidate::facts_of(addr, self.snapshot.last(addr), self.policy).zone;
         let zones: Vec<_> = ackers.iter().map(zone).collect();
-        cover(zones.iter().map(Option::as_deref), zone(self.primary).as_deref(), self.wish)
+        cover(zones.iter().map(Option::as_deref), zone(self.primary).as_deref(), self.spec)
     }
 
     /// Returns the replicas outside `wanted` that send ACKs, or would after reconnecting.
@@ -135,7 +135,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Returns why a replica should not be sending ACKs.
-    pub(super) fn why_stray(&self, addr: &ServerAddr, seen: &Observation) -> &'static str {
+    pub(super) fn why_unwanted(&self, addr: &ServerAddr, seen: &Observation) -> &'static str {
         let errant = self.errant(addr).then_some("it has transactions that the primary lacks");
         exclusion(addr, seen, self.policy).or(errant).unwrap_or("enough others do")
     }
@@ -158,19 +158,19 @@ impl<'a> Scene<'a> {
     /// Checks whether at least W of `ackers` have all of a server's transactions, except its errant ones.
     pub(super) fn copied(&self, state: &ServerState, ackers: &BTreeSet<ServerAddr>) -> bool {
         let Some(seen) = state.answering().filter(|_| state.forgot.is_none()) else { return false };
-        let all = seen.total().subtract(&self.strays_on(state));
+        let all = seen.total().subtract(&self.errant_on(state));
         let has = |addr: &&ServerAddr| self.snapshot.last(addr).is_some_and(|seen| seen.total().contains(&all));
         self.enough(ackers.iter().filter(has).count())
     }
 
     /// Checks whether a replica has errant transactions. It could not be promoted then, so its ACKs must not count.
     fn errant(&self, addr: &ServerAddr) -> bool {
-        self.snapshot.servers.get(addr).is_some_and(|state| !self.strays_on(state).is_empty())
+        self.snapshot.servers.get(addr).is_some_and(|state| !self.errant_on(state).is_empty())
     }
 
     /// Returns the transactions of a replica that the primary lacks. Those that originate on the primary are ignored,
     /// because it may still be committing them.
-    fn strays_on(&self, state: &ServerState) -> GtidSet {
+    fn errant_on(&self, state: &ServerState) -> GtidSet {
         self.seen.not_originated(&state.errant)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ackers::Choice, scene::Scene};
+use super::{ackers::Choice, scene::Context};
 use crate::{
     durability::Durability, id::ServerAddr, observation::SemiSyncSource, policy::Policy, reason::Reason,
     snapshot::Snapshot, status::Answer,
@@ -12,44 +12,45 @@ use crate::{
 /// or the primary is unreachable.
 #[must_use]
 pub fn durable(snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
-    let scene = Scene::of(snapshot, policy)?;
-    let choice = scene.choice();
+    let cx = Context::of(snapshot, policy)?;
+    let choice = cx.choice();
     let not = |(reason, message): (&'static str, String)| Answer::new(Some(false), reason, message);
-    let broken = hopeless(&choice)
-        .or_else(|| plugins(&scene, &choice.ackers))
-        .or_else(|| settings(&scene))
-        .or_else(|| few(&scene, &choice))
-        .or_else(|| strays(&scene, &choice.ackers));
-    Some(broken.map_or_else(|| holds(&scene), not))
+    let violation = hopeless(&choice)
+        .or_else(|| plugins(&cx, &choice.ackers))
+        .or_else(|| settings(&cx))
+        .or_else(|| too_few(&cx, &choice))
+        .or_else(|| strays(&cx, &choice.ackers));
+    Some(violation.map_or_else(|| holds(&cx), not))
 }
 
-type Broken = Option<(&'static str, String)>;
+type Violation = Option<(&'static str, String)>;
 
-fn hopeless(choice: &Choice) -> Broken {
+fn hopeless(choice: &Choice) -> Violation {
     let unmet = choice.unmet.as_ref().filter(|unmet| unmet.hopeless())?;
     Some((unmet.reason(), unmet.to_string()))
 }
 
-fn plugins(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Broken {
+fn plugins(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Violation {
     let replica =
-        |addr: &&ServerAddr| scene.snapshot.last(addr).is_some_and(|seen| seen.semi_sync.replica_enabled.is_none());
-    let source = scene.seen.semi_sync.source.is_none().then_some(scene.primary);
-    let bare: Vec<_> = source.into_iter().chain(wanted.iter().filter(replica)).map(ToString::to_string).collect();
-    (!bare.is_empty()).then(|| {
+        |addr: &&ServerAddr| cx.snapshot.last(addr).is_some_and(|seen| seen.semi_sync.replica_enabled.is_none());
+    let source = cx.seen.semi_sync.source.is_none().then_some(cx.primary);
+    let without_plugin: Vec<_> =
+        source.into_iter().chain(wanted.iter().filter(replica)).map(ToString::to_string).collect();
+    (!without_plugin.is_empty()).then(|| {
         let message = "a semi-sync plugin is not loaded; Baton loads it where its account may (INSERT on mysql.plugin) \
                        and the server has it, else set plugin-load-add";
-        ("PluginMissing", format!("{}: {message}", bare.join(", ")))
+        ("PluginMissing", format!("{}: {message}", without_plugin.join(", ")))
     })
 }
 
 /// Checks the primary's semi-sync settings. Those that let commits through without an ACK are reported first.
-fn settings(scene: &Scene<'_>) -> Broken {
-    let found = scene.seen.semi_sync.source.as_ref()?;
+fn settings(cx: &Context<'_>) -> Violation {
+    let found = cx.seen.semi_sync.source.as_ref()?;
     let SemiSyncSource { timeout_ms, wait_count, .. } = found;
-    let (acks, attached) = (scene.wish.acks, scene.attached(scene.answering().map(|(addr, _)| addr)));
-    let primary = scene.primary;
+    let (acks, attached) = (cx.spec.acks, cx.attached(cx.answering().map(|(addr, _)| addr)));
+    let primary = cx.primary;
     match () {
-        () if !found.enabled && !scene.enough(attached) => Some((
+        () if !found.enabled && !cx.enough(attached) => Some((
             Reason::TooFewAckers.name(),
             format!("semi-sync is switched on when {acks} replicas acknowledge: {attached} do"),
         )),
@@ -76,31 +77,31 @@ fn settings(scene: &Scene<'_>) -> Broken {
 }
 
 /// Reports that too few semi-sync replicas are connected, so that commits would block.
-fn few(scene: &Scene<'_>, choice: &Choice) -> Broken {
-    let attached = scene.attached(&choice.ackers);
+fn too_few(cx: &Context<'_>, choice: &Choice) -> Violation {
+    let attached = cx.attached(&choice.ackers);
     if let Some(unmet) = &choice.unmet {
         return Some((unmet.reason(), unmet.to_string()));
     }
-    let acks = scene.wish.acks;
-    (!scene.enough(attached)).then(|| {
+    let acks = cx.spec.acks;
+    (!cx.enough(attached)).then(|| {
         let message = format!("{attached} of the {acks} replicas that must acknowledge are attached: commits wait");
         (Reason::TooFewAckers.name(), message)
     })
 }
 
 /// Reports unwanted or unknown semi-sync replicas. A commit that one of them acknowledged may be on no other replica.
-fn strays(scene: &Scene<'_>, wanted: &BTreeSet<ServerAddr>) -> Broken {
-    if let Some((addr, seen)) = scene.strays(wanted).first() {
-        return Some(("StrayAcker", format!("{addr} acknowledges and must not: {}", scene.why_stray(addr, seen))));
+fn strays(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Violation {
+    if let Some((addr, seen)) = cx.strays(wanted).first() {
+        return Some(("StrayAcker", format!("{addr} acknowledges and must not: {}", cx.why_unwanted(addr, seen))));
     }
-    let unknown = Durability::strangers(scene.snapshot, scene.primary);
+    let unknown = Durability::strangers(cx.snapshot, cx.primary);
     // An unknown replica may be a member of the cluster that discovery has not found yet.
-    (unknown > 0).then(|| ("StrayAcker", format!("{} counts {unknown} ackers that are not known", scene.primary)))
+    (unknown > 0).then(|| ("StrayAcker", format!("{} counts {unknown} ackers that are not known", cx.primary)))
 }
 
-fn holds(scene: &Scene<'_>) -> Answer {
-    let acks = scene.wish.acks;
-    let zones = match scene.wish.zones {
+fn holds(cx: &Context<'_>) -> Answer {
+    let acks = cx.spec.acks;
+    let zones = match cx.spec.zones {
         0 | 1 => String::new(),
         zones => format!(", in {zones} zones with the primary's"),
     };

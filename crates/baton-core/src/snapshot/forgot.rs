@@ -89,12 +89,12 @@ impl Forgot {
     /// Sets `owed` from a probe of the primary.
     ///
     /// If the primary lacks part of the current `owed` set, the set is replaced: those transactions are lost for good
-    /// or belong to another history. An empty primary is ignored because it has lost its own data, unless `nobody` is
+    /// or belong to another history. An empty primary is ignored because it has lost its own data, unless `all_empty` is
     /// true, which means that no server has any transaction.
-    pub fn owe(&mut self, primary: &Observation, nobody: bool) {
+    pub fn owe(&mut self, primary: &Observation, all_empty: bool) {
         let stale = self.owed.as_ref().is_none_or(|owed| !primary.executed.contains(owed));
-        let tells = nobody || !primary.executed.is_empty();
-        if stale && primary.began() >= self.since && tells {
+        let conclusive = all_empty || !primary.executed.is_empty();
+        if stale && primary.began() >= self.since && conclusive {
             self.owed = Some(primary.executed.clone());
         }
     }
@@ -113,11 +113,12 @@ impl Snapshot {
         if self.primary.is_none() || self.servers.values().all(|state| state.forgot.is_none()) {
             return;
         }
-        let looks: Option<Vec<&Observation>> = self.servers.values().map(|state| state.answering()).collect();
-        let looks = looks.unwrap_or_default();
-        let (first, last) = (looks.iter().map(|seen| seen.began()).min(), looks.iter().map(|seen| seen.at).max());
+        let observations: Option<Vec<&Observation>> = self.servers.values().map(|state| state.answering()).collect();
+        let observations = observations.unwrap_or_default();
+        let (first, last) =
+            (observations.iter().map(|seen| seen.began()).min(), observations.iter().map(|seen| seen.at).max());
         let moment = first.zip(last).is_some_and(|(first, last)| last.since_ms(first) <= MOMENT_MS);
-        if moment && looks.iter().all(|seen| seen.total().is_empty()) {
+        if moment && observations.iter().all(|seen| seen.total().is_empty()) {
             self.servers.values_mut().for_each(|state| state.forgot = None);
         }
     }
@@ -125,11 +126,11 @@ impl Snapshot {
     /// Checks a server after its first successful probe. If it is at the address of a persisted semi-sync member but
     /// its UUID is not persisted, it is a different pod. Its GTID set says nothing about what its predecessor
     /// acknowledged, so it is treated as having lost transactions.
-    pub(super) fn doubt_stranger(&mut self, addr: &ServerAddr) {
+    pub(super) fn check_replaced_pod(&mut self, addr: &ServerAddr) {
         let Some(seen) = self.last(addr).filter(|_| holds(Rule::LostProves)) else { return };
         let (since, uuid) = (seen.at, &seen.identity.uuid);
-        let stranger = !self.ledger.uuids().any(|(_, known)| known == uuid);
-        let was = self.ledger.uuids().find(|(acker, _)| stranger && *acker == addr).map(|(_, uuid)| uuid.clone());
+        let unknown_uuid = !self.ledger.uuids().any(|(_, known)| known == uuid);
+        let was = self.ledger.uuids().find(|(member, _)| unknown_uuid && *member == addr).map(|(_, uuid)| uuid.clone());
         if let Some(state) = self.servers.get_mut(addr).filter(|_| was.is_some()) {
             state.forgot.get_or_insert(Forgot { since, acked: false, owed: None, was });
         }
@@ -245,7 +246,7 @@ mod tests {
     /// A new leader has not seen the server that had the address before.
     #[test]
     fn different_pod_at_a_semi_sync_replicas_address_does_not_count_for_it() {
-        let vouches = |written: [(&str, u32); 2], primary_seen: bool| {
+        let is_trusted = |written: [(&str, u32); 2], primary_seen: bool| {
             let mut cluster = Cluster::primary_and_replicas(2);
             let uuids = written.map(|(name, number)| (addr(name), uuid(number))).into();
             let ackers = [addr("r1"), addr("r2")].into();
@@ -257,10 +258,10 @@ mod tests {
             }
             vouching(&cluster.snapshot, [&addr("r1")]).contains(&&addr("r1"))
         };
-        assert!(!vouches([("r1", 7), ("r2", 3)], false));
-        assert!(vouches([("r1", 7), ("r2", 3)], true), "it has what the primary had after that");
-        assert!(vouches([("r1", 2), ("r2", 3)], false));
-        assert!(vouches([("r1", 3), ("r2", 2)], false), "each has the other's address");
+        assert!(!is_trusted([("r1", 7), ("r2", 3)], false));
+        assert!(is_trusted([("r1", 7), ("r2", 3)], true), "it has what the primary had after that");
+        assert!(is_trusted([("r1", 2), ("r2", 3)], false));
+        assert!(is_trusted([("r1", 3), ("r2", 2)], false), "each has the other's address");
     }
 
     #[test]

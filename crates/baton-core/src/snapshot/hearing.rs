@@ -67,11 +67,11 @@ impl Hearing {
     fn next(self, (then, old): (Mono, &Channel), now: &Channel, at: Mono) -> Self {
         let heard = Self { heard_at: Some(at), heard_after: Some(then), ..Self::default() };
         let fresh = now.receiver_error.as_ref().filter(|error| old.receiver_error.as_ref() != Some(*error));
-        let refused_by_living = fresh.is_some_and(|error| !no_connection(error));
+        let rejected_by_source = fresh.is_some_and(|error| !no_connection(error));
         if now.receiver == Receiver::Running {
             return if now.heard_since(old) { heard } else { Self { left_at: None, lost_at: None, ..self } };
         }
-        if refused_by_living {
+        if rejected_by_source {
             return heard;
         }
         // Count a change from `Stopped` too, because a probe may catch a receiver in the middle of a restart.

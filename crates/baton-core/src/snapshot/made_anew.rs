@@ -10,7 +10,7 @@ impl ServerState {
         // The pod was recreated, so count it as having been down even if no probe failed.
         (self.named, self.failure, self.mute_looks) = (here.named, None, self.mute_looks.max(1));
         let seen = here.last.map(|seen| Ok(Box::new(seen)));
-        seen.into_iter().chain(here.failure.map(Err)).for_each(|look| self.apply(look));
+        seen.into_iter().chain(here.failure.map(Err)).for_each(|probe| self.apply(probe));
         self
     }
 }

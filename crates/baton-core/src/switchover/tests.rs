@@ -69,8 +69,9 @@ fn indirect_replica_is_checked_as_if_repointed_to_the_primary() {
     }
     let found = moved(&mut cluster, "below").unwrap();
     assert_eq!(found.servers(), Some((&addr("p"), &addr("below"))), "{found:?}");
-    let told = found.checks.iter().find(|check| check.name == "TargetReplicates").map(|check| check.detail.as_str());
-    assert_eq!(told, Some("below:3306 replicates from r1:3306: it would be moved below p:3306 first"));
+    let detail_of =
+        found.checks.iter().find(|check| check.name == "TargetReplicates").map(|check| check.detail.as_str());
+    assert_eq!(detail_of, Some("below:3306 replicates from r1:3306: it would be moved below p:3306 first"));
     cluster.server("below").observation.channels[0].seconds_behind = Some(60);
     assert_eq!(moved(&mut cluster, "below").unwrap().objections(), "below:3306 is more than 3 s behind");
     cluster.server("below").observation.channels[0].seconds_behind = Some(0);
@@ -110,17 +111,17 @@ fn every_check_is_listed_with_its_detail() {
 fn missing_replication_account_is_reported_but_does_not_fail_the_checks() {
     let mut cluster = Cluster::primary_and_replicas(1);
     let unnamed = Policy { replication_account: false, ..policy() };
-    let told = |cluster: &mut Cluster| {
+    let detail_of = |cluster: &mut Cluster| {
         let found = check(None, &cluster.look(), &unnamed).unwrap();
         assert!(found.servers().is_some(), "{found:?}");
         found.checks.last().unwrap().detail.clone()
     };
-    assert_eq!(told(&mut cluster), "p:3306 has an account to follow r1:3306 with");
+    assert_eq!(detail_of(&mut cluster), "p:3306 has an account to follow r1:3306 with");
     for name in ["p", "r1"] {
         cluster.server(name).observation.no_account = true;
     }
     assert_eq!(
-        told(&mut cluster),
+        detail_of(&mut cluster),
         "p:3306 cannot follow r1:3306 before the Secret has replication-username or a replica shows its account"
     );
 }
@@ -148,10 +149,10 @@ fn open_transaction_is_reported_but_does_not_fail_the_checks() {
     cluster.server("p").observation.holders = Some(vec![open(7, 3600), open(8, 12)]);
     let found = checked(&mut cluster, None);
     assert!(found.servers().is_some(), "{found:?}");
-    let told = found.checks.iter().find(|check| check.name == "WritesCanStop").map(|check| check.detail.as_str());
+    let detail_of = found.checks.iter().find(|check| check.name == "WritesCanStop").map(|check| check.detail.as_str());
     let named = "nothing would keep p:3306 from refusing writes at once, but the transaction of connection 7, open for \
                  3600 s, would be rolled back; the transaction of connection 8, open for 12 s, would be rolled back";
-    assert_eq!(told, Some(named));
+    assert_eq!(detail_of, Some(named));
     let writes = Holder { kind: HolderKind::Writes, ..open(9, 2) };
     cluster.server("p").observation.holders = Some(vec![open(7, 3600), writes]);
     assert_eq!(objections(&mut cluster, None), format!("p:3306: {writes}"), "whom everybody waits for comes first");

@@ -21,7 +21,7 @@ type Members = BTreeMap<ServerAddr, Member>;
 pub(super) fn primary(snapshot: &Snapshot, members: &Members, rings: &[Vec<ServerAddr>]) -> Option<ServerAddr> {
     let recorded = snapshot.primary.as_ref().filter(|addr| members.contains_key(*addr));
     if let Some(recorded) = recorded {
-        let successor = handed_over(snapshot, members, recorded).or_else(|| taken_over(snapshot, members, recorded));
+        let successor = switched_over(snapshot, members, recorded).or_else(|| taken_over(snapshot, members, recorded));
         return Some(successor.unwrap_or(recorded).clone());
     }
     if snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
@@ -44,7 +44,7 @@ pub(super) fn primary(snapshot: &Snapshot, members: &Members, rings: &[Vec<Serve
 
 /// Returns the successor if the recorded primary has become a replica: it responds, is not writable, and is connected
 /// to a member that responds and is writable.
-fn handed_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerAddr) -> Option<&'a ServerAddr> {
+fn switched_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerAddr) -> Option<&'a ServerAddr> {
     let seen = snapshot.servers.get(recorded)?.answering()?;
     if seen.settings.writable() {
         return None;
@@ -54,22 +54,22 @@ fn handed_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerA
             .iter()
             .any(|channel| channel.receiver == Receiver::Running && snapshot.source_of(channel) == Some(source))
     };
-    let answers = |source: &ServerAddr| {
+    let responds = |source: &ServerAddr| {
         let state = snapshot.servers.get(source);
         state.and_then(|state| state.answering()).is_some_and(|seen| seen.settings.writable())
     };
-    members.get(recorded)?.sources.iter().find(|source| connected(source) && answers(source))
+    members.get(recorded)?.sources.iter().find(|source| connected(source) && responds(source))
 }
 
 /// Returns the successor if the recorded primary has no replicas left and is unresponsive or not writable. The
 /// successor is the only responding writable server that has replicas.
 fn taken_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerAddr) -> Option<&'a ServerAddr> {
     let left_alone = members.get(recorded)?.replicas.is_empty();
-    if !left_alone || (answers(snapshot, recorded) && writable(snapshot, recorded)) {
+    if !left_alone || (responds(snapshot, recorded) && writable(snapshot, recorded)) {
         return None;
     }
     let acts = |(addr, member): &(&ServerAddr, &Member)| {
-        !member.replicas.is_empty() && answers(snapshot, addr) && writable(snapshot, addr)
+        !member.replicas.is_empty() && responds(snapshot, addr) && writable(snapshot, addr)
     };
     let mut acting = members.iter().filter(acts).map(|(addr, _)| addr);
     acting.next().filter(|_| acting.next().is_none())
@@ -92,7 +92,7 @@ fn alone(snapshot: &Snapshot, members: &Members) -> Option<ServerAddr> {
 pub(super) fn rivals(snapshot: &Snapshot, members: &Members, primary: Option<&ServerAddr>) -> Vec<ServerAddr> {
     let rival = |(addr, member): &(&ServerAddr, &Member)| {
         let follows = !member.sources.is_empty() && co_primary(members, addr).is_none();
-        Some(*addr) != primary && !follows && writable(snapshot, addr) && answers(snapshot, addr)
+        Some(*addr) != primary && !follows && writable(snapshot, addr) && responds(snapshot, addr)
     };
     members.iter().filter(rival).map(|(addr, _)| addr.clone()).collect()
 }
@@ -101,6 +101,6 @@ fn writable(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
     snapshot.last(addr).is_some_and(|seen| seen.settings.writable())
 }
 
-fn answers(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
+fn responds(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
     snapshot.servers.get(addr).is_some_and(|state| matches!(state.reach(), Reach::Answering(_)))
 }

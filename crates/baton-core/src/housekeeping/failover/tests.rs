@@ -69,9 +69,9 @@ fn old_primary_is_fenced_even_if_the_new_one_is_down_or_read_only() {
     assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "it is closed");
     cluster.fail("r1", FailureKind::Silent);
     assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "it is away");
-    let mut rests = policy();
-    rests.maintenance.insert(addr("p"));
-    assert_eq!(fenced(&mut cluster, &rests), [""; 0]);
+    let mut excluding = policy();
+    excluding.maintenance.insert(addr("p"));
+    assert_eq!(fenced(&mut cluster, &excluding), [""; 0]);
     let p = &mut cluster.server("p").observation;
     let before = p.executed.clone();
     p.executed = before.union(&transactions(9, 1));
@@ -100,13 +100,13 @@ fn empty_or_rebuilding_old_primary_is_fenced_but_not_rejoined() {
     let record = machine.record_mut();
     (record.phase, record.new_primary) = (Phase::Succeeded, Some(addr("r1")));
     cluster.snapshot.primary = Some(addr("r1"));
-    let mut wishes = policy();
+    let mut with_policy = policy();
     let mut due = |cluster: &mut Cluster, rebuilding: bool| {
-        wishes.rebuilding = rebuilding.then(|| addr("p")).into_iter().collect();
+        with_policy.rebuilding = rebuilding.then(|| addr("p")).into_iter().collect();
         cluster.look_at("p");
         cluster.advance(10);
         cluster.look_at("r1");
-        let due = due(&cluster.snapshot, &wishes, Some(machine.record()));
+        let due = due(&cluster.snapshot, &with_policy, Some(machine.record()));
         due.into_iter().filter(|duty| duty.server == addr("p")).map(|duty| duty.action.name()).collect::<Vec<_>>()
     };
     for rebuilding in [false, true] {

@@ -25,22 +25,22 @@ fn delay_is_set_only_on_a_running_asynchronous_replica() {
 #[test]
 fn replication_is_restarted_after_a_failed_delay_change() {
     let mut cluster = Cluster::primary_and_replicas(1);
-    let mut course = course("r1", delay(60));
-    course.record();
+    let mut progress = progress("r1", delay(60));
+    progress.record();
     let mut steps = Vec::new();
-    while !course.finished() {
-        cluster.advance(SHOWS_MS);
+    while !progress.finished() {
+        cluster.advance(SETTLE_MS);
         let snapshot = cluster.look();
-        for Duty { server, action, .. } in course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None) {
+        for Duty { server, action, .. } in progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None) {
             let reason = "it still applies something".to_owned();
             let error = ActionError::Precondition { server: server.clone(), reason };
             steps.push(action.name());
-            course.started(snapshot.at, &server, action);
-            course.acted(snapshot.at, &server, Some(&error).filter(|_| steps.len() == 1));
+            progress.started(snapshot.at, &server, action);
+            progress.acted(snapshot.at, &server, Some(&error).filter(|_| steps.len() == 1));
         }
     }
     assert_eq!(steps, ["DelayReplication", "StartReplication"]);
-    assert_eq!(course.report().message, "r1:3306: it still applies something");
+    assert_eq!(progress.report().message, "r1:3306: it still applies something");
 }
 
 #[test]

@@ -15,43 +15,43 @@ fn strayed() -> (Cluster, Policy, Kept) {
 }
 
 /// Probes all servers and returns the actions that are due.
-fn due(cluster: &mut Cluster, policy: &Policy, course: &mut Course, last: Option<&Recovery>) -> Vec<Duty> {
+fn due(cluster: &mut Cluster, policy: &Policy, progress: &mut Course, last: Option<&Recovery>) -> Vec<Duty> {
     cluster.advance(200);
     ["p", "r1", "r2", "p"].into_iter().for_each(|name| {
         cluster.advance(10);
         cluster.look_at(name);
     });
-    course.pass(&cluster.snapshot, &Topology::of(&cluster.snapshot), policy, last)
+    progress.pass(&cluster.snapshot, &Topology::of(&cluster.snapshot), policy, last)
 }
 
 /// Drives the operation to its end as the engine does. Returns the sequence of status writes and actions, and the final
 /// report.
-fn told(cluster: &mut Cluster, policy: &Policy, mut course: Course) -> (Vec<String>, Report) {
-    let mut told = Vec::new();
-    while !course.finished() {
-        let due = due(cluster, policy, &mut course, None);
-        if course.needs_record(&due) {
-            let Report { steps, kept, .. } = course.report();
-            told.push(format!("{} steps written, GTIDs: {}", steps.len(), kept.is_some()));
-            course.record();
+fn events(cluster: &mut Cluster, policy: &Policy, mut progress: Course) -> (Vec<String>, Report) {
+    let mut events = Vec::new();
+    while !progress.finished() {
+        let due = due(cluster, policy, &mut progress, None);
+        if progress.needs_record(&due) {
+            let Report { steps, kept, .. } = progress.report();
+            events.push(format!("{} steps written, GTIDs: {}", steps.len(), kept.is_some()));
+            progress.record();
             continue;
         }
         for Duty { server, action, .. } in due {
-            told.push(action.name().to_owned());
-            course.started(cluster.snapshot.at, &server, action.clone());
+            events.push(action.name().to_owned());
+            progress.started(cluster.snapshot.at, &server, action.clone());
             done(cluster, server.host(), &action);
-            course.acted(cluster.snapshot.at, &server, None);
+            progress.acted(cluster.snapshot.at, &server, None);
         }
     }
-    (told, course.report())
+    (events, progress.report())
 }
 
 #[test]
 fn kept_gtids_are_persisted_after_the_stop_and_before_the_reset() {
     let (mut cluster, policy, kept) = strayed();
-    let (told, end) = told(&mut cluster, &policy, course("r1", Task::ResetErrant));
+    let (events, end) = events(&mut cluster, &policy, progress("r1", Task::ResetErrant));
     let first = ["0 steps written, GTIDs: false", "StopReplication", "1 steps written, GTIDs: true"];
-    assert_eq!(told, [&first[..], &["ResetGtids", "StartReplication"]].concat());
+    assert_eq!(events, [&first[..], &["ResetGtids", "StartReplication"]].concat());
     assert_eq!((end.phase, end.steps.len(), end.kept.as_ref()), (Phase::Succeeded, 2, Some(&kept)));
     assert_eq!(cluster.server("r1").observation.executed, kept.gtids);
     assert_eq!(succeeds(&mut cluster, "r1", Task::ResetErrant), [""; 0], "nothing is left to do");
@@ -69,11 +69,11 @@ fn replica_is_never_started_without_gtids_after_an_interrupted_reset() {
         let (mut cluster, _, kept) = strayed();
         done(&mut cluster, "r1", if runs { &Action::StartReplication } else { &Action::StopReplication });
         cluster.server("r1").observation.executed = if has == 0 { GtidSet::default() } else { transactions(1, has) };
-        let mut course = course("r1", Task::ResetErrant);
-        (course.operation.begun, course.operation.kept) = (true, read.then_some(kept));
+        let mut progress = progress("r1", Task::ResetErrant);
+        (progress.operation.begun, progress.operation.kept) = (true, read.then_some(kept));
         // The server's maintenance has ended in the meantime.
-        let (told, Report { message, .. }) = told(&mut cluster, &policy(), course);
-        assert_eq!(told, wanted, "{message}");
+        let (events, Report { message, .. }) = events(&mut cluster, &policy(), progress);
+        assert_eq!(events, wanted, "{message}");
         assert!(message.starts_with(end) && message.is_empty() == end.is_empty(), "{message}");
     }
 }
@@ -83,40 +83,40 @@ fn meanwhile(change: impl FnOnce(&mut Cluster, &Kept)) -> (Vec<String>, Report) 
     let (mut cluster, policy, kept) = strayed();
     done(&mut cluster, "r1", &Action::StopReplication);
     change(&mut cluster, &kept);
-    let mut course = course("r1", Task::ResetErrant);
-    (course.operation.begun, course.operation.kept) = (true, Some(kept));
-    told(&mut cluster, &policy, course)
+    let mut progress = progress("r1", Task::ResetErrant);
+    (progress.operation.begun, progress.operation.kept) = (true, Some(kept));
+    events(&mut cluster, &policy, progress)
 }
 
 #[test]
 fn kept_gtids_are_not_restored_on_a_different_server() {
-    let (told, end) = meanwhile(|cluster, _| {
+    let (events, end) = meanwhile(|cluster, _| {
         let seen = &mut cluster.server("r1").observation;
         (seen.identity.uuid, seen.executed) = (uuid(9), GtidSet::default());
     });
-    assert!(told.is_empty() && end.message.starts_with("another server"), "{told:?} {end:?}");
+    assert!(events.is_empty() && end.message.starts_with("another server"), "{events:?} {end:?}");
 }
 
 #[test]
 fn persisted_kept_gtids_are_never_replaced() {
-    let (told, end) = meanwhile(|cluster, _| {
+    let (events, end) = meanwhile(|cluster, _| {
         let executed = &mut cluster.server("r1").observation.executed;
         *executed = executed.union(&transactions(1, 5000));
     });
-    assert!(told.is_empty() && end.message.contains("changed meanwhile"), "{told:?} {end:?}");
+    assert!(events.is_empty() && end.message.contains("changed meanwhile"), "{events:?} {end:?}");
 }
 
 /// The replica would otherwise send ACKs to the old primary while the new one is writable.
 #[test]
 fn replica_of_a_replaced_primary_stays_stopped_after_the_reset() {
-    let (told, end) = meanwhile(|cluster, kept| {
+    let (events, end) = meanwhile(|cluster, kept| {
         cluster.server("r1").observation.executed = kept.gtids.clone();
         let seen = &mut cluster.server("r2").observation;
         (seen.settings.read_only, seen.settings.super_read_only) = (false, false);
         seen.channels.clear();
         cluster.snapshot.primary = Some(addr("r2"));
     });
-    assert!(told.is_empty() && end.message.starts_with("it is not started"), "{told:?} {end:?}");
+    assert!(events.is_empty() && end.message.starts_with("it is not started"), "{events:?} {end:?}");
 }
 
 #[test]
@@ -155,9 +155,9 @@ fn reset_is_refused_if_a_precondition_fails() {
     for (change, reason) in cases {
         let ((mut cluster, mut policy, _), mut last) = (strayed(), None);
         change(&mut cluster, &mut policy, &mut last);
-        let mut course = course("r1", Task::ResetErrant);
-        assert_eq!(due(&mut cluster, &policy, &mut course, last.as_ref()), [], "{reason}");
-        let Report { phase, message, .. } = course.report();
+        let mut progress = progress("r1", Task::ResetErrant);
+        assert_eq!(due(&mut cluster, &policy, &mut progress, last.as_ref()), [], "{reason}");
+        let Report { phase, message, .. } = progress.report();
         assert!(phase == Phase::Refused && message.starts_with(reason), "{reason}: {phase:?} {message}");
     }
     let mut empty = strayed().0;

@@ -8,22 +8,22 @@ use crate::testing::snapshot::uuid;
 fn applier_is_checked_one_second_after_it_was_started() {
     for task in [Task::StartReplica, Task::SkipTransaction] {
         let mut cluster = Cluster::primary_and_replicas(1);
-        let mut course = course("r1", task);
-        course.record();
+        let mut progress = progress("r1", task);
+        progress.record();
         let mut pass = |after_ms: u64, runs: bool| {
             cluster.advance(after_ms);
             let channel = &mut cluster.server("r1").observation.channels[0];
             let error = ThreadError { code: 1062, message: "Duplicate entry".to_owned() };
             (channel.applier_running, channel.applier_error) = (runs, (!runs).then_some(error));
             let snapshot = cluster.look();
-            for Duty { server, action, .. } in course.pass(&snapshot, &Topology::of(&snapshot), &policy(), None) {
-                course.started(snapshot.at, &server, action);
-                course.acted(snapshot.at, &server, None);
+            for Duty { server, action, .. } in progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None) {
+                progress.started(snapshot.at, &server, action);
+                progress.acted(snapshot.at, &server, None);
             }
-            course.report()
+            progress.report()
         };
         assert!(pass(0, false).steps.len() == 1 && pass(0, true).phase == Phase::Running, "it runs, for now");
-        let end = pass(SHOWS_MS, false);
+        let end = pass(SETTLE_MS, false);
         assert!(end.phase != Phase::Running && end.message.contains("stopped"), "{end:?}");
     }
 }
@@ -40,6 +40,6 @@ fn inject_empty_is_refused_for_writes_of_an_unresponsive_old_primary() {
     cluster.look();
     cluster.advance(200);
     let last = Recovery { old_primary_uuid: Some(uuid(3)), ..failover("r2", "p", 1) };
-    let message = judged(&mut cluster, course("r1", Task::InjectEmpty), &last);
+    let message = compared(&mut cluster, progress("r1", Task::InjectEmpty), &last);
     assert_eq!(message, "the old primary may have them too, and does not answer");
 }

@@ -9,15 +9,15 @@ use crate::{
 };
 
 /// Selects among replicas in the given numbered zones. The primary is in zone 0.
-fn choose_in(zones: &[usize], kept: &[&str], wish: SemiSync, policy: &mut Policy) -> Choice {
-    choose_of(&cluster(zones, policy), kept, wish, policy)
+fn choose_in(zones: &[usize], kept: &[&str], spec: SemiSync, policy: &mut Policy) -> Choice {
+    choose_of(&cluster(zones, policy), kept, spec, policy)
 }
 
-fn choose_of(cluster: &Cluster, kept: &[&str], wish: SemiSync, policy: &Policy) -> Choice {
+fn choose_of(cluster: &Cluster, kept: &[&str], spec: SemiSync, policy: &Policy) -> Choice {
     let replicas = cluster.snapshot.servers.iter().filter(|(at, _)| **at != addr("p"));
     let replicas = replicas.map(|(addr, state)| (addr, state.last.as_ref().unwrap())).collect();
     let kept = kept.iter().map(|name| addr(name)).collect();
-    choose((&addr("p"), cluster.snapshot.last(&addr("p")).unwrap()), &replicas, &kept, policy, wish)
+    choose((&addr("p"), cluster.snapshot.last(&addr("p")).unwrap()), &replicas, &kept, policy, spec)
 }
 
 fn cluster(zones: &[usize], policy: &mut Policy) -> Cluster {
@@ -42,10 +42,10 @@ fn selections(all: &[usize], size: usize) -> Vec<Vec<usize>> {
 }
 
 /// Checks by brute force whether the primary and any `acks` of `ackers` span enough zones.
-fn covered(ackers: &[usize], wish: SemiSync) -> bool {
-    selections(ackers, usize::try_from(wish.acks).unwrap()).into_iter().all(|some| {
+fn covered(ackers: &[usize], spec: SemiSync) -> bool {
+    selections(ackers, usize::try_from(spec.acks).unwrap()).into_iter().all(|some| {
         let zones: BTreeSet<_> = some.into_iter().chain([0]).collect();
-        zones.len() >= usize::try_from(wish.zones).unwrap()
+        zones.len() >= usize::try_from(spec.zones).unwrap()
     })
 }
 
@@ -60,16 +60,16 @@ fn any_quorum_of_selected_replicas_spans_enough_zones() {
             let mut policy = policy();
             let cluster = cluster(&zones, &mut policy);
             for (acks, zones_wanted) in [(1, 1), (1, 2), (2, 1), (2, 2), (2, 3), (3, 2), (3, 3), (3, 4)] {
-                let wish = SemiSync { acks, zones: zones_wanted };
-                let choice = choose_of(&cluster, &[], wish, &policy);
+                let spec = SemiSync { acks, zones: zones_wanted };
+                let choice = choose_of(&cluster, &[], spec, &policy);
                 let place = |addr: &ServerAddr| zones[addr.host()[1..].parse::<usize>().unwrap() - 1];
                 let chosen: Vec<_> = choice.ackers.iter().map(place).collect();
                 let acks = usize::try_from(acks).unwrap();
-                assert!(chosen.len() <= acks + 1, "{zones:?} {wish:?} {choice:?}");
-                assert!(covered(&chosen, wish), "{zones:?} {wish:?} {choice:?}");
+                assert!(chosen.len() <= acks + 1, "{zones:?} {spec:?} {choice:?}");
+                assert!(covered(&chosen, spec), "{zones:?} {spec:?} {choice:?}");
                 let possible = (acks..=zones.len())
-                    .any(|size| selections(&zones, size).into_iter().any(|some| covered(&some, wish)));
-                assert_eq!(choice.unmet.is_none(), possible, "{zones:?} {wish:?} {choice:?}");
+                    .any(|size| selections(&zones, size).into_iter().any(|some| covered(&some, spec)));
+                assert_eq!(choice.unmet.is_none(), possible, "{zones:?} {spec:?} {choice:?}");
                 assert_eq!(choice.unmet.is_none(), chosen.len() >= acks);
                 seen += 1;
             }

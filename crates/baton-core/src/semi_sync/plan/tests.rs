@@ -11,7 +11,7 @@ use crate::{
     testing::snapshot::{Cluster, addr, policy, transactions, uuid},
 };
 
-struct World {
+struct Fixture {
     cluster: Cluster,
     policy: Policy,
     /// Log of the applied changes, in order.
@@ -33,16 +33,16 @@ fn off() -> Seen {
     Seen { source: Some(source), replica_enabled: Some(false), replica_active: false }
 }
 
-impl World {
+impl Fixture {
     fn new(replicas: usize, acks: u32) -> Self {
         let mut cluster = Cluster::primary_and_replicas(replicas);
         for name in cluster.names().to_vec() {
             cluster.server(&name).observation.semi_sync = off();
         }
         let policy = Policy { semi_sync: Some(SemiSync { acks, zones: 1 }), ..policy() };
-        let mut world = Self { cluster, policy, done: Vec::new() };
-        world.look();
-        world
+        let mut fixture = Self { cluster, policy, done: Vec::new() };
+        fixture.look();
+        fixture
     }
 
     fn seen(&mut self, name: &str) -> &mut Observation {
@@ -150,27 +150,27 @@ const KEPT: (Option<bool>, &str) = (Some(true), "SemiSync");
 
 #[test]
 fn membership_is_persisted_before_replicas_and_source_are_enabled() {
-    let mut world = World::new(2, 1);
-    assert_eq!(world.durable(), (Some(false), "TooFewAckers"));
-    let done = world.settle();
+    let mut fixture = Fixture::new(2, 1);
+    assert_eq!(fixture.durable(), (Some(false), "TooFewAckers"));
+    let done = fixture.settle();
     assert_eq!(done[..2], ["record 1 of r1,r2", "on r1"]);
     assert!(done[2..].contains(&"lossless 1 true".to_owned()) && done.contains(&"on r2".to_owned()), "{done:?}");
-    assert_eq!(world.durable(), KEPT);
-    assert_eq!(world.settle(), Vec::<String>::new(), "and that is all");
+    assert_eq!(fixture.durable(), KEPT);
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "and that is all");
 }
 
 #[test]
 fn semi_sync_is_not_enabled_with_too_few_replicas() {
-    let mut world = World::new(1, 2);
-    let done = world.settle();
+    let mut fixture = Fixture::new(1, 2);
+    let done = fixture.settle();
     assert!(!done.contains(&"lossless 2 true".to_owned()), "{done:?}");
-    assert!(!world.source().enabled);
-    assert_eq!(world.durable(), (Some(false), "TooFewAckers"));
-    world.cluster.add("r2");
-    world.cluster.follow("r2", "p");
-    world.seen("r2").semi_sync = off();
-    assert_eq!(world.settle(), ["record 2 of r1,r2", "on r2", "lossless 2 true"]);
-    assert_eq!(world.durable(), KEPT);
+    assert!(!fixture.source().enabled);
+    assert_eq!(fixture.durable(), (Some(false), "TooFewAckers"));
+    fixture.cluster.add("r2");
+    fixture.cluster.follow("r2", "p");
+    fixture.seen("r2").semi_sync = off();
+    assert_eq!(fixture.settle(), ["record 2 of r1,r2", "on r2", "lossless 2 true"]);
+    assert_eq!(fixture.durable(), KEPT);
 }
 
 #[test]
@@ -184,200 +184,204 @@ fn changed_settings_are_reported_and_restored() {
         ("WaitCount", |source| source.wait_count = 2),
     ];
     for (reason, change) in changes {
-        let mut world = World::new(2, 1);
-        world.settle();
-        change(world.source());
-        world.look();
-        assert_eq!(world.durable(), (Some(false), reason));
-        assert_eq!(world.settle(), ["lossless 1 true"], "{reason}");
-        assert_eq!(world.durable(), KEPT);
+        let mut fixture = Fixture::new(2, 1);
+        fixture.settle();
+        change(fixture.source());
+        fixture.look();
+        assert_eq!(fixture.durable(), (Some(false), reason));
+        assert_eq!(fixture.settle(), ["lossless 1 true"], "{reason}");
+        assert_eq!(fixture.durable(), KEPT);
     }
 }
 
 #[test]
 fn timeout_is_restored_even_with_too_few_replicas() {
-    let mut world = World::new(2, 2);
-    world.settle();
-    world.cluster.fail("r1", FailureKind::Refused);
-    world.source().timeout_ms = 1000;
-    assert_eq!(world.settle(), ["lossless 2 false"]);
-    assert_eq!(world.durable(), (Some(false), "TooFewAckers"));
-    world.cluster.server("r1").failure = None;
-    assert_eq!(world.settle(), Vec::<String>::new());
-    assert_eq!(world.durable(), KEPT);
+    let mut fixture = Fixture::new(2, 2);
+    fixture.settle();
+    fixture.cluster.fail("r1", FailureKind::Refused);
+    fixture.source().timeout_ms = 1000;
+    assert_eq!(fixture.settle(), ["lossless 2 false"]);
+    assert_eq!(fixture.durable(), (Some(false), "TooFewAckers"));
+    fixture.cluster.server("r1").failure = None;
+    assert_eq!(fixture.settle(), Vec::<String>::new());
+    assert_eq!(fixture.durable(), KEPT);
 }
 
 #[test]
 fn wait_count_is_persisted_after_an_increase_and_before_a_decrease() {
-    let mut world = World::new(3, 2);
-    world.settle();
-    world.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
-    let done = world.settle();
+    let mut fixture = Fixture::new(3, 2);
+    fixture.settle();
+    fixture.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+    let done = fixture.settle();
     assert_eq!(done.first().map(String::as_str), Some("record 1 of r1,r2,r3"), "{done:?}");
     assert!(done.contains(&"lossless 1 true".to_owned()), "{done:?}");
     assert!(done.contains(&"record 1 of r1,r2".to_owned()), "{done:?}");
-    world.policy.semi_sync = Some(SemiSync { acks: 2, zones: 1 });
-    let done = world.settle();
+    fixture.policy.semi_sync = Some(SemiSync { acks: 2, zones: 1 });
+    let done = fixture.settle();
     assert_eq!(done, ["record 1 of r1,r2,r3", "on r3", "lossless 2 true", "record 2 of r1,r2,r3"]);
 }
 
 #[test]
 fn known_extra_semi_sync_replica_is_disabled_and_an_unknown_one_reported() {
-    let mut world = World::new(3, 1);
-    world.settle();
-    let stray = &mut world.seen("r3").semi_sync;
+    let mut fixture = Fixture::new(3, 1);
+    fixture.settle();
+    let stray = &mut fixture.seen("r3").semi_sync;
     (stray.replica_enabled, stray.replica_active) = (Some(true), true);
-    world.look();
-    assert_eq!(world.durable(), (Some(false), "StrayAcker"));
-    assert_eq!(world.settle(), ["off r3"]);
-    assert_eq!(world.durable(), KEPT);
-    world.source().clients += 1;
-    world.source().replicas = Some([uuid(2), uuid(3), uuid(9)].into());
-    world.cluster.advance(100);
-    world.cluster.look();
-    assert_eq!(world.durable(), (Some(false), "StrayAcker"));
-    assert!(!world.step());
+    fixture.look();
+    assert_eq!(fixture.durable(), (Some(false), "StrayAcker"));
+    assert_eq!(fixture.settle(), ["off r3"]);
+    assert_eq!(fixture.durable(), KEPT);
+    fixture.source().clients += 1;
+    fixture.source().replicas = Some([uuid(2), uuid(3), uuid(9)].into());
+    fixture.cluster.advance(100);
+    fixture.cluster.look();
+    assert_eq!(fixture.durable(), (Some(false), "StrayAcker"));
+    assert!(!fixture.step());
 }
 
 #[test]
 fn stopped_semi_sync_replica_is_not_started_until_needed() {
-    let mut world = World::new(2, 1);
-    world.settle();
-    world.seen("r1").channels[0].receiver = Receiver::Stopped;
-    world.seen("r1").semi_sync.replica_active = false;
-    assert_eq!(world.settle(), Vec::<String>::new(), "somebody stopped it, and the other one serves");
-    assert_eq!(world.durable(), KEPT);
-    world.seen("r2").channels[0].receiver = Receiver::Stopped;
-    world.seen("r2").semi_sync.replica_active = false;
-    let done = world.settle();
+    let mut fixture = Fixture::new(2, 1);
+    fixture.settle();
+    fixture.seen("r1").channels[0].receiver = Receiver::Stopped;
+    fixture.seen("r1").semi_sync.replica_active = false;
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "somebody stopped it, and the other one serves");
+    assert_eq!(fixture.durable(), KEPT);
+    fixture.seen("r2").channels[0].receiver = Receiver::Stopped;
+    fixture.seen("r2").semi_sync.replica_active = false;
+    let done = fixture.settle();
     assert!(done.starts_with(&["on r1".to_owned()]), "{done:?}");
-    assert_eq!(world.durable(), KEPT);
+    assert_eq!(fixture.durable(), KEPT);
     // A user disables only the variable. The running receiver keeps sending ACKs.
-    world.seen("r2").semi_sync.replica_enabled = Some(false);
-    assert!(world.settle().contains(&"on r2".to_owned()));
+    fixture.seen("r2").semi_sync.replica_enabled = Some(false);
+    assert!(fixture.settle().contains(&"on r2".to_owned()));
 }
 
 #[test]
 fn failed_semi_sync_replica_is_replaced_when_commits_would_block() {
-    let mut world = World::new(3, 1);
-    world.settle();
-    world.cluster.fail("r1", FailureKind::Refused);
-    assert_eq!(world.settle(), Vec::<String>::new(), "one is enough for a while");
-    world.cluster.fail("r2", FailureKind::Refused);
-    assert_eq!(world.settle(), ["record 1 of r1,r2,r3", "on r3"], "who is away is still written down");
-    assert_eq!(world.durable(), KEPT);
-    world.cluster.server("r1").failure = None;
-    world.cluster.server("r2").failure = None;
-    assert_eq!(world.settle(), ["off r3", "record 1 of r1,r2"]);
+    let mut fixture = Fixture::new(3, 1);
+    fixture.settle();
+    fixture.cluster.fail("r1", FailureKind::Refused);
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "one is enough for a while");
+    fixture.cluster.fail("r2", FailureKind::Refused);
+    assert_eq!(fixture.settle(), ["record 1 of r1,r2,r3", "on r3"], "who is away is still written down");
+    assert_eq!(fixture.durable(), KEPT);
+    fixture.cluster.server("r1").failure = None;
+    fixture.cluster.server("r2").failure = None;
+    assert_eq!(fixture.settle(), ["off r3", "record 1 of r1,r2"]);
 }
 
 /// A quarantined replica cannot be promoted, so its ACKs are worthless. It stays a semi-sync replica only if commits
 /// would otherwise block.
 #[test]
 fn semi_sync_replica_with_errant_transactions_is_replaced() {
-    let mut world = World::new(3, 1);
-    world.settle();
-    let before = world.attached();
+    let mut fixture = Fixture::new(3, 1);
+    fixture.settle();
+    let before = fixture.attached();
     let errant = before[0].clone();
-    let executed = world.seen(&errant).executed.union(&transactions(99, 1));
-    world.seen(&errant).executed = executed;
-    world.look();
-    world.settle();
-    let now = world.attached();
-    assert!(!now.contains(&errant) && now.len() == before.len(), "{before:?}, {now:?}: {:?}", world.done);
-    assert_eq!(world.durable(), (Some(true), "SemiSync"));
+    let executed = fixture.seen(&errant).executed.union(&transactions(99, 1));
+    fixture.seen(&errant).executed = executed;
+    fixture.look();
+    fixture.settle();
+    let now = fixture.attached();
+    assert!(!now.contains(&errant) && now.len() == before.len(), "{before:?}, {now:?}: {:?}", fixture.done);
+    assert_eq!(fixture.durable(), (Some(true), "SemiSync"));
 
-    let mut world = World::new(1, 1);
-    world.settle();
-    let executed = world.seen("r1").executed.union(&transactions(99, 1));
-    world.seen("r1").executed = executed;
-    world.look();
-    world.settle();
-    assert_eq!((world.attached().len(), world.durable().0), (1, Some(false)), "{:?}", world.done);
+    let mut fixture = Fixture::new(1, 1);
+    fixture.settle();
+    let executed = fixture.seen("r1").executed.union(&transactions(99, 1));
+    fixture.seen("r1").executed = executed;
+    fixture.look();
+    fixture.settle();
+    assert_eq!((fixture.attached().len(), fixture.durable().0), (1, Some(false)), "{:?}", fixture.done);
 }
 
 #[test]
 fn semi_sync_replica_is_replaced_after_a_long_outage() {
-    let mut world = World::new(3, 1);
-    world.settle();
-    world.cluster.fail("r1", FailureKind::Refused);
-    world.look();
-    world.cluster.advance(60_000);
-    assert_eq!(world.settle(), ["record 1 of r1,r2,r3", "on r3"]);
+    let mut fixture = Fixture::new(3, 1);
+    fixture.settle();
+    fixture.cluster.fail("r1", FailureKind::Refused);
+    fixture.look();
+    fixture.cluster.advance(60_000);
+    assert_eq!(fixture.settle(), ["record 1 of r1,r2,r3", "on r3"]);
 }
 
 #[test]
 fn zones_determine_the_semi_sync_replicas() {
-    let mut world = World::new(3, 1);
-    world.policy.semi_sync = Some(SemiSync { acks: 1, zones: 2 });
+    let mut fixture = Fixture::new(3, 1);
+    fixture.policy.semi_sync = Some(SemiSync { acks: 1, zones: 2 });
     let zone = |name: &str| ServerFacts { zone: Some(name.to_owned()), ..ServerFacts::default() };
-    world.policy.servers =
+    fixture.policy.servers =
         [("p", "a"), ("r1", "a"), ("r2", "b"), ("r3", "a")].map(|(at, z)| (addr(at), zone(z))).into();
-    assert_eq!(world.settle().last().map(String::as_str), Some("lossless 1 true"));
-    assert_eq!(world.attached(), ["r2"]);
-    assert_eq!(world.durable(), KEPT);
-    world.cluster.fail("r2", FailureKind::Refused);
-    assert_eq!(world.settle(), Vec::<String>::new(), "nobody of the primary's own zone helps out");
-    assert_eq!(world.durable(), (Some(false), "TooFewZones"));
-    world.policy.servers.insert(addr("p"), ServerFacts::default());
-    world.look();
-    assert_eq!(world.durable(), (Some(false), "ZoneUnknown"));
-    assert!(!world.step());
+    assert_eq!(fixture.settle().last().map(String::as_str), Some("lossless 1 true"));
+    assert_eq!(fixture.attached(), ["r2"]);
+    assert_eq!(fixture.durable(), KEPT);
+    fixture.cluster.fail("r2", FailureKind::Refused);
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "nobody of the primary's own zone helps out");
+    assert_eq!(fixture.durable(), (Some(false), "TooFewZones"));
+    fixture.policy.servers.insert(addr("p"), ServerFacts::default());
+    fixture.look();
+    assert_eq!(fixture.durable(), (Some(false), "ZoneUnknown"));
+    assert!(!fixture.step());
 }
 
 #[test]
 fn plugins_are_loaded_wherever_they_may_be_needed() {
-    let mut world = World::new(3, 1);
+    let mut fixture = Fixture::new(3, 1);
     for name in ["p", "r1", "r2", "r3"] {
-        world.seen(name).semi_sync = Seen::default();
+        fixture.seen(name).semi_sync = Seen::default();
     }
-    world.look();
-    assert_eq!(world.durable(), (Some(false), "PluginMissing"));
-    let done = world.settle();
+    fixture.look();
+    assert_eq!(fixture.durable(), (Some(false), "PluginMissing"));
+    let done = fixture.settle();
     assert_eq!(done.iter().filter(|what| what.starts_with("load ")).count(), 4, "{done:?}");
-    assert_eq!(world.durable(), KEPT);
+    assert_eq!(fixture.durable(), KEPT);
 }
 
 #[test]
 fn new_leader_confirms_the_membership_before_enabling_a_replica() {
-    let mut world = World::new(2, 1);
-    world.settle();
-    let written = world.cluster.snapshot.ledger.written.take();
-    world.cluster.snapshot.ledger.read = written;
-    assert_eq!(world.settle(), Vec::<String>::new(), "nothing is due, nothing is asked");
-    world.seen("r1").semi_sync = off();
-    assert_eq!(world.settle(), ["record 1 of r1,r2", "on r1"]);
+    let mut fixture = Fixture::new(2, 1);
+    fixture.settle();
+    let written = fixture.cluster.snapshot.ledger.written.take();
+    fixture.cluster.snapshot.ledger.read = written;
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "nothing is due, nothing is asked");
+    fixture.seen("r1").semi_sync = off();
+    assert_eq!(fixture.settle(), ["record 1 of r1,r2", "on r1"]);
 }
 
 #[test]
 fn source_side_is_disabled_on_replicas_and_maintenance_is_respected() {
-    let mut world = World::new(2, 1);
-    world.seen("r1").semi_sync.source.as_mut().unwrap().enabled = true;
-    assert!(world.settle().contains(&"source off r1".to_owned()));
-    world.policy.maintenance.insert(addr("r1"));
-    world.seen("r1").semi_sync = off();
-    let done = world.settle();
+    let mut fixture = Fixture::new(2, 1);
+    fixture.seen("r1").semi_sync.source.as_mut().unwrap().enabled = true;
+    assert!(fixture.settle().contains(&"source off r1".to_owned()));
+    fixture.policy.maintenance.insert(addr("r1"));
+    fixture.seen("r1").semi_sync = off();
+    let done = fixture.settle();
     assert!(done.iter().all(|what| !what.contains(" r1") || what.starts_with("record")), "{done:?}");
 }
 
 /// Between the start of the action and the next probe, the replica still appears in its previous state.
 #[test]
 fn replica_stays_a_member_while_semi_sync_is_being_enabled() {
-    let mut world = World::new(3, 1);
-    world.settle();
-    let written = world.cluster.snapshot.ledger.newest().cloned().unwrap();
+    let mut fixture = Fixture::new(3, 1);
+    fixture.settle();
+    let written = fixture.cluster.snapshot.ledger.newest().cloned().unwrap();
     let more = Membership { ackers: [addr("r1"), addr("r2"), addr("r3")].into(), ..written.clone() };
-    let kept = |world: &mut World| {
-        world.cluster.snapshot.ledger.written = Some(more.clone());
-        plan(&world.cluster.snapshot, &world.policy).record.unwrap_or_else(|| more.clone()).ackers.contains(&addr("r3"))
+    let kept = |fixture: &mut Fixture| {
+        fixture.cluster.snapshot.ledger.written = Some(more.clone());
+        plan(&fixture.cluster.snapshot, &fixture.policy)
+            .record
+            .unwrap_or_else(|| more.clone())
+            .ackers
+            .contains(&addr("r3"))
     };
-    assert!(!written.ackers.contains(&addr("r3")) && !kept(&mut world), "two are enough");
-    world.cluster.snapshot.ledger.begins(&addr("r3"));
-    world.look();
-    assert!(kept(&mut world), "it is under way");
-    let now = world.cluster.snapshot.at.plus_ms(10);
-    world.cluster.snapshot.ledger.has_begun(&addr("r3"), now);
-    assert!(kept(&mut world), "no look shows what came of it");
-    world.look();
-    assert!(!kept(&mut world), "a look shows that it does not acknowledge");
+    assert!(!written.ackers.contains(&addr("r3")) && !kept(&mut fixture), "two are enough");
+    fixture.cluster.snapshot.ledger.begins(&addr("r3"));
+    fixture.look();
+    assert!(kept(&mut fixture), "it is under way");
+    let now = fixture.cluster.snapshot.at.plus_ms(10);
+    fixture.cluster.snapshot.ledger.has_begun(&addr("r3"), now);
+    assert!(kept(&mut fixture), "no look shows what came of it");
+    fixture.look();
+    assert!(!kept(&mut fixture), "a look shows that it does not acknowledge");
 }

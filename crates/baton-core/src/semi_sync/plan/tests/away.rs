@@ -6,25 +6,25 @@ use super::*;
 #[test]
 fn unreachable_semi_sync_replica_is_included_in_the_first_membership() {
     for (away_ms, done) in [(0, &["record 1 of r1,r2"][..]), (60_000, &["record 1 of r1,r2,r3", "on r3"])] {
-        let mut world = World::new(3, 1);
-        world.settle();
-        world.cluster.snapshot.ledger.written = None;
-        world.cluster.fail("r1", FailureKind::Refused);
-        world.look();
-        world.cluster.advance(away_ms);
-        assert_eq!(world.settle(), done);
+        let mut fixture = Fixture::new(3, 1);
+        fixture.settle();
+        fixture.cluster.snapshot.ledger.written = None;
+        fixture.cluster.fail("r1", FailureKind::Refused);
+        fixture.look();
+        fixture.cluster.advance(away_ms);
+        assert_eq!(fixture.settle(), done);
     }
 }
 
 /// The primary may have restarted without transactions that the unreachable replicas have.
 #[test]
 fn read_only_primary_gets_no_substitutes_for_unreachable_members() {
-    let mut world = World::new(3, 1);
-    world.policy.failover.read_only = Mode::Automatic;
-    world.settle();
-    world.seen("p").settings.read_only = true;
-    ["r1", "r2"].into_iter().for_each(|name| world.cluster.fail(name, FailureKind::Refused));
-    assert_eq!(world.settle(), [""; 0]);
+    let mut fixture = Fixture::new(3, 1);
+    fixture.policy.failover.read_only = Mode::Automatic;
+    fixture.settle();
+    fixture.seen("p").settings.read_only = true;
+    ["r1", "r2"].into_iter().for_each(|name| fixture.cluster.fail(name, FailureKind::Refused));
+    assert_eq!(fixture.settle(), [""; 0]);
 }
 
 #[test]
@@ -34,15 +34,15 @@ fn read_only_primary_gets_substitutes_for_repointed_members_and_keeps_them() {
         (Mode::Automatic, &["r1"], &[]),
         (Mode::DetectOnly, &["r1", "r2"], &[]),
     ] {
-        let mut world = World::new(3, 1);
-        world.policy.failover.read_only = mode;
-        world.settle();
-        world.seen("p").settings.read_only = true;
+        let mut fixture = Fixture::new(3, 1);
+        fixture.policy.failover.read_only = mode;
+        fixture.settle();
+        fixture.seen("p").settings.read_only = true;
         for name in moved {
-            world.seen(name).channels.clear();
-            world.cluster.follow(name, "r3");
+            fixture.seen(name).channels.clear();
+            fixture.cluster.follow(name, "r3");
         }
-        assert_eq!(world.settle(), done, "{mode:?} {moved:?}");
+        assert_eq!(fixture.settle(), done, "{mode:?} {moved:?}");
     }
 }
 
@@ -50,16 +50,16 @@ fn read_only_primary_gets_substitutes_for_repointed_members_and_keeps_them() {
 #[test]
 fn repointed_replica_stays_a_member_until_others_have_its_transactions() {
     for source in [Some("r3"), None] {
-        let mut world = World::new(3, 1);
-        world.settle();
-        world.seen("r1").channels.clear();
+        let mut fixture = Fixture::new(3, 1);
+        fixture.settle();
+        fixture.seen("r1").channels.clear();
         if let Some(source) = source {
-            world.cluster.follow("r1", source);
+            fixture.cluster.follow("r1", source);
         }
-        let seen = world.seen("r1");
+        let seen = fixture.seen("r1");
         (seen.executed, seen.semi_sync.replica_active) = (transactions(1, 101), false);
-        assert_eq!(world.settle(), ["record 1 of r1,r2,r3", "on r3"]);
-        world.seen("r3").channels[0].received = transactions(1, 101);
-        assert_eq!(world.settle(), ["record 1 of r2,r3"]);
+        assert_eq!(fixture.settle(), ["record 1 of r1,r2,r3", "on r3"]);
+        fixture.seen("r3").channels[0].received = transactions(1, 101);
+        assert_eq!(fixture.settle(), ["record 1 of r2,r3"]);
     }
 }

@@ -7,17 +7,17 @@ use crate::version::Version;
 /// Otherwise a failover without this replica would not detect the data loss.
 #[test]
 fn disabled_replica_stays_a_member_until_others_have_its_transactions() {
-    let mut world = World::new(3, 1);
+    let mut fixture = Fixture::new(3, 1);
     for name in ["p", "r1", "r2", "r3"] {
-        world.seen(name).identity.version = Version::mariadb(10, 11, 6);
+        fixture.seen(name).identity.version = Version::mariadb(10, 11, 6);
     }
-    world.settle();
-    let ledger = &mut world.cluster.snapshot.ledger;
+    fixture.settle();
+    let ledger = &mut fixture.cluster.snapshot.ledger;
     let written = ledger.newest().cloned().expect("it is kept");
     assert_eq!(written.ackers, [addr("r1"), addr("r2")].into());
     ledger.written = Some(Membership { ackers: [addr("r1"), addr("r2"), addr("r3")].into(), ..written });
-    world.seen("r3").executed = transactions(1, 101);
-    assert_eq!(world.settle(), Vec::<String>::new());
-    world.seen("r1").channels[0].received = transactions(1, 101);
-    assert_eq!(world.settle(), ["record 1 of r1,r2"]);
+    fixture.seen("r3").executed = transactions(1, 101);
+    assert_eq!(fixture.settle(), Vec::<String>::new());
+    fixture.seen("r1").channels[0].received = transactions(1, 101);
+    assert_eq!(fixture.settle(), ["record 1 of r1,r2"]);
 }
