@@ -131,7 +131,8 @@ pub fn analyse_topology(snapshot: &Snapshot, policy: &Policy, topology: &Topolog
     // Attribute the finding to a fixed server, so that it does not depend on the order of the probes.
     let subject = topology.primary.as_ref().or(snapshot.servers.keys().next());
     if let Some(first) = subject.filter(|_| !missing.is_empty()) {
-        let unprobed_evidence = |addr| Evidence::new(addr, snapshot.at, "was not looked at since Baton began to watch");
+        let unprobed_evidence =
+            |addr| Evidence::new(addr, snapshot.at, "has not been probed since the operator started or resumed");
         return vec![Analysis::new(Code::WatchingAnew, first, missing.iter().map(unprobed_evidence).collect())];
     }
     let mut found: Vec<Analysis> = snapshot.servers.iter().flat_map(|(addr, state)| server(&cx, addr, state)).collect();

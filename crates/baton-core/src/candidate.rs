@@ -38,10 +38,11 @@ use super::{
     rules::{Rule, holds},
     snapshot::hearing::no_connection,
     version::Flavor,
+    wording::counted,
 };
 
 /// Exclusion reason for a server that has no transactions while other servers have some.
-pub const EMPTY: &str = "it has no transactions: new, reset or emptied";
+pub const EMPTY: &str = "the server has no transactions (empty GTID set), so it is new, was reset or lost its data";
 
 /// Inputs of candidate selection.
 #[derive(Debug, Clone, Copy)]
@@ -101,29 +102,32 @@ pub struct CatchUp {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoCandidate {
     /// No replica answers.
-    #[error("no replica answers")]
+    #[error("the primary has no replica that responds")]
     NobodyAnswers,
     /// Every replica is excluded.
-    #[error("every replica is excluded")]
+    #[error("every replica is excluded from promotion")]
     NobodyEligible,
     /// Two replicas each have transactions that the other lacks.
-    #[error("split-brain suspicion: {0} and {1} each have transactions that the other lacks")]
+    #[error("suspected split brain: {0} and {1} each have transactions that the other lacks; compare their GTID sets")]
     SplitBrain(ServerAddr, ServerAddr),
     /// The old primary was seen to have transactions that no eligible replica has.
-    #[error("{0} transactions that the old primary committed are on no replica that can be promoted")]
+    #[error("no eligible replica has all of the old primary's committed transactions ({0} missing)")]
     KnownLoss(u64),
     /// Data loss is neither known nor ruled out, and `failover.dataLoss` is `Refuse`.
-    #[error("nothing proves that no acknowledged transaction would be lost, and failover.dataLoss is Refuse")]
+    #[error("confirmed writes could be lost, and failover.dataLoss is Refuse")]
     MayLose,
     /// Only excluded servers have every transaction that may have been confirmed.
-    #[error("only {0} has every transaction that may have been acknowledged, and it is excluded")]
+    #[error(
+        "the most advanced replica {0} is excluded from promotion, and the eligible replicas lack transactions that \
+         may be confirmed writes"
+    )]
     WouldLose(ServerAddr),
     /// The old primary's co-primary is writable, but it is excluded, lacks transactions, or is not the requested
     /// server.
-    #[error("{0} accepts writes too and cannot become the only primary")]
+    #[error("the co-primary {0} is writable, so no other server may be promoted, but it cannot be chosen itself")]
     CoPrimary(ServerAddr),
     /// The server that the user requested cannot be promoted.
-    #[error("{0} was asked for and cannot become primary: {1}")]
+    #[error("the requested server {0} cannot be promoted: {1}")]
     Unfit(ServerAddr, String),
 }
 
@@ -226,7 +230,7 @@ fn choose(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Res
     let pool = co_primary::narrow(ballot, pool)?;
     let pool = match ballot.wanted {
         Some(wanted) if !pool.contains(&wanted) => {
-            let reason = format!("it lacks transactions that {} has", leading.0);
+            let reason = format!("the replica lacks transactions that {} has", leading.0);
             return Err(NoCandidate::Unfit(wanted.clone(), reason));
         }
         Some(wanted) => vec![wanted],
@@ -241,8 +245,13 @@ fn choose(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>) -> Res
 
 /// Returns why the requested server cannot be promoted, regardless of what the other replicas have.
 fn unfit(ballot: &Ballot<'_>, exclusions: &BTreeMap<ServerAddr, String>, wanted: &ServerAddr) -> Option<String> {
-    let absent =
-        || ballot.absent.get(wanted).cloned().unwrap_or_else(|| "it is no replica of the old primary".to_owned());
+    let absent = || {
+        ballot
+            .absent
+            .get(wanted)
+            .cloned()
+            .unwrap_or_else(|| "the server is not a direct replica of the old primary".to_owned())
+    };
     exclusions.get(wanted).cloned().or_else(|| (!ballot.replicas.contains_key(wanted)).then(absent))
 }
 
@@ -339,13 +348,13 @@ pub fn cannot_follow(replica: &Observation, source: &Observation, have: &GtidSet
     // them.
     let extra = source.not_originated(&own.subtract(have));
     if !extra.is_empty() && replica.identity.version.flavor == Flavor::MySql {
-        Some(format!("it has {} transactions that the new primary lacks", extra.count()))
+        Some(format!("the replica has {} that the new primary lacks", counted(extra.count(), "transaction")))
     } else if lacks_logs(replica, source) {
-        Some("it lacks transactions whose binary logs the new primary no longer has".to_owned())
+        Some("the replica needs transactions that the new primary has purged from its binary logs".to_owned())
     } else if replica.identity.version.series() < source.identity.version.series() {
-        Some("its version is older than the new primary's".to_owned())
+        Some("the replica runs an older version than the new primary".to_owned())
     } else if replica.settings.gtid_mode != GtidMode::On {
-        Some("it does not use GTIDs".to_owned())
+        Some("GTIDs are not enabled (gtid_mode is not ON)".to_owned())
     } else {
         incompatibility(replica, source)
     }

@@ -55,7 +55,7 @@ fn after_losing(snapshot: &Snapshot, addr: &ServerAddr, seen: &Observation, dead
     for channel in &mut seen.channels {
         if channel.receiver != Receiver::Stopped && snapshot.source_of(channel) == Some(dead) {
             channel.receiver = Receiver::Connecting;
-            let message = format!("error connecting to {dead}: nobody listens there any more");
+            let message = format!("error connecting to {dead}: connection refused");
             channel.receiver_error = Some(ThreadError { code: NO_CONNECTION, message });
         }
     }

@@ -87,10 +87,10 @@ pub enum Outcome {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Lost {
     /// No renewal succeeded before the renew deadline, or the process was paused past it.
-    #[error("no renewal succeeded within the renew deadline")]
+    #[error("the Lease was not renewed within the renew deadline")]
     Validity,
     /// Another process holds the Lease, or its holder was cleared.
-    #[error("lease is held by {:?}", holder.as_deref().unwrap_or(""))]
+    #[error("the Lease is now held by {:?}", holder.as_deref().unwrap_or(""))]
     Taken {
         /// Current holder of the Lease.
         holder: Option<String>,

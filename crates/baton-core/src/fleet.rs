@@ -12,7 +12,7 @@ pub use self::{
     reader::{Reader, TooManyRows},
     row::{COLUMNS, column},
 };
-use super::{id::ServerAddr, time::Mono};
+use super::{id::ServerAddr, time::Mono, wording::counted};
 
 /// One inventory row, which describes one server of a cluster. Maps column names to values.
 pub type Row = BTreeMap<String, String>;
@@ -179,13 +179,17 @@ fn held(inventory: &Inventory, gone: usize, all: usize, problem_count: usize, pr
     let share = usize::try_from(prune.max_share).unwrap_or(usize::MAX);
     match () {
         () if prune.after_ms.is_none() => None,
-        () if inventory.clusters.is_empty() => Some("the inventory lists no cluster: none is removed".to_owned()),
-        () if problem_count > 0 || inventory.partial.is_some() => {
-            Some(format!("{gone} are not listed, but something else is wrong: none is removed"))
+        () if inventory.clusters.is_empty() => {
+            Some("the inventory lists no cluster, so no MysqlCluster is pruned".to_owned())
         }
-        () if gone.saturating_mul(100) > all.saturating_mul(share) => {
-            Some(format!("{gone} of {all} are not listed, more than prune.maxShare ({share} %): none is removed"))
-        }
+        () if problem_count > 0 || inventory.partial.is_some() => Some(format!(
+            "the inventory omits {}, but pruning is suspended until the fleet's other problems are fixed",
+            counted(gone, "cluster")
+        )),
+        () if gone.saturating_mul(100) > all.saturating_mul(share) => Some(format!(
+            "the inventory omits {gone} of {all} clusters, more than prune.maxShare ({share}%), so no MysqlCluster is \
+             pruned"
+        )),
         () => None,
     }
 }

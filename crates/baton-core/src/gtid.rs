@@ -51,7 +51,7 @@ pub enum SetOrder {
 
 /// Error for a text that is not a valid GTID set.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not a GTID set: {0:?}")]
+#[error("invalid GTID set: {0:?}")]
 pub struct GtidError(String);
 
 impl GtidSet {

@@ -160,7 +160,11 @@ mod tests {
         let on = [Event::PreFailover];
         let wanted = [hook("note", &on, false, true), hook("aside", &on, false, false), hook("last", &on, false, true)];
         assert_eq!(running(&wanted, &[None, None, None]), ["note"]);
-        assert_eq!(running(&wanted, &[Some(false), None, None]), ["aside", "last"], "a failure holds nobody up");
+        assert_eq!(
+            running(&wanted, &[Some(false), None, None]),
+            ["aside", "last"],
+            "a failed hook does not block later ones"
+        );
     }
 
     #[test]
@@ -172,7 +176,7 @@ mod tests {
         assert_eq!(running(&wanted, &[Some(true), Some(false), None]), Vec::<String>::new());
         let runs = runs(&wanted, |event| event == Event::PreFailover);
         let moot = |ended: &[Option<bool>]| (0..3).map(|index| moot(&wanted, &runs, ended, index)).collect::<Vec<_>>();
-        assert_eq!(moot(&[Some(true), Some(false), None]), [false, false, true], "nobody waits for it");
+        assert_eq!(moot(&[Some(true), Some(false), None]), [false, false, true], "the hook is not waited for");
         assert_eq!(moot(&[Some(false), Some(true), None]), [false; 3]);
     }
 
@@ -185,7 +189,7 @@ mod tests {
         assert_eq!(running(true, &[None, None]), ["ask"]);
         assert_eq!(running(true, &[Some(true), None]), ["tell"]);
         assert_eq!(running(true, &[Some(false), None]), Vec::<String>::new());
-        assert_eq!(running(false, &[None, None]), ["ask", "tell"], "nobody waits for the answer");
+        assert_eq!(running(false, &[None, None]), ["ask", "tell"], "the first hook is not waited for");
         assert_eq!(running(false, &[Some(false), None]), ["tell"]);
     }
 }

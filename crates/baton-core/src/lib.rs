@@ -61,3 +61,4 @@ pub mod topology;
 pub mod version;
 #[doc(hidden)]
 pub mod warnings;
+mod wording;

@@ -9,6 +9,7 @@ use super::{
     id::ServerAddr,
     observation::{Observation, SemiSyncSource},
     snapshot::Snapshot,
+    wording::counted,
 };
 
 /// A server's role in semi-synchronous replication.
@@ -25,9 +26,9 @@ pub enum Acks {
 impl fmt::Display for Acks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::WaitsFor(count) => write!(f, "waits for {count}"),
-            Self::FellBack => f.write_str("fell back"),
-            Self::Acknowledges => f.write_str("acknowledges"),
+            Self::WaitsFor(count) => write!(f, "waits for {}", counted(*count, "ACK")),
+            Self::FellBack => f.write_str("fell back to async"),
+            Self::Acknowledges => f.write_str("sends ACKs"),
         }
     }
 }

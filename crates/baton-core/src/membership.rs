@@ -164,8 +164,8 @@ mod tests {
         };
         assert_eq!(ackers(&[]), (vec![at("a"), at("b")], false));
         assert_eq!(ackers(&[("2", "c")]), (vec![at("a"), at("c")], true));
-        assert_eq!(ackers(&[("1", "b"), ("2", "a")]).0, [at("a"), at("b")], "each has the other's address");
-        assert_eq!(ackers(&[("2", "a")]), (vec![at("a"), at("b")], true), "the one that was there may be anywhere");
+        assert_eq!(ackers(&[("1", "b"), ("2", "a")]).0, [at("a"), at("b")], "the pods have swapped addresses");
+        assert_eq!(ackers(&[("2", "a")]), (vec![at("a"), at("b")], true), "the displaced server may be at any address");
         let here = ledger.readdressed().unwrap();
         assert_eq!((here.uuids[&at("a")].as_str(), here.uuids[&at("b")].as_str()), ("2", "1"));
         ledger.moved = [("0".to_owned(), at("new"))].into();
@@ -189,11 +189,11 @@ mod tests {
         let (old, new) = (membership(&["a:3306"]), membership(&["a:3306", "b:3306"]));
         let mut ledger = Ledger { read: old.clone(), written: new.clone(), ..Ledger::default() };
         ledger.renew(old.clone());
-        assert_eq!((ledger.newest(), ledger.certain()), (new.as_ref(), true), "it is older than what was written");
+        assert_eq!((ledger.newest(), ledger.certain()), (new.as_ref(), true), "the read is older than the write");
         ledger.renew(new.clone());
         assert!(ledger.certain());
         ledger.renew(None);
-        assert_eq!((ledger.newest(), ledger.certain()), (None, false), "somebody has taken it away");
+        assert_eq!((ledger.newest(), ledger.certain()), (None, false), "another writer has removed the membership");
         ledger.renew(new.clone());
         assert_eq!((ledger.newest(), ledger.certain()), (new.as_ref(), false));
     }

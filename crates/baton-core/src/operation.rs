@@ -150,7 +150,7 @@ pub fn unmovable(server: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> O
 pub fn foresee(server: &ServerAddr, task: Task, snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Next {
     let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
     let Some(primary) = snapshot.primary.as_ref().and_then(responding) else {
-        return Next::Wait("no primary answers".to_owned());
+        return Next::Wait("the primary is unknown or does not respond".to_owned());
     };
     let topology = Topology::of(snapshot);
     let requested = Operation::new(String::new(), String::new(), server.clone(), task.clone());
@@ -284,7 +284,9 @@ impl Course {
         let next = match self.operation.wanted.clone() {
             Err(problem) => Next::Never(problem),
             // Older probes would miss a change that the user made just before the request.
-            Ok(_) if !probed_since(self.since) => Next::Wait("not every server was looked at in time".to_owned()),
+            Ok(_) if !probed_since(self.since) => {
+                Next::Wait("not every server has been probed since the operation was requested".to_owned())
+            }
             Ok((server, task)) => {
                 let primary = snapshot.primary.as_ref();
                 match primary.and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?))) {
@@ -292,7 +294,7 @@ impl Course {
                         let cx = Context { snapshot, topology, policy, last, primary, server: &server };
                         cx.next(task, self).unwrap_or_else(|next| next)
                     }
-                    None => Next::Wait("no primary answers".to_owned()),
+                    None => Next::Wait("the primary is unknown or does not respond".to_owned()),
                 }
             }
         };
@@ -303,7 +305,7 @@ impl Course {
             _ if self.failures >= FAILURES_MAX => self.fail(self.error.clone()),
             Next::Do(due) if waited_ms < self.limit_ms => return due,
             Next::Wait(_) if waited_ms < if self.begun() { self.limit_ms } else { PRECONDITION_WAIT_MS } => {}
-            Next::Do(_) => self.fail(format!("it was not done within {} s", self.limit_ms / 1000)),
+            Next::Do(_) => self.fail(format!("the operation did not finish within {} s", self.limit_ms / 1000)),
             Next::Wait(reason) => self.fail(reason),
         }
         Vec::new()

@@ -145,7 +145,11 @@ pub fn exchange(snapshot: &mut Snapshot, was: &ServerAddr, now: &ServerAddr, at:
         state.mute_looks = state.mute_looks.max(1);
     }
     // That probe also shows that the displaced server is no longer at its address.
-    let failure = Failure { at, kind: FailureKind::Silent, message: "another server has its address".to_owned() };
+    let failure = Failure {
+        at,
+        kind: FailureKind::Silent,
+        message: "a different server now responds at this address".to_owned(),
+    };
     snapshot.apply(was, Err(failure));
     if let Some(primary) = &mut snapshot.primary {
         *primary = swapped(primary, was, now);
@@ -206,16 +210,24 @@ mod tests {
             super::moved(&addr("r1"), &uuid(2), &cluster.look(), &of(pods)).cloned()
         };
         assert_eq!(moved(&["p", "new"], &mut cluster), Some(addr("new")));
-        assert_eq!(moved(&["p", "new", "r1"], &mut cluster), None, "it may be out of reach");
-        assert_eq!(moved(&["p"], &mut cluster), None, "it is no pod");
+        assert_eq!(moved(&["p", "new", "r1"], &mut cluster), None, "the server may only be unreachable");
+        assert_eq!(moved(&["p"], &mut cluster), None, "the new address is not a pod");
         cluster.server("r1").failure = None;
-        assert_eq!(moved(&["p", "new"], &mut cluster), None, "it is a copy");
+        assert_eq!(moved(&["p", "new"], &mut cluster), None, "the new pod is a clone");
         cluster.server("r1").observation.identity.uuid = uuid(9);
-        assert_eq!(moved(&["p", "new", "r1"], &mut cluster), Some(addr("new")), "another server has its address");
+        assert_eq!(
+            moved(&["p", "new", "r1"], &mut cluster),
+            Some(addr("new")),
+            "a different server now responds at this address"
+        );
         cluster.fail("r1", FailureKind::Silent);
-        assert_eq!(moved(&["p", "new", "r1"], &mut cluster), Some(addr("new")), "the other one is silent, too");
+        assert_eq!(
+            moved(&["p", "new", "r1"], &mut cluster),
+            Some(addr("new")),
+            "the server at the other address is unresponsive too"
+        );
         cluster.add("copy").observation.identity.uuid = uuid(2);
-        assert_eq!(moved(&["p", "new", "copy"], &mut cluster), None, "either may be the copy");
+        assert_eq!(moved(&["p", "new", "copy"], &mut cluster), None, "either pod may be the clone");
     }
 
     /// The UUID of `r1` appears at the address of `r2`.
@@ -229,11 +241,19 @@ mod tests {
             cluster.server("r1").failure = (!answers).then_some(FailureKind::Silent);
             super::came_from(&addr("r2"), &seen, &cluster.look(), &of(pods)).cloned()
         };
-        assert_eq!(came_from("r1", &["r1", "r2"], false), Some(addr("r1")), "another pod may be there by now");
-        assert_eq!(came_from("r3", &["r2"], false), Some(addr("r1")), "nobody is there any more");
-        assert_eq!(came_from("r3", &["r1", "r2"], false), None, "it may be there, and out of reach");
-        assert_eq!(came_from("r1", &["r2"], true), None, "it is there");
-        assert_eq!(came_from("r1", &["r1"], false), None, "this is no pod");
+        assert_eq!(
+            came_from("r1", &["r1", "r2"], false),
+            Some(addr("r1")),
+            "another pod may have the old address by now"
+        );
+        assert_eq!(came_from("r3", &["r2"], false), Some(addr("r1")), "no pod has the old address");
+        assert_eq!(
+            came_from("r3", &["r1", "r2"], false),
+            None,
+            "the server may still be at its old address, unreachable"
+        );
+        assert_eq!(came_from("r1", &["r2"], true), None, "the server responds at its old address");
+        assert_eq!(came_from("r1", &["r1"], false), None, "the new address is not a pod");
     }
 
     #[test]
@@ -247,12 +267,15 @@ mod tests {
         assert_eq!(known(&mut cluster), Some(uuid(2)));
         cluster.snapshot.adopt([&addr("r1")]);
         let deleted = |pods| super::uuid(&addr("r1"), false, None, &cluster.snapshot, &of(pods)).is_some();
-        assert!(deleted(&["p"]) && !deleted(&[]), "it was deleted before it was written down, or never was a pod");
+        assert!(
+            deleted(&["p"]) && !deleted(&[]),
+            "the pod was deleted before its UUID was persisted, or the server never was a pod"
+        );
         cluster.add("copy").observation.identity.uuid = uuid(2);
-        assert_eq!(known(&mut cluster), None, "either may be the copy");
+        assert_eq!(known(&mut cluster), None, "either pod may be the clone");
         cluster.server("copy").observation.identity.uuid = uuid(9);
         cluster.server("r1").observation.identity.version = Version::mariadb(10, 11, 6);
-        assert_eq!(known(&mut cluster), None, "it is a number, whatever is written");
+        assert_eq!(known(&mut cluster), None, "MariaDB has no UUID, whatever is persisted");
     }
 
     #[test]
@@ -268,7 +291,7 @@ mod tests {
             misses(&addr("r1"), &channel, &source, &policy)
         };
         assert!(missed("10.0.0.9:3306"));
-        assert!(!missed("10.0.0.1:3307"), "it is there, behind another port");
+        assert!(!missed("10.0.0.1:3307"), "only the port differs");
         assert!(!missed("name-of-p:3306"));
     }
 }

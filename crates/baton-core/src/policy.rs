@@ -74,8 +74,8 @@ impl Policy {
     #[must_use]
     pub fn rests(&self, addr: &ServerAddr) -> Option<&'static str> {
         match () {
-            () if self.maintenance.contains(addr) => Some("it is under maintenance"),
-            () if self.rebuilding.contains(addr) => Some("it is being rebuilt"),
+            () if self.maintenance.contains(addr) => Some("the server is under maintenance"),
+            () if self.rebuilding.contains(addr) => Some("the server is being rebuilt"),
             () => None,
         }
     }

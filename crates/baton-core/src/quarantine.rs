@@ -98,12 +98,13 @@ fn grew(seen: &Observation, primary: Option<&Observation>, errant: &GtidSet) -> 
     seen.identity.version.flavor == Flavor::MySql && primary.is_some_and(more)
 }
 
-const NEVER_CONFIRMED: &str = "commits on it waited for replicas, and too few were left to acknowledge any when the new primary \
-                     was chosen: nobody was told that they are committed";
+const NEVER_CONFIRMED: &str = "no client saw the errant transactions commit: commits on this server waited for semi-sync ACKs, and enough \
+     replicas were stopped before the new primary was chosen";
 
-const WRITTEN_DIRECTLY: &str = "they were written to this server itself: whoever did was told that they are committed";
-const FORMER_PRIMARY: &str = "it was the primary once, or was to become it, and no record that is left tells of them: clients \
-                       may have been told that they are committed";
+const WRITTEN_DIRECTLY: &str =
+    "the errant transactions were written directly on this replica, so a client saw them commit";
+const FORMER_PRIMARY: &str = "clients may have seen the errant transactions commit: this server is a former primary or failover candidate, \
+     and no remaining MysqlFailover covers them";
 
 /// Returns whether the primary has transactions that originate on the server, which suggests that the server was once
 /// the primary.
@@ -118,15 +119,21 @@ pub fn reigned(seen: &Observation, primary: Option<&Observation>) -> bool {
 fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
     match () {
         () if record.wait_count == 0 || !record.lossless => Some(
-            "commits on it did not wait for replicas in any case: clients may have been told that they are committed",
+            "clients may have seen the errant transactions commit: this server did not use lossless semi-sync when it \
+             was the primary",
         ),
-        () if !stopped_enough(record) || record.timings.fenced.is_none() => {
-            Some("the record does not show that enough of its replicas were stopped before the new primary was chosen")
-        }
-        () if record.lost != Some(Loss::None) || record.promoted_set.is_none() => {
-            Some("the failover could not prove that nothing acknowledged was missing on the new primary")
-        }
-        () if state.loose => Some("it accepted writes after it was replaced, without waiting for replicas"),
+        () if !stopped_enough(record) || record.timings.fenced.is_none() => Some(
+            "clients may have seen the errant transactions commit: the MysqlFailover does not show that enough \
+             semi-sync replicas were stopped before the new primary was chosen",
+        ),
+        () if record.lost != Some(Loss::None) || record.promoted_set.is_none() => Some(
+            "clients may have seen the errant transactions commit: the failover could not prove that the new primary \
+             has every confirmed write",
+        ),
+        () if state.loose => Some(
+            "clients may have seen the errant transactions commit: this server was writable without lossless \
+             semi-sync after it was replaced",
+        ),
         () => None,
     }
 }

@@ -38,7 +38,7 @@ pub fn unusable(field: &str, value: &str) -> Option<String> {
         Facts::SEMI_SYNC_PRIORITY if value.parse::<u32>().is_err() => "a whole number from 0 to 4294967295",
         _ => return None,
     };
-    Some(format!("its result is ignored, because it is not {wanted}"))
+    Some(format!("the query's result is ignored, because it is not {wanted}"))
 }
 
 #[cfg(test)]

@@ -108,7 +108,7 @@ fn present<'a>(snapshot: &Snapshot, state: &'a ServerState, was: bool) -> Option
 
 /// Returns a replica's lag in seconds: the result of `promotion.lagQuery` if there is one, otherwise
 /// `Seconds_Behind_Source`. Returns `None` if the server reports no lag, for example because replication is stopped.
-#[expect(clippy::cast_precision_loss, reason = "a lag beyond 2^53 s is one")]
+#[expect(clippy::cast_precision_loss, reason = "any real lag is far below 2^53 s")]
 fn lag_s(seen: &Observation) -> Option<f64> {
     let reported = seen.channels.iter().map(|channel| channel.seconds_behind.map(|lag| lag as f64));
     let replicates = reported.collect::<Option<Vec<_>>>().filter(|reported| !reported.is_empty());
@@ -172,7 +172,11 @@ mod tests {
         }
         assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 1), &[]), ["r2"]);
         assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 2), &[]), ["r1", "r2"]);
-        assert_eq!(read(&mut cluster, &policy_with(Some(10.0), 1), &["r1"]), ["r1"], "who is read from stays");
+        assert_eq!(
+            read(&mut cluster, &policy_with(Some(10.0), 1), &["r1"]),
+            ["r1"],
+            "the current read replica is kept"
+        );
         assert!(read(&mut cluster, &policy_with(Some(10.0), 0), &["r1"]).is_empty());
     }
 
@@ -193,13 +197,13 @@ mod tests {
         cluster.fail("r1", FailureKind::Silent);
         cluster.fail("r2", FailureKind::Refused);
         let policy = policy_with(None, 1);
-        assert_eq!(read(&mut cluster, &policy, &["r1", "r2", "r3"]), ["r1", "r3"], "nobody listens at r2");
-        assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "it has to answer first");
+        assert_eq!(read(&mut cluster, &policy, &["r1", "r2", "r3"]), ["r1", "r3"], "r2 refuses connections");
+        assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "an excluded replica must respond first");
         cluster.advance(SILENT_MS);
         assert_eq!(read(&mut cluster, &policy, &["r1", "r3"]), ["r3"]);
         cluster.fail("r3", FailureKind::Silent);
         cluster.advance(SILENT_MS);
-        assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "Baton may be the one who is cut off");
+        assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "the operator itself may be cut off");
     }
 
     #[test]
@@ -254,6 +258,6 @@ mod tests {
             cluster.fail(name, FailureKind::Credentials);
         }
         let snapshot = cluster.look();
-        assert_eq!(readers(&Scene { snapshot: &snapshot, ..scene }, None), None, "none lets Baton in");
+        assert_eq!(readers(&Scene { snapshot: &snapshot, ..scene }, None), None, "every replica rejects Baton's login");
     }
 }

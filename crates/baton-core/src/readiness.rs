@@ -61,7 +61,11 @@ impl Readiness {
         let refuses = |hook: &&Wanted| hook.on.contains(&Event::PreFailover) && hook.gates(Event::PreFailover);
         let never = hooks.iter().filter(refuses).find_map(|hook| Some((&hook.name, hook.never.as_ref()?)));
         let Some((name, reason)) = never.filter(|_| self.begins()) else { return self };
-        Self::no("HookRefuses", format!("hook {name} refuses every failover: {reason}"), self.candidates)
+        Self::no(
+            "HookRefuses",
+            format!("the PreFailover hook {name} can never run, and its failure aborts every failover: {reason}"),
+            self.candidates,
+        )
     }
 
     /// Returns whether a failover would start. It might still have to wait before a server is promoted.
@@ -101,7 +105,7 @@ impl Readiness {
 #[must_use]
 pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy, blocked: Option<&str>) -> Readiness {
     let Some(primary) = primary else {
-        return Readiness::no("NoPrimary", "no primary is known".to_owned(), Vec::new());
+        return Readiness::no("NoPrimary", "Baton has not identified a primary".to_owned(), Vec::new());
     };
     let durability = Durability::found(snapshot, primary);
     let old = snapshot.last(primary);
@@ -138,13 +142,21 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
         })
     };
     match decision.outcome {
-        _ if policy.paused => Readiness::no(Reason::Paused.name(), "the cluster is paused".to_owned(), candidates),
-        _ if policy.failover.mode == Mode::DetectOnly => {
-            Readiness::no(Reason::DetectOnly.name(), "failover.mode is DetectOnly".to_owned(), candidates)
-        }
-        _ if policy.maintenance.contains(primary) => {
-            Readiness::no(Reason::Maintenance.name(), format!("the primary {primary} is under maintenance"), candidates)
-        }
+        _ if policy.paused => Readiness::no(
+            Reason::Paused.name(),
+            "automatic failover is disabled, because the cluster is paused".to_owned(),
+            candidates,
+        ),
+        _ if policy.failover.mode == Mode::DetectOnly => Readiness::no(
+            Reason::DetectOnly.name(),
+            "automatic failover is disabled, because failover.mode is DetectOnly".to_owned(),
+            candidates,
+        ),
+        _ if policy.maintenance.contains(primary) => Readiness::no(
+            Reason::Maintenance.name(),
+            format!("automatic failover is disabled, because the primary {primary} is under maintenance"),
+            candidates,
+        ),
         _ if let Some((server, connection)) = snapshot.other_owner() => {
             Readiness::no("OtherOwner", candidate::other_owner(server, connection), candidates)
         }
@@ -152,14 +164,15 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
             Readiness::no(Reason::Blocked.name(), blocked.unwrap_or_default().to_owned(), candidates)
         }
         Ok(_) | Err(NoCandidate::KnownLoss(_)) if !fence => {
-            let message = cannot_fence_message(durability.fence_needs(), trusted.len(), &lost);
+            let message = cannot_fence_message(&durability, &trusted, &lost);
             Readiness::no("CannotFence", message, candidates)
         }
         // The primary is failing right now, so probes from before the failure are not conclusive. The recovery will
         // determine the loss.
         Err(NoCandidate::KnownLoss(_)) if !responds => ready(&durability, None, candidates),
         Err(NoCandidate::KnownLoss(_)) => {
-            let message = "transactions of the primary are on no replica that can be promoted";
+            let message = "a failover would be refused, because no eligible replica has received all of the primary's \
+                 transactions";
             Readiness::no("NoCandidate", message.to_owned(), candidates)
         }
         Err(reason @ NoCandidate::MayLose) => Readiness::no("MayLose", reason.to_string(), candidates),
@@ -180,7 +193,9 @@ fn with_stable_reasons(
 ) -> Vec<CandidateRecord> {
     for record in &mut candidates {
         if let Some(seen) = replicas.get(&record.server).filter(|_| record.verdict != Verdict::Excluded) {
-            record.reason = format!("rule {:?}", candidate::rule_of(&record.server, seen, policy));
+            // The best candidate is named even if no failover would start, so the reason does not promise a promotion.
+            let standing = if record.verdict == Verdict::Chosen { "best candidate, with " } else { "" };
+            record.reason = format!("{standing}promotion rule {:?}", candidate::rule_of(&record.server, seen, policy));
         }
     }
     candidates
@@ -199,7 +214,7 @@ fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Rea
     }
     let filters = plan.chosen.1.filters();
     if !filters.is_empty() {
-        let exception = format!(", apart from what its filters drop ({filters})");
+        let exception = format!(", apart from rows that the new primary's replication filters drop ({filters})");
         ready.message += &exception;
         ready.lost = ready.lost.map(|lost| lost + &exception);
     }
@@ -244,19 +259,31 @@ fn too_few(
     };
     let missing = usize::try_from(must).is_ok_and(|must| can < must);
     missing.then(|| {
-        format!("{} would have to wait: {must} others must acknowledge what it commits, {can} can", chosen.server)
+        format!(
+            "a failover would choose {} and then wait, because too few other replicas could send it semi-sync \
+             ACKs (required: {must}, available: {can})",
+            chosen.server
+        )
     })
 }
 
-/// Formats the message for a primary that could not be fenced. `need` semi-sync replicas must respond and `have` do,
-/// not counting those that `lost` data.
-fn cannot_fence_message(need: u32, have: usize, lost: &[&ServerAddr]) -> String {
-    let message = format!("the primary could not be fenced: {need} ackers must answer, {have} replicas do");
+/// Formats the message for a primary that could not be fenced. Of the responding replicas, those in `trusted` count if
+/// they are semi-sync replicas, and those in `lost` do not count because they lost data.
+fn cannot_fence_message(durability: &Durability, trusted: &[&ServerAddr], lost: &[&ServerAddr]) -> String {
+    let need = durability.fence_needs();
+    let have = trusted.iter().filter(|addr| durability.ackers.contains(**addr)).count();
+    let message = format!(
+        "the primary could not be fenced, because too few of its semi-sync replicas respond (required: {need}, \
+         responding: {have})"
+    );
     if lost.is_empty() {
         return message;
     }
     let lost: Vec<_> = lost.iter().map(ToString::to_string).collect();
-    format!("{message}; not counted: {}, which lost data that no other replica is known to have", lost.join(", "))
+    format!(
+        "{message}; not counted because of lost transactions that no other replica is known to have: {}",
+        lost.join(", ")
+    )
 }
 
 /// Returns the responding direct replicas of a server, in the state that they will have once the transactions in
@@ -299,13 +326,16 @@ fn ready(durability: &Durability, chosen: Option<Chosen>, candidates: Vec<Candid
     let (best, loss) = chosen.map(|chosen| (chosen.server, chosen.loss)).unzip();
     let successor = best.as_ref().map_or_else(|| "the most advanced replica".to_owned(), ToString::to_string);
     let lost = match (loss, durability.wait_count, durability.lossless) {
-        (Some(Loss::AtLeast(_)), ..) => "transactions that its receiver has not fetched would be lost",
-        (_, 0, _) => "replication is asynchronous: what no replica has received would be lost",
+        (Some(Loss::AtLeast(_)), ..) => "transactions that this replica has not received would be lost",
+        (_, 0, _) => "replication is asynchronous, so transactions that no replica has received would be lost",
         (Some(Loss::Unknown), _, true) => {
-            "the primary does not show whether it has the replicas' filters; nothing acknowledged would be lost"
+            "the primary does not show whether it has the same replication filters as its replicas; no confirmed \
+             write would be lost"
         }
-        (_, _, true) => "nothing acknowledged would be lost",
-        (_, _, false) => "nothing would be lost unless semi-sync had fallen back to asynchronous before",
+        (_, _, true) => "no confirmed write would be lost",
+        (_, _, false) => {
+            "no confirmed write would be lost, unless semi-sync has fallen back to asynchronous replication by then"
+        }
     };
     Readiness {
         ready: true,
@@ -348,7 +378,7 @@ mod tests {
                 cluster.semi_sync(1);
             }
             let first = assess_now(&mut cluster, &policy());
-            let lost = if semi_sync { "nothing acknowledged" } else { "what no replica has received" };
+            let lost = if semi_sync { "no confirmed write" } else { "that no replica has received" };
             assert!(first.ready && first.message.contains(lost), "{first:?}");
             assert!(first.lost().is_some_and(|part| part.contains(lost) && first.message.ends_with(part)), "{first:?}");
             for last in 200..206 {
@@ -369,7 +399,7 @@ mod tests {
                 seen.executed = transactions(1, last);
                 seen.channels.iter_mut().for_each(|channel| channel.received = transactions(1, last));
             }
-            assert_eq!(assess_now(&mut cluster, &policy()), first, "{ahead} was looked at last");
+            assert_eq!(assess_now(&mut cluster, &policy()), first, "{ahead} was probed last");
         }
     }
 
@@ -385,7 +415,7 @@ mod tests {
         let mut accept = policy();
         accept.failover.data_loss = Some(DataLoss::Accept);
         let found = assess_now(&mut cluster, &accept);
-        assert!(found.ready && found.message.contains("has not fetched would be lost"), "{found:?}");
+        assert!(found.ready && found.message.contains("has not received would be lost"), "{found:?}");
     }
 
     #[test]
@@ -393,7 +423,7 @@ mod tests {
         let mut cluster = Cluster::primary_and_replicas(1);
         let seen = &mut cluster.server("r1").observation;
         (seen.executed, seen.channels[0].seconds_behind) = (transactions(1, 50), Some(600));
-        assert!(assess_now(&mut cluster, &policy()).ready, "it would be waited for");
+        assert!(assess_now(&mut cluster, &policy()).ready, "a failover would wait for the relay log");
         let mut refuse = policy();
         refuse.promotion.relay_log = crate::policy::RelayLog::Refuse;
         let found = assess_now(&mut cluster, &refuse);
@@ -417,6 +447,20 @@ mod tests {
     }
 
     #[test]
+    fn only_semi_sync_replicas_count_as_responding_when_the_primary_cannot_be_fenced() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        cluster.semi_sync(1);
+        let asynchronous = &mut cluster.server("r3").observation.semi_sync;
+        (asynchronous.replica_enabled, asynchronous.replica_active) = (Some(false), false);
+        cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 2;
+        cluster.look();
+        cluster.fail("r2", crate::observation::FailureKind::Refused);
+        let found = assess_now(&mut cluster, &policy());
+        assert_eq!(found.reason, "CannotFence");
+        assert!(found.message.ends_with("(required: 2, responding: 1)"), "{found:?}");
+    }
+
+    #[test]
     fn every_excluded_server_is_listed_with_its_reason() {
         let mut cluster = Cluster::primary_and_replicas(5);
         cluster.server("r1").observation.settings.log_bin = false;
@@ -432,11 +476,11 @@ mod tests {
         assert_eq!(
             reasons,
             [
-                "r4 rule Neutral".to_owned(),
-                "r1 it writes no binary log".to_owned(),
-                "r2 it does not answer: refused".to_owned(),
-                "r3 it is under maintenance".to_owned(),
-                "r5 it is being rebuilt".to_owned(),
+                "r4 best candidate, with promotion rule Neutral".to_owned(),
+                "r1 binary logging is disabled (log_bin=OFF)".to_owned(),
+                "r2 the server does not respond: refused".to_owned(),
+                "r3 the server is under maintenance".to_owned(),
+                "r5 the server is being rebuilt".to_owned(),
             ]
         );
     }
@@ -455,13 +499,13 @@ mod tests {
         assert_eq!(reason(&mut cluster, &detect_only), "DetectOnly");
         let resting = with(|policy| policy.maintenance.extend([addr("p")]));
         assert_eq!(reason(&mut cluster, &resting), "Maintenance");
-        let blocked = assess(&cluster.look(), Some(&addr("p")), &policy(), Some("shop-1 was a moment ago"));
-        assert_eq!((blocked.reason, blocked.message.as_str()), ("Blocked", "shop-1 was a moment ago"));
+        let blocked = assess(&cluster.look(), Some(&addr("p")), &policy(), Some("shop-1 started a cooldown"));
+        assert_eq!((blocked.reason, blocked.message.as_str()), ("Blocked", "shop-1 started a cooldown"));
         assert_eq!(assess(&cluster.look(), None, &policy(), None).reason, "NoPrimary");
         let refuse = with(|policy| policy.failover.data_loss = Some(DataLoss::Refuse));
-        assert_eq!(reason(&mut cluster, &refuse), "MayLose", "it is asynchronous");
+        assert_eq!(reason(&mut cluster, &refuse), "MayLose", "replication is asynchronous");
         cluster.semi_sync(1);
-        assert_eq!(reason(&mut cluster, &refuse), "TooFewAckers", "nobody would be left to acknowledge for r1");
+        assert_eq!(reason(&mut cluster, &refuse), "TooFewAckers", "no semi-sync replica would be left for r1");
         cluster.fail("r1", FailureKind::Silent);
         assert_eq!(reason(&mut cluster, &policy()), "NoCandidate");
     }

@@ -213,8 +213,8 @@ impl<'a> Planner<'a> {
 
     fn place(&self, addr: &ServerAddr) -> String {
         match addr == self.cx.primary.0 {
-            true => "it is the primary".to_owned(),
-            false => "it can be replicated from".to_owned(),
+            true => "the server is the primary".to_owned(),
+            false => "the server is a healthy replica and can be a source".to_owned(),
         }
     }
 
@@ -231,7 +231,10 @@ impl<'a> Planner<'a> {
         }
         for (leader, followers) in self.regrouped(&far) {
             for addr in followers {
-                fates.insert(addr.clone(), Fate::Waits(format!("{leader} is moved first")));
+                fates.insert(
+                    addr.clone(),
+                    Fate::Waits(format!("waiting for {leader}, the replica's future source, to be moved")),
+                );
             }
         }
         fates
@@ -241,7 +244,7 @@ impl<'a> Planner<'a> {
     /// region. Returns `None` if another source must be found.
     fn nearby(&self, addr: &ServerAddr, sources: &Sources<'a>) -> Option<Fate> {
         let Some(seen) = self.cx.answering(addr) else {
-            return Some(Fate::Absent("it does not answer".to_owned()));
+            return Some(Fate::Absent("the server does not respond".to_owned()));
         };
         if let Some(reason) = self.cx.policy.rests(addr) {
             return Some(Fate::Absent(reason.to_owned()));
@@ -259,12 +262,12 @@ impl<'a> Planner<'a> {
         let leads =
             |moved: &&ServerAddr| self.cx.near(addr, moved) && self.can_lead(moved) && self.could_follow(addr, moved);
         let leader = self.tried.moved.iter().filter(|_| !self.tried.direct).find(leads)?;
-        Some(Fate::Waits(format!("{leader} is to be connected first")))
+        Some(Fate::Waits(format!("waiting for {leader}, the replica's future source, to connect to its own source")))
     }
 
     /// Chooses a sibling in any location, else the nearest source above the failed server, else the primary.
     fn elsewhere(&self, addr: &ServerAddr, sources: &Sources<'a>) -> Fate {
-        let Some(seen) = self.cx.answering(addr) else { return Fate::Absent("it does not answer".to_owned()) };
+        let Some(seen) = self.cx.answering(addr) else { return Fate::Absent("the server does not respond".to_owned()) };
         let siblings = self.best(addr, seen, sources.siblings.iter().copied());
         let above = || self.best(addr, seen, [sources.above].into_iter());
         let primary = || self.best(addr, seen, [self.cx.primary.0].into_iter());
@@ -272,7 +275,7 @@ impl<'a> Planner<'a> {
             Ok(source) => Fate::Moves(source),
             Err(Some(Obstacle::NotYet(reason))) => Fate::Waits(reason),
             Err(Some(Obstacle::Never(reason))) => Fate::Lost(reason),
-            Err(None) => Fate::Lost("every move of it was refused".to_owned()),
+            Err(None) => Fate::Lost("the attempts to repoint the replica failed for every possible source".to_owned()),
         }
     }
 

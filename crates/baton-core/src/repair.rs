@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use super::{
     housekeeping::Duty,
     id::ServerAddr,
-    observation::{Channel, Observation, Receiver, ThreadError},
+    observation::{Channel, Observation, Receiver},
     policy::Policy,
     recovery::Recovery,
     relocation::{obstacle, only_channel, toward},
@@ -51,7 +51,7 @@ pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Opt
             Ok(Some((action, reason))) => repairs.due.push(Duty { server: addr.clone(), action, reason }),
             Ok(None) => {}
             Err(reason) => {
-                repairs.reasons.insert(addr.clone(), format!("not repaired: {reason}"));
+                repairs.reasons.insert(addr.clone(), format!("not repaired automatically: {reason}"));
             }
         }
     }
@@ -83,10 +83,10 @@ impl Case<'_> {
         let fed = member.is_some_and(|member| member.depth.is_some());
         let below = fed && matches!(self.topology.role_of(self.addr), Role::Replica | Role::IntermediatePrimary);
         match () {
-            () if below && self.seen.settings.writable() => {
-                Ok(Some((Action::SetReadOnly, "it replicates and accepts writes")))
+            () if below && self.seen.settings.writable() => Ok(Some((Action::SetReadOnly, "the replica is writable"))),
+            () if channel.stopped() && self.seen.blank(&self.primary.1.executed) => {
+                Err("the GTID set is empty, so the replica would request the primary's whole history".to_owned())
             }
-            () if channel.stopped() && self.seen.blank(&self.primary.1.executed) => Err("it has no GTIDs".to_owned()),
             () if !fed => self.wrong_source(),
             () if !channel.applier_running => applier(channel),
             () if channel.receiver == Receiver::Stopped => self.receiver(channel),
@@ -102,10 +102,14 @@ impl Case<'_> {
             return Ok(None);
         }
         if let Some(obstacle) = obstacle(self.seen, self.primary.1, self.primary.1) {
-            return Err(format!("it follows the wrong server, and cannot follow the primary: {}", obstacle.reason()));
+            return Err(format!(
+                "the replica's source does not receive the primary's writes, and the replica cannot be repointed to \
+                 the primary: {}",
+                obstacle.reason()
+            ));
         }
         let (action, _) = toward(self.seen, self.primary.0)?;
-        Ok(Some((action, "it follows a server that does not get what the primary writes")))
+        Ok(Some((action, "the replica's source does not receive the primary's writes")))
     }
 
     fn receiver(&self, channel: &Channel) -> Result<Due, String> {
@@ -115,23 +119,22 @@ impl Case<'_> {
             return Ok(None);
         }
         if let Some(error) = channel.receiver_error.as_ref().filter(|error| !no_connection(error)) {
-            return Err(format!("its receiver stopped with {}", words(error)));
+            return Err(format!("the receiver thread stopped with error {}", error.code));
         }
         // On MariaDB, starting the receiver can discard unapplied relay logs.
         let discards = self.seen.identity.version.flavor == Flavor::MariaDb && !channel.drained(&self.seen.executed);
-        Ok((!discards).then_some((Action::StartReceiver, "its receiver is stopped without a reason of its own")))
+        Ok((!discards).then_some((
+            Action::StartReceiver,
+            "the receiver thread is stopped, although its source is reachable and has not rejected it",
+        )))
     }
 }
 
 fn applier(channel: &Channel) -> Result<Due, String> {
     match &channel.applier_error {
-        Some(error) => Err(format!("its applier stopped with {}", words(error))),
-        None => Ok(Some((Action::StartApplier, "its applier is stopped without a reason of its own"))),
+        Some(error) => Err(format!("the applier thread stopped with error {}", error.code)),
+        None => Ok(Some((Action::StartApplier, "the applier thread is stopped without an error"))),
     }
-}
-
-fn words(error: &ThreadError) -> String {
-    format!("error {}", error.code)
 }
 
 #[cfg(test)]
@@ -176,13 +179,13 @@ mod tests {
         assert_eq!(channel(|channel| stopped(channel, None)), Ok(Some(Action::StartReceiver)));
         assert_eq!(channel(|channel| stopped(channel, Some(2003))), Ok(Some(Action::StartReceiver)));
         let result = channel(|channel| stopped(channel, Some(1236))).unwrap_err();
-        assert_eq!(result, "not repaired: its receiver stopped with error 1236");
+        assert_eq!(result, "not repaired automatically: the receiver thread stopped with error 1236");
         assert_eq!(channel(|channel| channel.applier_running = false), Ok(Some(Action::StartApplier)));
         let result = channel(|channel| {
             channel.applier_running = false;
             channel.applier_error = Some(ThreadError { code: 1062, message: String::new() });
         });
-        assert_eq!(result.unwrap_err(), "not repaired: its applier stopped with error 1062");
+        assert_eq!(result.unwrap_err(), "not repaired automatically: the applier thread stopped with error 1062");
     }
 
     #[test]
@@ -218,7 +221,7 @@ mod tests {
         });
         assert!(
             result.unwrap_err().ends_with("neither the new source nor the primary has"),
-            "it took something from there"
+            "the replica has transactions from the wrong source"
         );
     }
 
@@ -229,7 +232,11 @@ mod tests {
             (seen.channels[0].receiver, seen.channels[0].applier_running) = (Receiver::Stopped, false);
             seen.executed = Default::default();
         });
-        assert!(result.unwrap_err().ends_with("it has no GTIDs"));
+        assert!(
+            result
+                .unwrap_err()
+                .ends_with("the GTID set is empty, so the replica would request the primary's whole history")
+        );
     }
 
     #[test]

@@ -75,7 +75,7 @@ pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Pol
     if let Some((options, None)) = request.switchover.map(|options| (options, &request.problem)) {
         let other = |server: &&ServerAddr| snapshot.primary.as_ref().is_some_and(|primary| primary != *server);
         if let Some(server) = request.server.as_ref().filter(other) {
-            return Answer::Refuse(format!("{server} is not the primary any more"));
+            return Answer::Refuse(format!("{server} is no longer the primary"));
         }
         if to_move(request, snapshot, policy).is_some() {
             return Answer::Wait;
@@ -124,11 +124,15 @@ fn refusal(request: &Request, snapshot: &Snapshot) -> Result<Option<ServerAddr>,
         return Err(reason);
     }
     match (&snapshot.primary, &request.server) {
-        (Some(primary), Some(server)) if primary != server => Err(format!("{server} is not the primary: {primary} is")),
+        (Some(primary), Some(server)) if primary != server => {
+            Err(format!("{server} is not the primary; the current primary is {primary}"))
+        }
         (Some(primary), _) => Ok(Some(primary.clone())),
         (None, Some(server)) if snapshot.servers.contains_key(server) => Ok(Some(server.clone())),
-        (None, Some(server)) => Err(format!("{server} is no server of this cluster")),
-        (None, None) => Err("no primary is known: name it in spec.cause.server".to_owned()),
+        (None, Some(server)) => Err(format!("{server} is not a server of this cluster")),
+        (None, None) => {
+            Err("Baton has not identified a primary; name the server to replace in spec.cause.server".to_owned())
+        }
     }
 }
 
@@ -137,9 +141,12 @@ fn refusal(request: &Request, snapshot: &Snapshot) -> Result<Option<ServerAddr>,
 #[must_use]
 pub fn not_gone(gone: &[ServerAddr], snapshot: &Snapshot) -> Option<String> {
     let there = |addr: &ServerAddr| match snapshot.servers.get(addr).map(ServerState::reach) {
-        None => Some(format!("{addr} is no server of this cluster")),
+        None => Some(format!("{addr} is not a server of this cluster")),
         Some(Reach::Failing(failure)) if !failure.kind.alive() => None,
-        Some(_) => Some(format!("{addr} answers: it is not gone; if its data is, stop mysqld there and ask again")),
+        Some(_) => Some(format!(
+            "{addr} still responds, so it cannot be declared gone; if its data is lost, stop mysqld on it and request \
+             the failover again"
+        )),
     };
     gone.iter().find_map(there)
 }
@@ -156,9 +163,9 @@ fn contact_objection(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) ->
         let quiet_ms = seen.began().since_ms(known.heard_at?);
         match channel.heartbeat_interval_ms.filter(|interval_ms| *interval_ms > 0) {
             Some(interval_ms) if quiet_ms >= policy.detection.silence_ms(interval_ms) => None,
-            _ if known.heard_after >= Some(since) => {
-                Some(Answer::Refuse(format!("{gone} is not gone: {replica} still hears it")))
-            }
+            _ if known.heard_after >= Some(since) => Some(Answer::Refuse(format!(
+                "{gone} cannot be declared gone, because {replica} still receives events or heartbeats from it"
+            ))),
             _ => (snapshot.at.since_ms(since) < DIAGNOSIS_WAIT_MS).then_some(Answer::Wait),
         }
     };
@@ -194,8 +201,11 @@ fn evaluate(
         return Answer::Begin { old_primary: old, dead };
     }
     Answer::Refuse(match dead {
-        true => format!("too few replicas answer to prove what {old} may have acknowledged"),
-        false => format!("{old} does not answer and is not proven dead: it could still accept writes"),
+        true => format!(
+            "too few semi-sync replicas respond to prove that they have every write that {old} confirmed; bring them \
+             back, or list permanently lost servers in spec.goneServers, which may lose confirmed writes"
+        ),
+        false => format!("{old} does not respond, but is not confirmed to be down and could still accept writes"),
     })
 }
 
@@ -228,7 +238,7 @@ fn no_candidate(
     if let Some(wanted) = &request.candidate {
         let listed = decision.candidates.iter().find(|listed| listed.server == *wanted);
         let reason = match listed {
-            None => Some("it is no replica of the primary".to_owned()),
+            None => Some("the server is not a direct replica of the primary".to_owned()),
             Some(listed) => (listed.verdict == Verdict::Excluded).then(|| listed.reason.clone()),
         };
         return reason.map(|reason| NoCandidate::Unfit(wanted.clone(), reason).to_string());

@@ -417,7 +417,9 @@ impl Snapshot {
     pub fn absent_replicas_of(&self, source: &ServerAddr) -> BTreeMap<ServerAddr, String> {
         let replicas = self.replicas_of(source).into_iter();
         let absent = replicas.filter_map(|(addr, state)| Some((addr, state.failure.as_ref()?)));
-        absent.map(|(addr, failure)| (addr.clone(), format!("it does not answer: {}", failure.shown()))).collect()
+        absent
+            .map(|(addr, failure)| (addr.clone(), format!("the server does not respond: {}", failure.shown())))
+            .collect()
     }
 
     /// Returns the direct replicas of a server according to their last known channels, whether or not they respond.

@@ -77,7 +77,7 @@ impl Checked {
     /// Returns the result for a requested target that could not be repointed to the primary.
     #[must_use]
     pub fn unmoved(to: &ServerAddr, reason: &str) -> Self {
-        let why = format!("{to} could not be moved below the primary: {reason}");
+        let why = format!("failed to repoint {to} to the primary: {reason}");
         Self { to: Some(to.clone()), ..Self::refused(REPLICATES, &why) }
     }
 
@@ -108,10 +108,10 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
     if snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
         return None;
     }
-    let idle = "no failover, no operation and no other switchover is under way".to_owned();
+    let idle = "no failover, operation or other switchover is running".to_owned();
     let mut checks = vec![result(IDLE, Ok(idle))];
     let Some(from) = snapshot.primary.as_ref() else {
-        checks.push(result("PrimaryHealthy", Err("no primary is known".to_owned())));
+        checks.push(result("PrimaryHealthy", Err("Baton has not identified a primary".to_owned())));
         return Some(Checked { from: None, to: None, checks, waits: false });
     };
     checks.push(result("PrimaryHealthy", healthy(snapshot, from)));
@@ -120,7 +120,7 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
     }
     let chosen = choose(wanted, snapshot, policy, from);
     let to = chosen.as_ref().ok().cloned();
-    checks.push(result("TargetEligible", chosen.map(|to| format!("{to} can become the primary"))));
+    checks.push(result("TargetEligible", chosen.map(|to| format!("{to} can be promoted"))));
     // Run the remaining checks even for an ineligible requested target, so that the user sees all problems at once.
     checks.extend(to.as_ref().or(wanted).and_then(|to| fit(snapshot, policy, from, to)).into_iter().flatten());
     Some(Checked { from: Some(from.clone()), to, checks, waits: false })
@@ -140,8 +140,10 @@ pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) ->
     let mut checked = check(Some(wanted), &moved, policy)?;
     if let Some(replicates) = checked.checks.iter_mut().find(|check| check.name == REPLICATES && check.passed) {
         let found = match unmovable(wanted, snapshot, policy) {
-            None => Ok(format!("{wanted} replicates from {above}: it would be moved below {from} first")),
-            Some(reason) => Err(format!("{wanted} replicates from {above} and cannot be moved below {from}: {reason}")),
+            None => Ok(format!("{wanted} replicates from {above}, and would first be repointed to the primary {from}")),
+            Some(reason) => {
+                Err(format!("{wanted} replicates from {above} and cannot be repointed to the primary {from}: {reason}"))
+            }
         };
         *replicates = result(REPLICATES, found);
     }
@@ -166,14 +168,14 @@ fn result(name: &'static str, found: Result<String, String>) -> Check {
 fn healthy(snapshot: &Snapshot, from: &ServerAddr) -> Result<String, String> {
     let state = snapshot.servers.get(from);
     let Some((state, seen)) = state.and_then(|state| Some((state, state.answering()?))) else {
-        return Err(format!("the primary {from} does not answer"));
+        return Err(format!("the primary {from} does not respond"));
     };
     let hangs = state.stall.is_some_and(|stall| stall.is_sure(seen.at))
         || state.stuck_since.is_some_and(|since| seen.at.since_ms(since) >= HANG_MS);
     match () {
-        () if !seen.settings.writable() => Err(format!("the primary {from} refuses writes")),
-        () if hangs => Err(format!("commits on the primary {from} hang")),
-        () => Ok(format!("{from} accepts writes")),
+        () if !seen.settings.writable() => Err(format!("the primary {from} is not writable")),
+        () if hangs => Err(format!("commits on the primary {from} are hanging")),
+        () => Ok(format!("the primary {from} is writable")),
     }
 }
 
@@ -183,7 +185,7 @@ fn writes_can_stop(from: &ServerAddr, holders: &[Holder]) -> Result<String, Stri
     if let Some(holder) = holders.iter().find(|holder| holder.blocks()) {
         return Err(format!("{from}: {holder}"));
     }
-    let at_once = format!("nothing would keep {from} from refusing writes at once");
+    let at_once = format!("no statement or lock would delay making {from} read-only");
     let lost: Vec<_> = holders.iter().map(ToString::to_string).collect();
     Ok(if lost.is_empty() { at_once } else { format!("{at_once}, but {}", lost.join("; ")) })
 }
@@ -204,12 +206,14 @@ pub fn choose(
     let Some(wanted) = wanted else {
         let best = candidates.iter().filter(|listed| listed.verdict != Verdict::Excluded);
         let best = best.min_by_key(|listed| listed.verdict);
-        return best.map(|listed| listed.server.clone()).ok_or_else(|| "no replica can become the primary".to_owned());
+        return best
+            .map(|listed| listed.server.clone())
+            .ok_or_else(|| "no replica is eligible for promotion".to_owned());
     };
     match candidates.iter().find(|listed| listed.server == *wanted) {
-        _ if wanted == from => Err(format!("{wanted} is the primary")),
-        _ if !snapshot.servers.contains_key(wanted) => Err(format!("{wanted} is no server of this cluster")),
-        None => Err(format!("{wanted} does not replicate from the primary {from} itself")),
+        _ if wanted == from => Err(format!("{wanted} is already the primary")),
+        _ if !snapshot.servers.contains_key(wanted) => Err(format!("{wanted} is not a server of this cluster")),
+        None => Err(format!("{wanted} does not replicate directly from the primary {from}")),
         Some(listed) if listed.verdict == Verdict::Excluded => Err(format!("{wanted}: {}", listed.reason)),
         Some(_) => Ok(wanted.clone()),
     }
@@ -224,7 +228,7 @@ fn fit(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr)
     let runs = channel.receiver == Receiver::Running && channel.applier_running;
     let replicates = match runs {
         true => Ok(format!("{to} replicates from {from}")),
-        false => Err(format!("replication on {to} does not run")),
+        false => Err(format!("replication on {to} is not running")),
     };
     let checks = [
         Some(result("TargetHasNoErrantTransactions", no_errant_transactions(snapshot, from, (to, state)))),
@@ -250,7 +254,7 @@ fn no_errant_transactions(
     // A transaction that the primary is still committing may appear on the replica first.
     let committing = snapshot.last(from).map(|seen| seen.originated(&state.errant)).unwrap_or_default();
     match state.errant.subtract(&committing).count() {
-        0 => Ok(format!("{to} has no transactions that {from} lacks")),
+        0 => Ok(format!("{to} has no errant transactions that the primary {from} lacks")),
         count => Err(format!("{to}: {}", errant_reason(count))),
     }
 }
@@ -267,8 +271,8 @@ fn versions(snapshot: &Snapshot, from: &ServerAddr, (to, seen): (&ServerAddr, &O
     let all = replicas.into_iter().chain(snapshot.last(from).map(|seen| (from, seen)));
     let left: Vec<_> = all.filter(|(_, other)| older(other)).map(|(addr, _)| addr.to_string()).collect();
     Ok(match left.is_empty() {
-        true => format!("no other server has an older version than {to}"),
-        false => format!("{} cannot follow {to}, which has a newer version", left.join(", ")),
+        true => format!("no other server runs an older version than {to}"),
+        false => format!("{} will not be able to replicate from {to}, which runs a newer version", left.join(", ")),
     })
 }
 
@@ -278,9 +282,10 @@ fn versions(snapshot: &Snapshot, from: &ServerAddr, (to, seen): (&ServerAddr, &O
 /// and it rejoins as soon as an account is available.
 fn replication_account(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr) -> String {
     match snapshot.has_account(from, policy.replication_account) {
-        true => format!("{from} has an account to follow {to} with"),
+        true => format!("{from} has a replication account with which it can replicate from {to}"),
         false => format!(
-            "{from} cannot follow {to} before the Secret has replication-username or a replica shows its account"
+            "{from} has no replication account, and will not replicate from {to} until you add replication-username \
+             and replication-password to the Secret or Baton can read an account from a replica"
         ),
     }
 }
@@ -288,9 +293,9 @@ fn replication_account(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, 
 /// Checks that the target's lag is small enough to catch up right after writes are blocked.
 fn caught_up(to: &ServerAddr, channel: &Channel) -> Result<String, String> {
     match channel.seconds_behind {
-        Some(lag_s) if lag_s <= LAG_S => Ok(format!("{to} is at most {LAG_S} s behind")),
-        Some(_) => Err(format!("{to} is more than {LAG_S} s behind")),
-        None => Err(format!("{to} does not tell how far it is behind")),
+        Some(lag_s) if lag_s <= LAG_S => Ok(format!("the replication lag of {to} is at most {LAG_S} s")),
+        Some(_) => Err(format!("the replication lag of {to} is more than {LAG_S} s")),
+        None => Err(format!("the replication lag of {to} is unknown (Seconds_Behind_Source is NULL)")),
     }
 }
 
@@ -319,9 +324,11 @@ fn enough_semi_sync_replicas(
     };
     let enough = u32::try_from(able).unwrap_or(u32::MAX) >= needed;
     match needed {
-        0 => Ok("commits wait for no acknowledgement".to_owned()),
-        _ if !enough => Err(format!("only {able} replicas could acknowledge for {to}, and {needed} must")),
-        _ if next.semi_sync.source.is_none() => Err(format!("{to} has not loaded the semi-sync source plugin")),
-        _ => Ok(format!("{able} replicas can acknowledge, {needed} must")),
+        0 => Ok("replication is asynchronous, so no semi-sync replica is needed".to_owned()),
+        _ if !enough => {
+            Err(format!("too few replicas could send semi-sync ACKs to {to} (required: {needed}, available: {able})"))
+        }
+        _ if next.semi_sync.source.is_none() => Err(format!("the semi-sync source plugin is not loaded on {to}")),
+        _ => Ok(format!("enough replicas can send semi-sync ACKs (required: {needed}, available: {able})")),
     }
 }

@@ -16,6 +16,7 @@ use super::{
     id::ServerAddr,
     recovery::{Phase, Recovery, RecoveryKind},
     rules::{Rule, holds},
+    wording::duration,
 };
 
 /// Number of unacknowledged failovers within the cooldown after which no exception applies.
@@ -67,7 +68,7 @@ impl Sign {
     fn after(last: &Recovery) -> Option<(Self, &'static str)> {
         match last.cause.kind() {
             RecoveryKind::Forced => None,
-            RecoveryKind::Stalled => Some((Self::Silent, "nobody hears it")),
+            RecoveryKind::Stalled => Some((Self::Silent, "it stops responding to both Baton and its replicas")),
             RecoveryKind::Dead | RecoveryKind::Reopen | RecoveryKind::Switchover => {
                 Some((Self::Stalled, "its commits hang"))
             }
@@ -107,13 +108,17 @@ pub fn blocked(
         return None;
     }
     // Omit the remaining time. The text appears in a condition, which must not change every second.
-    let block_s = block_ms.div_ceil(1000);
-    let or = other.map(|(_, shows)| format!(" or {shows}")).unwrap_or_default();
-    let but = match within_budget {
-        true => format!("; until then a primary is replaced only if its process is gone{or}"),
-        false => String::new(),
-    };
-    Some(format!("{} was less than {block_s} s ago; acknowledge it or wait{but}", newest.name))
+    let (name, length) = (&newest.name, duration(block_ms));
+    let mut message = format!("failover {name} started a {length} cooldown; clear it with `kubectl baton ack {name}`");
+    if recent.len() > 1 {
+        message += ", and acknowledge the other failovers of that period too";
+    }
+    if within_budget {
+        let or = other.map(|(_, symptom)| format!(" or {symptom}")).unwrap_or_default();
+        message +=
+            &format!("; during the cooldown, Baton replaces the primary only if its mysqld process has exited{or}");
+    }
+    Some(message)
 }
 
 #[cfg(test)]
@@ -143,8 +148,11 @@ mod tests {
     fn only_a_recent_unacknowledged_promotion_blocks() {
         let blocks = |past: Past, block_ms| blocked(&[past], None, block_ms, None);
         let text = blocks(past(Phase::Succeeded, 1000, false), HOUR);
-        assert!(text.as_ref().is_some_and(|text| text.contains("less than 3600 s ago")), "{text:?}");
-        assert_eq!(text, blocks(past(Phase::Succeeded, 2000, false), HOUR), "nothing that is shown ticks");
+        let start = "failover shop-7 started a 1h cooldown; clear it with `kubectl baton ack shop-7`;";
+        assert!(text.as_ref().is_some_and(|text| text.starts_with(start)), "{text:?}");
+        let two = [past(Phase::Succeeded, 1000, false), past(Phase::Succeeded, 2000, false)];
+        assert!(blocked(&two, None, HOUR, None).is_some_and(|text| text.contains("the other failovers")));
+        assert_eq!(text, blocks(past(Phase::Succeeded, 2000, false), HOUR), "the message does not change over time");
         assert_eq!(blocks(past(Phase::Succeeded, HOUR, false), HOUR), None);
         assert_eq!(blocks(past(Phase::Succeeded, 1000, true), HOUR), None);
         assert_eq!(blocks(past(Phase::Refused, 1000, false), HOUR), None);
@@ -160,12 +168,12 @@ mod tests {
             blocked(history, None, HOUR, Some(Failing { server, sign })).is_some()
         };
         assert!(!blocks(&history, &new, true));
-        assert!(blocks(&history, &new, false), "silence again is the same again");
-        assert!(blocks(&history, &other, true), "somebody else made it the primary");
+        assert!(blocks(&history, &new, false), "the same symptom is blocked");
+        assert!(blocks(&history, &other, true), "the failover promoted a different server");
         history.push(past(Phase::Succeeded, 60_000, false));
         assert!(!blocks(&history, &new, true));
         history.push(past(Phase::Completing, 120_000, false));
-        assert!(blocks(&history, &new, true), "too often");
+        assert!(blocks(&history, &new, true), "the budget is spent");
         history[0].acknowledged = true;
         history[2].acknowledged = true;
         assert!(!blocks(&history, &new, true));
@@ -197,19 +205,23 @@ mod tests {
         ] {
             assert_eq!(after(analysis, &once, "r1", sign).is_none(), replaced, "{sign:?} after {analysis}");
             let other = after(analysis, &once, "r2", sign);
-            assert!(other.is_some(), "{sign:?} after {analysis}: somebody else made it the primary");
+            assert!(other.is_some(), "{sign:?} after {analysis}: the failover promoted a different server");
         }
         let message = |analysis| after(analysis, &once, "r2", Sign::Gone).unwrap_or_default();
-        assert!(message(dead).ends_with("only if its process is gone or its commits hang"), "{}", message(dead));
-        assert!(message(stalled).ends_with("only if its process is gone or nobody hears it"), "{}", message(stalled));
-        assert!(message(FORCED).ends_with("only if its process is gone"), "{}", message(FORCED));
+        assert!(message(dead).ends_with("process has exited or its commits hang"), "{}", message(dead));
+        assert!(
+            message(stalled).ends_with("process has exited or it stops responding to both Baton and its replicas"),
+            "{}",
+            message(stalled)
+        );
+        assert!(message(FORCED).ends_with("process has exited"), "{}", message(FORCED));
         // A stall, a death and another stall count as a repeat of the same failure.
         let earlier = Past { name: "shop-6".to_owned(), ..past(Phase::Succeeded, 60_000, false) };
         let twice = [once[0].clone(), earlier.clone()];
         assert!(after(dead, &twice, "r1", Sign::Stalled).is_some());
         assert!(after(dead, &twice, "r1", Sign::Gone).is_none(), "the budget is not spent");
         let noted = [once[0].clone(), Past { acknowledged: true, ..earlier.clone() }];
-        assert!(after(dead, &noted, "r1", Sign::Stalled).is_none(), "somebody took note of the first");
+        assert!(after(dead, &noted, "r1", Sign::Stalled).is_none(), "a user has acknowledged the first failover");
         let thrice = [once[0].clone(), earlier.clone(), earlier];
         assert!(after(dead, &thrice, "r1", Sign::Gone).is_some(), "it is");
     }

@@ -27,7 +27,7 @@ pub struct Version {
 
 /// Error for a text that is not a server version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not a server version: {0:?}")]
+#[error("invalid server version: {0:?}")]
 pub struct VersionError(String);
 
 impl Version {

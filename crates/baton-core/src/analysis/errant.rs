@@ -9,6 +9,7 @@ use crate::{
     id::ServerAddr,
     observation::Observation,
     snapshot::{ServerState, extra},
+    wording::counted,
 };
 
 /// Returns an `ErrantTransactions` diagnosis if the server has errant transactions.
@@ -27,7 +28,8 @@ pub(super) fn analyse(
     let found = extra(seen, primary).unwrap_or_else(|| state.errant.clone());
     let errant = primary.not_originated(&found);
     (!errant.is_empty()).then(|| {
-        let description = format!("has {} transactions that {primary_addr} lacks", errant.count());
+        let description =
+            format!("has {} that the primary {primary_addr} lacks", counted(errant.count(), "errant transaction"));
         Analysis::new(Code::ErrantTransactions, addr, vec![Evidence::new(addr, seen.at, description)])
     })
 }

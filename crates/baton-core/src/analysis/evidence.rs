@@ -33,7 +33,7 @@ impl Evidence {
 
     /// Describes a failed attempt to open a new connection.
     pub(super) fn new_connection(server: &ServerAddr, failure: &Failure) -> Self {
-        Self::new(server, failure.at, format!("a new connection failed: {}", reason(failure)))
+        Self::new(server, failure.at, format!("did not accept a new connection: {}", reason(failure)))
     }
 
     /// Describes a failed probe, without the count of consecutive failures.
@@ -49,20 +49,20 @@ impl Evidence {
 }
 
 fn failed(failure: &Failure, failures: u32) -> String {
-    let times = if failures == 1 { " (1 look)".to_owned() } else { format!(" ({failures} looks)") };
+    let times = if failures == 1 { " (1 failed probe)".to_owned() } else { format!(" ({failures} failed probes)") };
     describe_failure(failure, &times)
 }
 
 fn describe_failure(failure: &Failure, times: &str) -> String {
     let what = match failure.kind {
         FailureKind::Refused => "refuses connections",
-        FailureKind::Silent => "does not answer in time",
-        FailureKind::Address => "cannot be reached by its address",
-        FailureKind::Credentials => "is alive but refuses the credentials",
-        FailureKind::Saturated => "is alive but has too many connections",
-        FailureKind::Tls => "is alive but no TLS session could be made",
-        FailureKind::NotMysql => "answers but does not speak MySQL",
-        FailureKind::Statement => "is alive but refuses the statements of a look",
+        FailureKind::Silent => "does not respond within the probe timeout",
+        FailureKind::Address => "is unreachable because its host name does not resolve or has no route",
+        FailureKind::Credentials => "is running but rejects Baton's user name or password",
+        FailureKind::Saturated => "is running but has reached max_connections",
+        FailureKind::Tls => "is running but the TLS handshake fails",
+        FailureKind::NotMysql => "accepts connections but does not speak the MySQL protocol",
+        FailureKind::Statement => "is running but rejects Baton's monitoring queries",
     };
     let reason = reason(failure);
     if reason.is_empty() { format!("{what}{times}") } else { format!("{what}{times}: {reason}") }
@@ -74,12 +74,12 @@ fn reason(failure: &Failure) -> String {
 
 /// Describes the state of a channel's receiver.
 pub(super) fn receiver(channel: &Channel) -> String {
-    let error = channel.receiver_error.as_ref().map(|error| format!(" with error {}", error.code));
+    let error = channel.receiver_error.as_ref().map(|error| format!(" (error {})", error.code));
     let error = error.unwrap_or_default();
     match channel.receiver {
-        Receiver::Running => "its receiver runs".to_owned(),
-        Receiver::Connecting => format!("its receiver tries to connect{error}"),
-        Receiver::Stopped => format!("its receiver is stopped{error}"),
+        Receiver::Running => "has a running receiver thread".to_owned(),
+        Receiver::Connecting => format!("has a receiver thread that is trying to connect{error}"),
+        Receiver::Stopped => format!("has a stopped receiver thread{error}"),
     }
 }
 
@@ -88,6 +88,6 @@ pub(super) fn not_replicating(channel: &Channel) -> Option<String> {
     if channel.receiver != Receiver::Running {
         return Some(receiver(channel));
     }
-    let error = channel.applier_error.as_ref().map(|error| format!(" with error {}", error.code));
-    (!channel.applier_running).then(|| format!("its applier is stopped{}", error.unwrap_or_default()))
+    let error = channel.applier_error.as_ref().map(|error| format!(" (error {})", error.code));
+    (!channel.applier_running).then(|| format!("has a stopped applier thread{}", error.unwrap_or_default()))
 }

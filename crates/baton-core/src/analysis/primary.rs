@@ -9,7 +9,7 @@ use super::{
     mute::{self, Finding, Outcome},
     replicates,
 };
-use crate::{id::ServerAddr, observation::Observation};
+use crate::{id::ServerAddr, observation::Observation, wording::counted};
 
 /// Returns the problems of a server that has no source. Only the cluster's primary gets an action, because failing over
 /// any other server would not make the cluster writable.
@@ -31,7 +31,7 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
 fn disable_action(cx: &Context<'_>, analysis: &mut Analysis) {
     let seen_alive = cx.snapshot.servers.get(&analysis.server).is_some_and(|state| state.alive_at.is_some());
     if analysis.act == Act::Failover && cx.topology.primary.is_none() && !seen_alive {
-        let description = "was never seen to live: nothing is done about it";
+        let description = "has never responded to this operator, so Baton does not fail it over automatically";
         analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, description));
     }
     analysis.act = Act::Nothing;
@@ -62,7 +62,8 @@ fn unless_replaced(cx: &Context<'_>, mut analysis: Analysis) -> Analysis {
     if analysis.act == Act::Failover
         && let Some(rival) = cx.topology.rivals.iter().find(succeeds)
     {
-        let description = "accepts writes in place of the lost primary: nothing is done about it";
+        let description =
+            "is already writable in place of the failed primary, so Baton does not promote another server";
         analysis.evidence.push(Evidence::new(rival, cx.snapshot.at, description));
         analysis.act = Act::Nothing;
     }
@@ -80,8 +81,10 @@ pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analy
     let unseen = replica_states.iter().filter(|state| state.last.is_none()).count();
     if unseen.saturating_mul(2) > replica_states.len() {
         // Those servers may be starting, or unreachable for this operator only. Their evidence is missing.
-        let description =
-            format!("{unseen} of {} servers were never seen: nothing is done about it", replica_states.len());
+        let description = format!(
+            "is not recovered automatically, because {unseen} of {} servers have never responded to this operator",
+            replica_states.len()
+        );
         analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, description));
         analysis.act = Act::Nothing;
         return analysis;
@@ -93,7 +96,11 @@ pub(super) fn unless_isolated(cx: &Context<'_>, mut analysis: Analysis) -> Analy
     // A minority of the servers responds and has also lost the suspect. That minority may be on the operator's side of
     // a partition.
     let known = cx.snapshot.servers.len();
-    let description = format!("{} of {known} servers fell silent at once: nothing is done about it", silent.len());
+    let description = format!(
+        "is not recovered automatically, because {} of {known} servers stopped responding at once and the operator \
+         itself may be cut off",
+        silent.len()
+    );
     analysis.evidence.push(Evidence::new(&analysis.server, cx.snapshot.at, description));
     analysis.act = Act::Nothing;
     analysis
@@ -126,7 +133,7 @@ fn answering(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation, is_primary
 
 /// Returns the diagnosis for a primary that is read-only or in offline mode.
 pub(super) fn read_only(addr: &ServerAddr, seen: &Observation) -> Analysis {
-    let description = if seen.settings.offline_mode { "is in offline mode" } else { "is read-only" };
+    let description = if seen.settings.offline_mode { "has offline_mode=ON" } else { "is read-only" };
     Analysis::new(Code::NoWritablePrimary, addr, vec![Evidence::new(addr, seen.at, description)])
 }
 
@@ -138,7 +145,7 @@ pub(super) fn replica_states(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Evidenc
             return state.failure.as_ref().map(|failure| Evidence::of_one_failure(replica, failure));
         };
         let broken = cx.channels_to(seen, addr).find_map(not_replicating);
-        Some(Evidence::new(replica, seen.at, broken.unwrap_or_else(|| "replicates".to_owned())))
+        Some(Evidence::new(replica, seen.at, broken.unwrap_or_else(|| "is replicating".to_owned())))
     };
     cx.topology.replicas(addr).filter_map(describe).collect()
 }
@@ -169,7 +176,11 @@ fn two_writable(
     let code = if differ && apart { Code::SplitBrainSuspected } else { Code::TwoWritable };
     let description = |addr: &ServerAddr, seen: &Observation, other: &Observation| {
         let own = seen.executed.subtract(&other.executed).count();
-        Evidence::new(addr, seen.at, format!("accepts writes and has {own} transactions that the other lacks"))
+        Evidence::new(
+            addr,
+            seen.at,
+            format!("is writable and has {} that the other writable server lacks", counted(own, "transaction")),
+        )
     };
     Analysis::new(code, addr, vec![description(first, seen, other), description(addr, other, seen)])
 }
@@ -177,7 +188,7 @@ fn two_writable(
 fn no_primary(cx: &Context<'_>) -> Option<Analysis> {
     let answering = cx.snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let evidence: Vec<_> = answering
-        .map(|(addr, seen)| Evidence::new(addr, seen.at, "answers and cannot be told to be the primary"))
+        .map(|(addr, seen)| Evidence::new(addr, seen.at, "responds but cannot be identified as the primary"))
         .collect();
     let first = evidence.first()?.server.clone();
     Some(Analysis::new(Code::NoWritablePrimary, &first, evidence))

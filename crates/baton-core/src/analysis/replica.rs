@@ -42,14 +42,14 @@ pub(super) fn rejecting_new_connections(addr: &ServerAddr, seen: &Observation) -
 /// Diagnoses a server on which Baton's account lacks a privilege that a failover step needs.
 pub(super) fn missing_privileges(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let lacks: Vec<&str> = seen.lacks.iter().chain(&seen.setup.optional_rights).map(String::as_str).collect();
-    let description = || format!("grants the account no {}", lacks.join(", "));
+    let description = || format!("does not grant Baton's account these privileges: {}", lacks.join(", "));
     (!lacks.is_empty())
         .then(|| Analysis::new(Code::MissingRights, addr, vec![Evidence::new(addr, seen.at, description())]))
 }
 
 /// Diagnoses a running server whose statements fail because a disk or a table is full.
 pub(super) fn disk_full(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
-    let description = "said within the last minutes that a disk or a table is full";
+    let description = "reported a full disk or table within the last few minutes";
     seen.full.then(|| Analysis::new(Code::DiskFull, addr, vec![Evidence::new(addr, seen.at, description)]))
 }
 
@@ -64,7 +64,7 @@ pub(super) fn unsafe_after_restart(cx: &Context<'_>, addr: &ServerAddr, seen: &O
         _ => cx.policy.failover.mode == Mode::Automatic,
     };
     let off: Vec<_> = seen.open_at_start.iter().filter(matters).map(String::as_str).collect();
-    let description = || format!("would start without {}", off.join(" and without "));
+    let description = || format!("would restart with {} disabled", off.join(" and "));
     (!off.is_empty()).then(|| Analysis::new(Code::OpenAtStart, addr, vec![Evidence::new(addr, seen.at, description())]))
 }
 
@@ -77,10 +77,10 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -
         |code, description: String| Analysis::new(code, addr, vec![Evidence::new(addr, seen.at, description)]);
     let is_replica = !matches!(cx.topology.role_of(addr), Role::Primary | Role::CoPrimary);
     let writable = (is_replica && seen.settings.writable())
-        .then(|| diagnose(Code::ReplicaWritable, "replicates and accepts writes".to_owned()));
+        .then(|| diagnose(Code::ReplicaWritable, "is a replica but is writable".to_owned()));
     let acks = seen.semi_sync.replica_active || seen.semi_sync.replica_enabled == Some(true);
     let recovery = (acks && seen.settings.relay_log_recovery).then(|| {
-        diagnose(Code::RelayLogRecoveryOnAcker, "acknowledges commits and has relay_log_recovery on".to_owned())
+        diagnose(Code::RelayLogRecoveryOnAcker, "sends semi-sync ACKs and has relay_log_recovery=ON".to_owned())
     });
     let first_tier = first_tier(cx, addr, seen)
         .map(|description| diagnose(Code::FirstTierReplicaFailingToConnectToPrimary, description));
@@ -99,7 +99,7 @@ fn first_tier(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option
 /// are none.
 fn slow_detection_settings(seen: &Observation) -> Option<String> {
     let net_timeout = (seen.settings.net_timeout_s >= NET_TIMEOUT_S_BAD)
-        .then(|| format!("has a net timeout of {} s", seen.settings.net_timeout_s));
+        .then(|| format!("has a replica_net_timeout of {} s", seen.settings.net_timeout_s));
     let of_channels = seen.channels.iter().flat_map(of_channel);
     let found: Vec<_> = net_timeout.into_iter().chain(of_channels).collect();
     (!found.is_empty()).then(|| found.join(", "))
@@ -107,17 +107,18 @@ fn slow_detection_settings(seen: &Observation) -> Option<String> {
 
 fn of_channel(channel: &Channel) -> Vec<String> {
     let heartbeat = match channel.heartbeat_interval_ms {
-        Some(0) => Some("asks for no heartbeats".to_owned()),
+        Some(0) => Some("has replication heartbeats disabled (SOURCE_HEARTBEAT_PERIOD=0)".to_owned()),
         Some(interval_ms) if interval_ms > HEARTBEAT_MS_MAX => {
-            Some(format!("asks for a heartbeat only every {interval_ms} ms"))
+            Some(format!("requests a heartbeat only every {interval_ms} ms (SOURCE_HEARTBEAT_PERIOD)"))
         }
         Some(_) | None => None,
     };
     let retry_s = channel.connect_retry_s;
-    let retry = (retry_s >= CONNECT_RETRY_S_BAD).then(|| format!("connects again only every {retry_s} s"));
+    let retry = (retry_s >= CONNECT_RETRY_S_BAD)
+        .then(|| format!("tries to reconnect only every {retry_s} s (SOURCE_CONNECT_RETRY)"));
     // A retry count of 0 means unlimited retries.
     let reconnect_s = channel.retry_count.saturating_mul(retry_s);
     let gives_up = (channel.retry_count > 0 && reconnect_s < RECONNECT_S_MIN)
-        .then(|| format!("gives up after {reconnect_s} s without its source"));
+        .then(|| format!("stops reconnecting to its source after {reconnect_s} s (SOURCE_RETRY_COUNT)"));
     [heartbeat, retry, gives_up].into_iter().flatten().collect()
 }

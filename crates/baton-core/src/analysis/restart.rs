@@ -31,7 +31,8 @@ fn of_source(snapshot: &Snapshot, source: &ServerAddr) -> Vec<Duty> {
     due.map(|(addr, _)| Duty {
         server: addr.clone(),
         action: Action::RestartReceiver,
-        reason: "its source does not answer, and nothing it shows tells whether it hears it",
+        reason: "the replica's source does not respond to probes; a reconnect shows whether the source is still \
+             running",
     })
     .collect()
 }

@@ -46,7 +46,10 @@ pub(super) fn analyse(
 
 fn describe(source: &SemiSyncSource) -> String {
     let SemiSyncSource { clients, wait_count, waiting, .. } = source;
-    format!("waits for {wait_count} acknowledgements, {clients} replicas can give one, {waiting} sessions wait")
+    format!(
+        "waits for semi-sync ACKs (required per commit: {wait_count}, semi-sync replicas connected: {clients}, \
+         sessions waiting: {waiting})"
+    )
 }
 
 /// Diagnoses a primary that counts more semi-sync clients than Baton knows replicas. Reports nothing until every known
@@ -56,7 +59,7 @@ fn unknown_replicas(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> 
     let unknown = Durability::strangers(cx.snapshot, addr);
     let clients = seen.semi_sync.source.as_ref()?.clients;
     (known && unknown > 0).then(|| {
-        let description = format!("counts {clients} acknowledging replicas, {unknown} of them unknown");
+        let description = format!("has semi-sync replicas that Baton does not know ({unknown} of {clients} connected)");
         Analysis::new(Code::PrimaryWithTooManySemiSyncReplicas, addr, vec![Evidence::new(addr, seen.at, description)])
     })
 }
@@ -66,7 +69,7 @@ fn unknown_replicas(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> 
 /// no other server has (M2).
 fn on_replica(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     (!seen.channels.is_empty() && source_side_on(seen)).then(|| {
-        let evidence = vec![Evidence::new(addr, seen.at, "is a replica with the source side of semi-sync on")];
+        let evidence = vec![Evidence::new(addr, seen.at, "is a replica but has rpl_semi_sync_source_enabled=ON")];
         let analysis = Analysis::new(Code::SemiSyncSourceOnReplica, addr, evidence);
         let act = if seen.settings.writable() { Act::Nothing } else { analysis.act };
         Analysis { act, ..analysis }

@@ -20,7 +20,10 @@ pub(super) fn analyse(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -
         if is_primary && !moving { findings(cx, seen) } else { Vec::new() }
     };
     let findings = [
-        (Code::QueryFailed, seen.facts.errors.iter().map(|(query, error)| format!("fails {query}: {error}")).collect()),
+        (
+            Code::QueryFailed,
+            seen.facts.errors.iter().map(|(query, error)| format!("fails to run {query}: {error}")).collect(),
+        ),
         (Code::ReplicationAccountRefused, refused_account(seen)),
         (Code::OutsideFeedAtRisk, on_primary(feeds_at_risk)),
         (Code::ScheduledEventsNotRunning, on_primary(events_not_running)),
@@ -39,15 +42,16 @@ fn refused_account(seen: &Observation) -> Vec<String> {
     let relevant = seen.setup.logins.iter().filter(|login| login.from_secret || login.accepted_elsewhere);
     let refused = relevant.filter_map(|login| {
         let origin = if login.from_secret { "the Secret" } else { "the replicas' channels" };
-        Some(format!("refuses the account {} of {origin}: {}", login.user, login.refusal.as_ref()?))
+        Some(format!("rejects the replication account {} from {origin}: {}", login.user, login.refusal.as_ref()?))
     });
     refused.collect()
 }
 
 fn feeds_at_risk(cx: &Context<'_>, primary: &Observation) -> Vec<String> {
     let workload = &cx.snapshot.workload;
-    let missing =
-        workload.missing_feeds(primary).map(|source| format!("does not replicate the outside feed from {source}"));
+    let missing = workload.missing_feeds(primary).map(|source| {
+        format!("does not replicate from {source}, the source outside the cluster that feeds the primary")
+    });
     let prepared = |source: &ServerAddr, model: &Channel| {
         let alike = |copy: &Channel| copy.auto_position && copy.setup.filters == model.setup.filters;
         let replicas = cx.topology.primary.iter().flat_map(|addr| cx.topology.replicas(addr));
@@ -64,11 +68,11 @@ fn feeds_at_risk(cx: &Context<'_>, primary: &Observation) -> Vec<String> {
     let unmovable = workload.feeds.iter().filter_map(|source| {
         let channel = feed(primary, source).filter(|channel| !movable(channel) && !prepared(source, channel))?;
         let why = if channel.auto_position {
-            "Baton cannot read its password"
+            "Baton cannot read the channel's password"
         } else {
-            "it does not use GTID auto-positioning"
+            "the channel does not use GTID auto-positioning"
         };
-        Some(format!("has {}, which cannot be moved: {why}", channel.label()))
+        Some(format!("has {}, which a failover could not move to the new primary: {why}", channel.label()))
     });
     missing.chain(unmovable).collect()
 }
@@ -82,8 +86,11 @@ fn events_not_running(cx: &Context<'_>, primary: &Observation) -> Vec<String> {
         [&found.enabled, &found.disabled, &found.replica_side_disabled].iter().any(|set| set.contains(event))
     };
     let missing = workload.events.enabled.iter().filter(|event| workload.moving_since.is_some() && !exists(event));
-    let disabled = disabled.map(|event| format!("has event {event} in status REPLICA_SIDE_DISABLED"));
-    disabled.chain(missing.map(|event| format!("lacks event {event} of the old primary"))).take(EVENTS_MAX).collect()
+    let disabled = disabled.map(|event| format!("has the scheduled event {event} in status REPLICA_SIDE_DISABLED"));
+    disabled
+        .chain(missing.map(|event| format!("lacks the scheduled event {event}, which ran on the old primary")))
+        .take(EVENTS_MAX)
+        .collect()
 }
 
 /// Outside channels that receive nothing. A stopped copy of the primary's feed is a standby, and is there on purpose.
@@ -94,18 +101,25 @@ fn leftover_channels(cx: &Context<'_>, seen: &Observation, is_primary: bool) -> 
         channel.receiver == Receiver::Stopped || is_primary && channel.receiver != Receiver::Running
     };
     let idle = seen.outside.channels.iter().filter(|channel| is_idle(channel) && !is_feed(channel));
-    idle.map(|channel| format!("has {}, which receives nothing", channel.label())).collect()
+    idle.map(|channel| format!("has {}, which is not receiving transactions", channel.label())).collect()
 }
 
 fn withheld(cx: &Context<'_>, seen: &Observation) -> Vec<String> {
     let detection = &cx.policy.detection;
-    let canary = (detection.write_canary && seen.setup.restricted_applier)
-        .then(|| "has a channel with a PRIVILEGE_CHECKS_USER, so the write canary is off".to_owned());
+    let canary = (detection.write_canary && seen.setup.restricted_applier).then(|| {
+        "has a channel with a PRIVILEGE_CHECKS_USER, so Baton does not write the canary (detection.writeCanary)"
+            .to_owned()
+    });
     let shared = seen
         .outside
         .active()
         .next()
         .map(|channel| format!("replica_net_timeout would also apply to {}", channel.label()));
     let enforce = seen.setup.restart_risk.clone().or(shared).filter(|_| detection.enforce && !seen.channels.is_empty());
-    canary.into_iter().chain(enforce.map(|why| format!("keeps its replication settings: {why}"))).collect()
+    canary
+        .into_iter()
+        .chain(enforce.map(|why| {
+            format!("keeps its heartbeat and timeout settings although detection.replicationSettings is Enforce: {why}")
+        }))
+        .collect()
 }

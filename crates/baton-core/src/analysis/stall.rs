@@ -27,7 +27,7 @@ pub(super) fn analyse(
     if hung_ms < Stall::TELL_MS {
         return None;
     }
-    let description = "commits hang: nothing is executed, nothing is written to its binary log";
+    let description = "has hanging commits: no transaction completes and nothing is written to the binary log";
     let mut evidence = vec![Evidence::new(addr, seen.at, description)];
     let obstacle = failover_obstacle(cx, addr, seen).or_else(|| too_early(cx, stall, hung_ms));
     let act = if obstacle.is_some() { Act::Nothing } else { Act::Failover };
@@ -38,26 +38,26 @@ pub(super) fn analyse(
 fn too_early(cx: &Context<'_>, stall: Stall, hung_ms: u64) -> Option<String> {
     let configured_ms = cx.policy.detection.stall_ms;
     let limit_ms = if stall.binlog_writes.is_some() { configured_ms } else { configured_ms.max(Stall::BLIND_MS) };
-    (hung_ms < limit_ms).then(|| format!("nothing is done about it before it has lasted {} s", limit_ms / 1000))
+    (hung_ms < limit_ms).then(|| format!("is not failed over until its commits have hung for {} s", limit_ms / 1000))
 }
 
 /// Returns the reason that rules out a failover however long the stall lasts, if any.
 fn failover_obstacle(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     if cx.policy.failover.stalled == Mode::DetectOnly {
-        return Some("nothing is done about it: failover.stalledPrimary is DetectOnly".to_owned());
+        return Some("is not failed over, because failover.stalledPrimary is DetectOnly".to_owned());
     }
     // Setting `read_only` blocks behind the hanging commits. Only `offline_mode` can fence the server without blocking.
     let version = seen.identity.version;
     if Durability::found(cx.snapshot, addr).wait_count == 0 && !version.has_offline_mode() {
-        let description = "its commits wait for no acknowledgement and it has no offline mode: it cannot be fenced while they \
-                   hang; end its process to fail over";
+        let description = "cannot be fenced while its commits hang, because it does not use semi-sync and has no offline_mode; \
+             kill its mysqld process to trigger a failover";
         return Some(description.to_owned());
     }
     let caught_up = |(_, seen, channel): &(&ServerAddr, &Observation, &Channel)| {
         channel.receiver == Receiver::Running && channel.applier_running && channel.drained(&seen.executed)
     };
     if !cx.responding_replicas(addr).iter().any(caught_up) {
-        return Some("no replica has applied all that it received: nothing is done about it".to_owned());
+        return Some("is not failed over, because no running replica has applied its whole relay log".to_owned());
     }
     None
 }

@@ -13,17 +13,17 @@ pub(super) fn of_server(addr: &ServerAddr, seen: &Observation) -> Vec<Analysis> 
     let settings = &seen.settings;
     let diagnose = |code, description: &str| Analysis::new(code, addr, vec![Evidence::new(addr, seen.at, description)]);
     let binlog = match settings {
-        Settings { log_bin: false, .. } => Some("has no binary log"),
+        Settings { log_bin: false, .. } => Some("has binary logging disabled (log_bin=OFF)"),
         Settings { log_replica_updates: false, .. } if !seen.channels.is_empty() => {
-            Some("does not log the transactions it replicates")
+            Some("does not write replicated transactions to its binary log (log_replica_updates=OFF)")
         }
         _ => None,
     };
     let binlog = binlog.map(|description| diagnose(Code::NoBinaryLog, description));
     let gtid = (settings.gtid_mode != GtidMode::On)
-        .then(|| diagnose(Code::GtidOff, &format!("has GTID mode {}", gtid_mode_name(settings.gtid_mode))));
+        .then(|| diagnose(Code::GtidOff, &format!("has gtid_mode={}", gtid_mode_name(settings.gtid_mode))));
     let statement = (settings.log_bin && settings.binlog_format == BinlogFormat::Statement)
-        .then(|| diagnose(Code::StatementBinlog, "logs statements"));
+        .then(|| diagnose(Code::StatementBinlog, "has binlog_format=STATEMENT"));
     [binlog, gtid, statement].into_iter().flatten().collect()
 }
 
@@ -45,7 +45,7 @@ pub(super) fn of_source(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation)
     let differing: Vec<_> = replicas.iter().filter(|(_, replica)| replica.settings.gtid_mode != mode).collect();
     if !differing.is_empty() {
         let describe = |(addr, seen): &&(&ServerAddr, &Observation)| {
-            Evidence::new(addr, seen.at, format!("has GTID mode {}", gtid_mode_name(seen.settings.gtid_mode)))
+            Evidence::new(addr, seen.at, format!("has gtid_mode={}", gtid_mode_name(seen.settings.gtid_mode)))
         };
         found.push(Analysis::new(Code::DifferentGtidModes, addr, differing.iter().map(describe).collect()));
     }
@@ -53,8 +53,8 @@ pub(super) fn of_source(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation)
         return found;
     }
     if !replicas.is_empty() && !cx.snapshot.has_account(addr, cx.policy.replication_account) {
-        let description = "has no channel whose account it could use, the Secret has no replication-username, \
-                   and no replica shows one";
+        let description = "has no replication account to use as a replica: the Secret has no replication-username, and Baton \
+             cannot read an account from any replica";
         found.push(Analysis::new(Code::NoReplicationAccount, addr, vec![Evidence::new(addr, seen.at, description)]));
     }
     if replicas.len() > 1 {
@@ -71,21 +71,22 @@ fn of_primary(cx: &Context<'_>, addr: &ServerAddr, replicas: &[(&ServerAddr, &Ob
     };
     let mut found = Vec::new();
     if logging.is_empty() {
-        let describe = |_: &Observation| "does not log what it replicates".to_owned();
+        let describe = |_: &Observation| "has log_bin or log_replica_updates disabled".to_owned();
         found.push(Analysis::new(Code::NoLoggingReplicas, addr, evidence(replicas, &describe)));
     }
     let by_gtid = |seen: &Observation| cx.channels_to(seen, addr).all(|channel| channel.auto_position);
     let by_position: Vec<_> = replicas.iter().copied().filter(|(_, seen)| !by_gtid(seen)).collect();
     if !by_position.is_empty() {
-        let describe = |_: &Observation| "replicates by file and position".to_owned();
+        let describe =
+            |_: &Observation| "replicates by binary log file and position, not by GTID auto-positioning".to_owned();
         found.push(Analysis::new(Code::NoFailoverSupport, addr, evidence(&by_position, &describe)));
     }
     let series: BTreeSet<_> = logging.iter().map(|(_, seen)| seen.identity.version.series()).collect();
     if series.len() > 1 {
-        let describe = |seen: &Observation| format!("is version {}", seen.identity.version);
+        let describe = |seen: &Observation| format!("runs version {}", seen.identity.version);
         found.push(Analysis::new(Code::MultipleMajorVersionsLoggingReplicas, addr, evidence(&logging, &describe)));
     }
-    let describe = |seen: &Observation| format!("logs in format {:?}", seen.settings.binlog_format);
+    let describe = |seen: &Observation| format!("uses the {:?} binary log format", seen.settings.binlog_format);
     let formats: BTreeSet<_> = logging.iter().map(|(_, seen)| seen.settings.binlog_format).collect();
     let mixed = mixtures(&formats);
     found.extend(mixed.map(|code| Analysis::new(code, addr, evidence(&logging, &describe))));

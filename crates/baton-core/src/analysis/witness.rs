@@ -63,7 +63,7 @@ pub(super) fn collect(cx: &Context<'_>, suspect: Suspect<'_>) -> Vec<Witness> {
 fn evaluate_replica(cx: &Context<'_>, suspect: Suspect<'_>, addr: &ServerAddr, state: &ServerState) -> Witness {
     let Some(seen) = state.answering() else {
         let failed = Evidence::of_failure(addr, state).into_iter().next();
-        let evidence = failed.unwrap_or_else(|| Evidence::new(addr, cx.snapshot.at, "was not looked at yet"));
+        let evidence = failed.unwrap_or_else(|| Evidence::new(addr, cx.snapshot.at, "has not been probed yet"));
         return Witness { verdict: Verdict::Absent, evidence };
     };
     // If a replica has several channels to the source, any channel that still receives decides the verdict.
@@ -71,7 +71,7 @@ fn evaluate_replica(cx: &Context<'_>, suspect: Suspect<'_>, addr: &ServerAddr, s
     let verdicts = channels.map(|channel| evaluate_channel(cx, suspect, state, seen, channel));
     let (verdict, description) = verdicts
         .min_by_key(|(verdict, _)| *verdict)
-        .unwrap_or((Verdict::NoEvidence, "it does not replicate from it".to_owned()));
+        .unwrap_or((Verdict::NoEvidence, "has no replication channel to the unresponsive server".to_owned()));
     Witness { verdict, evidence: Evidence::new(addr, seen.at, description) }
 }
 
@@ -85,7 +85,7 @@ fn evaluate_channel(
     let known = state.hearing.get(&channel.name).copied().unwrap_or_default();
     let back = state.back_at.filter(|back| *back > suspect.since);
     if seen.at < suspect.since {
-        return (Verdict::Waiting, "was not looked at since the failure began".to_owned());
+        return (Verdict::Waiting, "has not been probed since its source stopped responding".to_owned());
     }
     let contact_since_failure = known.heard_after >= Some(suspect.since);
     if channel.receiver == Receiver::Running {
@@ -95,7 +95,13 @@ fn evaluate_channel(
     }
     let receiver_state = receiver(channel);
     if contact_since_failure && known.lost_at.is_none() && channel.receiver == Receiver::Connecting {
-        return (Verdict::InContact, format!("was refused by it after the failure began: {receiver_state}"));
+        return (
+            Verdict::InContact,
+            format!(
+                "got an error from its source after the failure began, which shows that the source is running, and \
+                 {receiver_state}"
+            ),
+        );
     }
     let slack_ms = cx.policy.detection.answer_ms;
     if let Some(back) = back
@@ -104,15 +110,18 @@ fn evaluate_channel(
     {
         return (
             Verdict::NoEvidence,
-            format!("{receiver_state}, and it may have been cut off itself until a moment ago"),
+            format!("{receiver_state}, but was itself unreachable until recently, which may be the cause"),
         );
     }
     if partitioned_earlier(cx, suspect, seen, channel, known.trying_since) {
-        return (Verdict::NoEvidence, format!("{receiver_state}, as it did for long while its source lived"));
+        return (
+            Verdict::NoEvidence,
+            format!("{receiver_state}, but already failed to connect while its source was still running"),
+        );
     }
     let in_this_failure = |at: Option<Mono>| at.is_some_and(|at| Some(at.plus_ms(slack_ms)) >= suspect.alive_at);
     if in_this_failure(known.lost_at) || failed_again(channel, seen.at, suspect.since, slack_ms) {
-        return (Verdict::Lost, format!("lost it: {receiver_state}"));
+        return (Verdict::Lost, format!("lost the connection to its source and {receiver_state}"));
     }
     let left_at = known.left_at.filter(|_| channel.receiver == Receiver::Connecting && in_this_failure(known.left_at));
     // A reconnect that began before the failure may be an ordinary restart, and gets extra time. One that began later
@@ -121,13 +130,13 @@ fn evaluate_channel(
     match left_at {
         // A receiver that was just restarted also shows `Connecting` until it has connected.
         Some(left) if seen.at.since_ms(left) < connect_ms => {
-            (Verdict::Waiting, format!("{receiver_state} since a moment ago"))
+            (Verdict::Waiting, format!("{receiver_state}, but too briefly to show that its source is down"))
         }
-        Some(_) => (Verdict::Lost, format!("lost it: {receiver_state}")),
+        Some(_) => (Verdict::Lost, format!("lost the connection to its source and {receiver_state}")),
         None if channel.receiver == Receiver::Stopped && known.lost_at.is_none() => {
-            (Verdict::NoEvidence, format!("{receiver_state} and was not stopped by the failure"))
+            (Verdict::NoEvidence, format!("{receiver_state}, which was not stopped by the failure of its source"))
         }
-        None => (Verdict::NoEvidence, format!("{receiver_state} and proves nothing about this failure")),
+        None => (Verdict::NoEvidence, format!("{receiver_state}, which does not show whether its source is down")),
     }
 }
 
@@ -136,18 +145,33 @@ fn running(cx: &Context<'_>, channel: &Channel, quiet_ms: u64, contact_since_fai
     match interval_ms {
         Some(interval_ms) if quiet_ms >= cx.policy.detection.silence_ms(interval_ms) => (
             Verdict::Lost,
-            format!("heard nothing from it for {quiet_ms} ms, heartbeats are due every {interval_ms} ms"),
+            format!(
+                "has received nothing from its source for {quiet_ms} ms, although a heartbeat is due every \
+                 {interval_ms} ms"
+            ),
         ),
-        _ if contact_since_failure => (Verdict::InContact, "heard it after the failure began".to_owned()),
-        Some(interval_ms) if interval_ms <= HEARTBEAT_MS_MAX => {
-            (Verdict::Waiting, format!("its receiver runs and has been quiet for only {quiet_ms} ms"))
-        }
-        Some(interval_ms) => {
-            (Verdict::NoHeartbeats, format!("its receiver runs, and a heartbeat is due only every {interval_ms} ms"))
-        }
-        None => {
-            (Verdict::NoHeartbeats, "its receiver runs, and no heartbeat would show whether it hears it".to_owned())
-        }
+        _ if contact_since_failure => (
+            Verdict::InContact,
+            "received events or heartbeats from its source after the source stopped responding to probes".to_owned(),
+        ),
+        Some(interval_ms) if interval_ms <= HEARTBEAT_MS_MAX => (
+            Verdict::Waiting,
+            format!(
+                "has a running receiver thread that has been idle for only {quiet_ms} ms, too short to show that its \
+                 source is down"
+            ),
+        ),
+        Some(interval_ms) => (
+            Verdict::NoHeartbeats,
+            format!(
+                "has a running receiver thread, but a heartbeat every {interval_ms} ms is too rare to show whether \
+                 its source is down"
+            ),
+        ),
+        None => (
+            Verdict::NoHeartbeats,
+            "has a running receiver thread, but no heartbeats that would show whether its source is down".to_owned(),
+        ),
     }
 }
 
@@ -210,7 +234,7 @@ mod tests {
             cluster.look();
             assert!(!tries(&mut cluster, before));
             cluster.fail("p", kind);
-            assert_eq!(tries(&mut cluster, probes), dead, "{kind:?} for {probes} looks after {before}");
+            assert_eq!(tries(&mut cluster, probes), dead, "{kind:?} for {probes} probes after {before}");
         }
     }
 

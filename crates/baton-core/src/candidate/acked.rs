@@ -17,7 +17,7 @@ pub fn decide_acked(ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool)
     };
     let mut skipped = ballot.rejected.clone();
     for _ in 1..TRIED_MAX {
-        skipped.insert(last, "too few replicas would be left to acknowledge for it".to_owned());
+        skipped.insert(last, "too few semi-sync replicas would be left if this server were promoted".to_owned());
         let next = decide(&Ballot { rejected: &skipped, ..*ballot });
         last = match &next.outcome {
             Ok(chosen) if hangs(chosen) => chosen.server.clone(),

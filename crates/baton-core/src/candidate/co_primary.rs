@@ -86,9 +86,9 @@ mod tests {
 
     #[test]
     fn only_a_writable_co_primary_can_be_promoted() {
-        assert_eq!(chosen(false, None, None), Ok(addr("r")), "the rule counts");
+        assert_eq!(chosen(false, None, None), Ok(addr("r")), "the promotion rule decides");
         assert_eq!(chosen(true, None, None), Ok(addr("b")));
-        assert_eq!(chosen(true, Some(2), None), Ok(addr("b")), "clients wrote there after the last look at the other");
+        assert_eq!(chosen(true, Some(2), None), Ok(addr("b")), "clients wrote to b after the last probe of a");
         assert!(matches!(chosen(true, Some(9), None), Err(NoCandidate::CoPrimary(server)) if server == addr("b")));
         assert!(matches!(chosen(true, None, Some(&addr("r"))), Err(NoCandidate::CoPrimary(_))));
         assert_eq!(chosen(true, None, Some(&addr("b"))), Ok(addr("b")));

@@ -11,14 +11,16 @@ use crate::{
     rules::{Rule, holds},
     snapshot::hearing::no_connection,
     version::Flavor,
+    wording::counted,
 };
 
 /// Exclusion reason for a server whose version is newer than that of most replicas.
-pub(crate) const NEWER_THAN_MOST: &str = "most replicas have an older version and could not follow it";
+pub(crate) const NEWER_THAN_MOST: &str =
+    "most other replicas run an older version and could not replicate from this server";
 
 /// Returns the exclusion reason for a server with `count` errant transactions.
 pub(crate) fn errant_reason(count: u64) -> String {
-    format!("it has {count} errant transactions")
+    format!("the server has {}", counted(count, "errant transaction"))
 }
 
 /// Returns why a server cannot be promoted, or `None` if it can.
@@ -38,8 +40,8 @@ pub(super) fn exclusion(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observati
 #[must_use]
 pub fn other_owner(server: &ServerAddr, connection: u64) -> String {
     format!(
-        "another MysqlCluster owns {server}: its connection {connection} holds the lock baton.owner; \
-         delete one of the two, or set its failover.mode to DetectOnly"
+        "another MysqlCluster manages {server} (connection {connection} holds the lock baton.owner); delete one of \
+         the two MysqlClusters, or set its failover.mode to DetectOnly"
     )
 }
 
@@ -53,11 +55,11 @@ fn owned_elsewhere(ballot: &Ballot<'_>) -> Option<String> {
 fn excluded_by_spec(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> Option<String> {
     let rule = rule_of(addr, seen, ballot.policy);
     if rule == PromotionRule::MustNot {
-        return Some("its promotion rule is MustNot".to_owned());
+        return Some("the promotion rule is MustNot".to_owned());
     }
     let unknown = rule == PromotionRule::Neutral && seen.facts.promotion_rule.is_none();
     let failed = failed_query(seen, Facts::PROMOTION_RULE).filter(|_| unknown);
-    let failed = failed.map(|error| format!("its promotion rule is unknown: {error}"));
+    let failed = failed.map(|error| format!("the promotion rule is unknown: {error}"));
     ballot.policy.rests(addr).map(str::to_owned).or(failed)
 }
 
@@ -68,9 +70,13 @@ fn failed_query(seen: &Observation, query: &str) -> Option<String> {
 fn cannot_be_source(seen: &Observation) -> Option<&'static str> {
     let by_position = seen.channels.first().is_some_and(|channel| !channel.auto_position);
     match () {
-        () if !seen.settings.log_bin => Some("it writes no binary log"),
-        () if !seen.settings.log_replica_updates => Some("it does not log replicated transactions"),
-        () if seen.settings.gtid_mode != GtidMode::On || by_position => Some("it does not replicate by GTID"),
+        () if !seen.settings.log_bin => Some("binary logging is disabled (log_bin=OFF)"),
+        () if !seen.settings.log_replica_updates => {
+            Some("replicated transactions are not written to the binary log (log_replica_updates=OFF)")
+        }
+        () if seen.settings.gtid_mode != GtidMode::On || by_position => {
+            Some("replication does not use GTID auto-positioning")
+        }
         () => None,
     }
 }
@@ -84,12 +90,12 @@ fn data_problem(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> O
         return Some(errant_reason(errant.count()));
     }
     if let Some(channel) = seen.outside.channels.first().filter(|_| seen.is_multi_source()) {
-        return Some(format!("it also replicates another cluster, through {}", channel.label()));
+        return Some(format!("the server also replicates from another cluster, through {}", channel.label()));
     }
     let filtered = seen.channels.iter().any(|channel| channel.filtered);
     filtered.then(|| match seen.filters() {
-        filters if filters.is_empty() => "its replication is filtered".to_owned(),
-        filters => format!("its replication is filtered, unlike the primary's: {filters}"),
+        filters if filters.is_empty() => "replication filters are set".to_owned(),
+        filters => format!("replication filters are set that the primary does not have: {filters}"),
     })
 }
 
@@ -107,14 +113,14 @@ fn cannot_apply(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
     let channel = seen.channels.first()?;
     let discards = seen.identity.version.flavor == Flavor::MariaDb && channel.stopped();
     let reason = match &channel.applier_error {
-        _ if channel.delay_s > 0 => "it is delayed on purpose",
+        _ if channel.delay_s > 0 => "replication is delayed (SOURCE_DELAY is set)",
         _ if drained(seen) => return None,
-        Some(error) => return Some(format!("its applier stopped with error {}", error.code)),
+        Some(error) => return Some(format!("the applier thread stopped with error {}", error.code)),
         None if discards => {
-            "both its threads are stopped, and MariaDB discards the unapplied relay log when one starts"
+            "both replication threads are stopped, and MariaDB discards the unapplied relay log when either one starts"
         }
         None if ballot.policy.promotion.relay_log == RelayLog::Refuse => {
-            "it has not applied everything and relayLog is Refuse"
+            "the relay log is not fully applied, and promotion.relayLog is Refuse"
         }
         None => return None,
     };
@@ -124,10 +130,12 @@ fn cannot_apply(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
 fn lagging(ballot: &Ballot<'_>, seen: &Observation) -> Option<String> {
     let max = ballot.policy.promotion.max_lag_s?;
     match (seen.facts.lag_s, failed_query(seen, Facts::LAG)) {
-        (Some(lag), _) => (lag >= max).then(|| format!("its lag is not below maxLag of {max} s")),
-        (None, Some(error)) => Some(format!("its lag is unknown and maxLag is set: {error}")),
+        (Some(lag), _) => (lag >= max).then(|| format!("replication lag is at or above promotion.maxLag ({max} s)")),
+        (None, Some(error)) => Some(format!("replication lag is unknown, and promotion.maxLag is set: {error}")),
         // The query is not run while the primary is down, so a restarted operator has no sample.
-        (None, None) => (!drained(seen)).then(|| "its lag is unknown and it has not applied everything".to_owned()),
+        (None, None) => (!drained(seen)).then(|| {
+            "replication lag is unknown, promotion.maxLag is set, and the relay log is not fully applied".to_owned()
+        }),
     }
 }
 
@@ -144,15 +152,16 @@ fn location_problem(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) 
     let unknown = |whose: &str, seen: Option<&Observation>| {
         let error = seen.and_then(|seen| failed_query(seen, query));
         format!(
-            "{whose} {what} is unknown: {}",
-            error.unwrap_or_else(|| format!("set it in spec.servers or by {query}"))
+            "{whose} {what} is unknown, and promotion.within requires it: {}",
+            error.unwrap_or_else(|| format!("set it in spec.servers or with {query}"))
         )
     };
     match (old_place, own_place) {
-        (Some(old), Some(own)) => (old != own).then(|| format!("it is in another {what}")),
+        (Some(old), Some(own)) => (old != own)
+            .then(|| format!("the server is in a different {what} than the primary, which promotion.within forbids")),
         // Neither server has a location, and no location query failed.
         (None, None) if !seen.facts.errors.contains_key(query) => None,
-        (_, None) => Some(unknown("its", Some(seen))),
+        (_, None) => Some(unknown("the server's", Some(seen))),
         (None, Some(_)) => Some(unknown("the primary's", ballot.old)),
     }
 }
@@ -168,7 +177,7 @@ pub(super) fn too_new(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation
     if most(older.count()) {
         Some(NEWER_THAN_MOST)
     } else if most(lower_format.count()) {
-        Some("most replicas log in a format that cannot follow its own")
+        Some("most other replicas have a binlog_format with which they could not replicate from this server")
     } else {
         None
     }
@@ -201,31 +210,43 @@ pub fn incompatibility(replica: &Observation, source: &Observation) -> Option<St
     let host_len_max = replica.identity.version.source_host_len_max();
     let reason = match channel {
         _ if replica.identity.server_id == id => {
-            format!("both have server_id {id}; run SET GLOBAL server_id on one and change its configuration")
+            format!(
+                "the replica and the new primary both have server_id {id}; run SET GLOBAL server_id on one of \
+                 them and update its configuration file"
+            )
         }
         _ if replica.identity.uuid == source.identity.uuid => {
-            "both have the same server_uuid; delete auto.cnf on one and restart it".to_owned()
+            "the replica and the new primary have the same server_uuid; delete auto.cnf on one of them and restart it"
+                .to_owned()
         }
         _ if replica.identity.version.flavor < source.identity.version.flavor => {
             "MySQL cannot replicate from MariaDB by GTID".to_owned()
         }
         _ if source.setup.host_len > host_len_max => {
             format!(
-                "it cuts MASTER_HOST at {host_len_max} characters; name the new primary by a shorter name or its IP address"
+                "the replica truncates MASTER_HOST to {host_len_max} characters; list the new primary under a shorter \
+                 host name or its IP address"
             )
         }
         Some(channel) if ignores(channel) => {
-            format!("its channel ignores server_id {id}; run CHANGE REPLICATION SOURCE TO IGNORE_SERVER_IDS = ()")
+            format!(
+                "the replica's channel ignores the new primary's server_id {id}; run CHANGE REPLICATION SOURCE TO \
+                 IGNORE_SERVER_IDS = () on the replica"
+            )
         }
         Some(channel) if channel.tls && source.setup.no_tls => {
-            "its channel uses TLS and the new primary has no certificate; set ssl_cert and ssl_key there".to_owned()
+            "the replica's channel uses TLS, but the new primary has no certificate; set ssl_cert and ssl_key on the \
+             new primary"
+                .to_owned()
         }
         Some(channel) if !channel.tls && source.setup.requires_tls => {
-            "the new primary has require_secure_transport on; run CHANGE REPLICATION SOURCE TO SOURCE_SSL = 1"
+            "the new primary has require_secure_transport=ON; run CHANGE REPLICATION SOURCE TO SOURCE_SSL = 1 on the \
+             replica"
                 .to_owned()
         }
         Some(_) if replica.setup.unstored_account && source.setup.logins.is_empty() && !source.setup.pending => {
-            "its channel has no stored account; put replication-username and replication-password into the Secret"
+            "the replica's channel has no stored account; add replication-username and replication-password to the \
+             cluster's Secret"
                 .to_owned()
         }
         Some(channel) => return refused_account(channel, &source.setup.logins),
@@ -244,6 +265,7 @@ fn refused_account(channel: &Channel, logins: &[Login]) -> Option<String> {
     let refusal = tried.refusal.as_ref().filter(|_| tried.accepted_elsewhere)?;
     let user = &tried.user;
     Some(format!(
-        "the new primary refuses the replication account {user} ({refusal}); run CREATE USER and GRANT REPLICATION SLAVE for it there"
+        "the new primary rejects the replication account {user} ({refusal}); run CREATE USER and GRANT REPLICATION \
+         SLAVE for that account on the new primary"
     ))
 }

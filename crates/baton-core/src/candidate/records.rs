@@ -7,6 +7,7 @@ use crate::{
     id::ServerAddr,
     observation::Observation,
     recovery::{CandidateRecord, Verdict},
+    wording::counted,
 };
 
 /// Returns the verdict for every replica, best first.
@@ -18,12 +19,11 @@ pub(super) fn records(
     let of_replica = |(addr, seen): (&ServerAddr, &Observation)| {
         let rule = rule_of(addr, seen, ballot.policy);
         let unapplied = seen.total().subtract(&seen.executed).count();
+        let eligible = || format!("promotion rule {rule:?}, {} left to apply", counted(unapplied, "transaction"));
         let (verdict, reason) = match exclusions.get(addr) {
             Some(reason) => (Verdict::Excluded, reason.clone()),
-            None if chosen == Some(addr) => {
-                (Verdict::Chosen, format!("rule {rule:?}, {unapplied} transactions to apply"))
-            }
-            None => (Verdict::Eligible, format!("rule {rule:?}, {unapplied} transactions to apply")),
+            None if chosen == Some(addr) => (Verdict::Chosen, eligible()),
+            None => (Verdict::Eligible, eligible()),
         };
         CandidateRecord { server: addr.clone(), verdict, reason }
     };

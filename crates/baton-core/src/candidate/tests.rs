@@ -80,30 +80,49 @@ fn excluded_server_gets_a_reason_and_another_is_chosen() {
     use BinlogFormat::{Mixed, Row, Statement};
     use Within::{Region, Zone};
     let cases: [(Change, &str); 12] = [
-        (|c, p| place(c, p, Zone, ["a", "b", "a", "b"]), "it is in another zone"),
+        (
+            |c, p| place(c, p, Zone, ["a", "b", "a", "b"]),
+            "the server is in a different zone than the primary, which promotion.within forbids",
+        ),
         (
             |c, p| place(c, p, Zone, ["a", "", "a", "a"]),
-            "its zone is unknown: set it in spec.servers or by queries.zone",
+            "the server's zone is unknown, and promotion.within requires it: set it in spec.servers or with \
+             queries.zone",
         ),
-        (|c, p| place(c, p, Region, ["a", "b", "a", "b"]), "it is in another region"),
-        (|c, _| c.server("r1").observation.channels[0].delay_s = 1, "it is delayed on purpose"),
-        (|c, _| c.server("r1").observation.channels[0].filtered = true, "its replication is filtered"),
-        (|c, _| c.server("r1").observation.channels[0].auto_position = false, "it does not replicate by GTID"),
-        (|c, _| c.server("r1").observation.settings.log_bin = false, "it writes no binary log"),
+        (
+            |c, p| place(c, p, Region, ["a", "b", "a", "b"]),
+            "the server is in a different region than the primary, which promotion.within forbids",
+        ),
+        (|c, _| c.server("r1").observation.channels[0].delay_s = 1, "replication is delayed (SOURCE_DELAY is set)"),
+        (|c, _| c.server("r1").observation.channels[0].filtered = true, "replication filters are set"),
+        (
+            |c, _| c.server("r1").observation.channels[0].auto_position = false,
+            "replication does not use GTID auto-positioning",
+        ),
+        (|c, _| c.server("r1").observation.settings.log_bin = false, "binary logging is disabled (log_bin=OFF)"),
         (
             |c, _| c.server("r1").observation.settings.log_replica_updates = false,
-            "it does not log replicated transactions",
+            "replicated transactions are not written to the binary log (log_replica_updates=OFF)",
         ),
         (
             |c, p| {
                 p.promotion.max_lag_s = Some(30.0);
                 c.server("r1").observation.facts.lag_s = Some(30.0);
             },
-            "its lag is not below maxLag of 30 s",
+            "replication lag is at or above promotion.maxLag (30 s)",
         ),
-        (|c, _| versions(c, [(9, 7), (8, 4), (8, 4)]), "most replicas have an older version and could not follow it"),
-        (|c, _| formats(c, [Row, Mixed, Statement]), "most replicas log in a format that cannot follow its own"),
-        (|c, _| formats(c, [Mixed, Statement, Statement]), "most replicas log in a format that cannot follow its own"),
+        (
+            |c, _| versions(c, [(9, 7), (8, 4), (8, 4)]),
+            "most other replicas run an older version and could not replicate from this server",
+        ),
+        (
+            |c, _| formats(c, [Row, Mixed, Statement]),
+            "most other replicas have a binlog_format with which they could not replicate from this server",
+        ),
+        (
+            |c, _| formats(c, [Mixed, Statement, Statement]),
+            "most other replicas have a binlog_format with which they could not replicate from this server",
+        ),
     ];
     for (index, (change, reason)) in cases.into_iter().enumerate() {
         assert_eq!(chosen(change), (Ok(addr("r2")), reason.to_owned()), "case {index}");
@@ -133,7 +152,7 @@ fn preferred_server_is_chosen_unless_excluded() {
     for (index, change) in cases.into_iter().enumerate() {
         let (winner, reason) = chosen(change);
         assert_eq!(winner, Ok(addr("r1")), "case {index}");
-        assert!(reason.starts_with("rule Prefer"), "case {index}: {reason}");
+        assert!(reason.starts_with("promotion rule Prefer"), "case {index}: {reason}");
     }
 }
 
@@ -189,7 +208,7 @@ fn errant_writes_do_not_make_a_mariadb_replica_the_most_advanced() {
         assert!(reason.ends_with("errant transactions"), "{saw}: {reason}");
     }
     let (winner, reason) = chosen(|cluster, _| mariadb(cluster, "0-1-90"));
-    assert!(winner == Ok(addr("r2")) && reason.starts_with("rule Prefer"), "it is only behind: {reason}");
+    assert!(winner == Ok(addr("r2")) && reason.starts_with("promotion rule Prefer"), "the replica only lags: {reason}");
 }
 
 /// The last probe of `p` shows a feed that is still connecting, so the `server_id` of its source is unknown.
@@ -228,12 +247,20 @@ fn server_with_binary_logs_that_other_replicas_need_is_preferred() {
         cluster.server("r1").observation.purged = transactions(1, 60);
     };
     assert_eq!(chosen(|c, p| purged(c, p, None)).0, Ok(addr("r2")));
-    assert_eq!(chosen(|c, p| purged(c, p, Some(PromotionRule::Prefer))).0, Ok(addr("r1")), "the owner's rule counts");
+    assert_eq!(
+        chosen(|c, p| purged(c, p, Some(PromotionRule::Prefer))).0,
+        Ok(addr("r1")),
+        "the rule in the spec decides"
+    );
     let behind = |cluster: &mut Cluster, policy: &mut Policy| {
         purged(cluster, policy, None);
         cluster.server("r2").observation.executed = transactions(1, 99);
     };
-    assert_eq!(chosen(behind).0, Ok(addr("r1")), "clients would wait for the other, which may alter a large table");
+    assert_eq!(
+        chosen(behind).0,
+        Ok(addr("r1")),
+        "clients would wait for the other replica, which may be altering a large table"
+    );
     let broken: [Change; 4] = [
         |cluster, _| cluster.server("r3").observation.channels[0].applier_running = false,
         |cluster, _| {
@@ -248,14 +275,20 @@ fn server_with_binary_logs_that_other_replicas_need_is_preferred() {
             purged(cluster, policy, None);
             change(cluster, policy);
         };
-        assert_eq!(chosen(lost).0, Ok(addr("r1")), "{number}: the third had lost its source before");
+        assert_eq!(chosen(lost).0, Ok(addr("r1")), "{number}: the third replica had already lost its source");
     }
 }
 
 #[test]
 fn no_server_is_promoted_outside_the_required_zone() {
     let (winner, reason) = chosen(|c, p| place(c, p, Within::Zone, ["a", "b", "b", "b"]));
-    assert_eq!((winner, reason.as_str()), (Err(NoCandidate::NobodyEligible), "it is in another zone"));
+    assert_eq!(
+        (winner, reason.as_str()),
+        (
+            Err(NoCandidate::NobodyEligible),
+            "the server is in a different zone than the primary, which promotion.within forbids"
+        )
+    );
 }
 
 /// If the other server were promoted, the waiting epoch row would become an errant transaction.

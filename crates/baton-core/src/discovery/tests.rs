@@ -53,9 +53,9 @@ fn replicas_on_other_ports_of_a_host_are_not_found_again() {
         snapshot.servers.get_mut(&addr("p")).unwrap().last.as_mut().unwrap().downstream = downstream;
         super::found(&snapshot, &policy())
     };
-    assert!(found(vec![below("many", None, None)]).is_empty(), "it may be the known one");
-    assert!(found(vec![below("many", None, Some(&uuid(8)))]).is_empty(), "and this is");
-    assert_eq!(found(vec![below("many", None, Some(&uuid(9)))]), [addr("many")], "another one");
+    assert!(found(vec![below("many", None, None)]).is_empty(), "the connection may be the known replica's");
+    assert!(found(vec![below("many", None, Some(&uuid(8)))]).is_empty(), "the UUID is the known replica's");
+    assert_eq!(found(vec![below("many", None, Some(&uuid(9)))]), [addr("many")], "the UUID is unknown");
 }
 
 #[test]
@@ -63,9 +63,9 @@ fn discovery_waits_until_all_known_servers_are_probed() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.server("r1").observation.channels[0].source = Some(addr("name-of-p"));
     cluster.look_at("r1");
-    assert!(found(&cluster.snapshot, &policy()).is_empty(), "p may have that name");
+    assert!(found(&cluster.snapshot, &policy()).is_empty(), "the address may be another name of p");
     cluster.look();
-    assert!(found(&cluster.snapshot, &policy()).is_empty(), "and has it, as its UUID shows");
+    assert!(found(&cluster.snapshot, &policy()).is_empty(), "the UUID shows that the address is p's");
 }
 
 #[test]
@@ -76,9 +76,13 @@ fn duplicate_address_of_a_server_is_removed() {
     snapshot.servers.insert(addr("a-name-of-p"), twin);
     let mut policy = policy();
     policy.servers.insert(addr("p"), ServerFacts::default());
-    assert_eq!(forgotten(&snapshot, &policy), [addr("a-name-of-p")], "the owner's name stays");
+    assert_eq!(forgotten(&snapshot, &policy), [addr("a-name-of-p")], "the address from the spec is kept");
     policy.servers.clear();
-    assert_eq!(same_server(&snapshot, &policy, &addr("p")), Some(&addr("a-name-of-p")), "else the first");
+    assert_eq!(
+        same_server(&snapshot, &policy, &addr("p")),
+        Some(&addr("a-name-of-p")),
+        "otherwise the lowest address is kept"
+    );
     snapshot.servers.get_mut(&addr("p")).unwrap().last.as_mut().unwrap().identity.hostname = "other".to_owned();
     assert!(forgotten(&snapshot, &policy).is_empty(), "a copy with the same UUID is another server");
 }
@@ -90,13 +94,13 @@ fn server_dropped_from_the_spec_is_removed_even_if_its_address_responds() {
     let state = snapshot.servers.get_mut(&addr("r1")).unwrap();
     state.named = true;
     let mut policy = policy();
-    assert!(forgotten(&snapshot, &policy).is_empty(), "it is a replica still");
+    assert!(forgotten(&snapshot, &policy).is_empty(), "the server is still a replica");
     policy.discovery.follow = false;
-    assert_eq!(forgotten(&snapshot, &policy), [addr("r1")], "without discovery the owner decides");
+    assert_eq!(forgotten(&snapshot, &policy), [addr("r1")], "without discovery the spec decides");
     policy.discovery.follow = true;
     let state = snapshot.servers.get_mut(&addr("r1")).unwrap();
     state.last.as_mut().unwrap().channels.clear();
-    assert_eq!(forgotten(&snapshot, &policy), [addr("r1")], "its address has another server now");
+    assert_eq!(forgotten(&snapshot, &policy), [addr("r1")], "another server has the address now");
 }
 
 #[test]
@@ -125,15 +129,15 @@ fn server_is_removed_only_if_neither_spec_nor_members_list_it() {
     cluster.advance(1000);
     let mut snapshot = cluster.look();
     let mut policy = policy();
-    assert!(forgotten(&snapshot, &policy).is_empty(), "discovered, silent for a moment");
+    assert!(forgotten(&snapshot, &policy).is_empty(), "a discovered server that was only briefly unresponsive stays");
     snapshot.servers.get_mut(&addr("r1")).unwrap().named = true;
-    assert_eq!(forgotten(&snapshot, &policy), [addr("r1")], "a pod that is gone");
+    assert_eq!(forgotten(&snapshot, &policy), [addr("r1")], "the pod was deleted");
     policy.servers.insert(addr("r1"), ServerFacts::default());
-    assert!(forgotten(&snapshot, &policy).is_empty(), "still named");
+    assert!(forgotten(&snapshot, &policy).is_empty(), "the spec still lists the server");
     policy.servers.clear();
     let primary = snapshot.servers.get_mut(&addr("p")).unwrap();
     primary.last.as_mut().unwrap().downstream = vec![below("r1", None, None)];
-    assert!(forgotten(&snapshot, &policy).is_empty(), "the primary still mentions it");
+    assert!(forgotten(&snapshot, &policy).is_empty(), "the primary still lists the server");
 }
 
 #[test]
@@ -144,7 +148,7 @@ fn never_seen_server_is_removed_early_if_the_primary_does_not_list_it() {
     cluster.advance(FORGET_UNSEEN_MS);
     assert_eq!(forgotten(&cluster.look(), &policy()), [addr("r2")]);
     cluster.fail("p", FailureKind::Silent);
-    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "it cannot tell");
+    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "an unresponsive primary cannot list its replicas");
 }
 
 /// `r2` is a persisted semi-sync replica, and was one of the cluster's pods before this process started.
@@ -154,15 +158,18 @@ fn dropped_semi_sync_replica_is_removed_only_while_the_primary_responds() {
     let ackers = ["r1", "r2"].map(addr).into();
     cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
     cluster.snapshot.servers.get_mut(&addr("r2")).unwrap().named = true;
-    assert!(forgotten(&cluster.snapshot, &policy()).is_empty(), "nobody was looked at");
+    assert!(forgotten(&cluster.snapshot, &policy()).is_empty(), "no server has been probed");
     ["p", "r2"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Silent));
-    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "the primary is out of reach");
+    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "the primary is unreachable");
     cluster.server("p").failure = None;
     cluster.server("p").observation.downstream = vec![below("r2", None, None)];
-    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "the primary names it");
+    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "the primary lists the server");
     cluster.server("p").observation.downstream.clear();
     cluster.server("p").observation.executed = transactions(1, 101);
-    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "it may alone have what it acknowledged");
+    assert!(
+        forgotten(&cluster.look(), &policy()).is_empty(),
+        "only this replica may have the transactions that it ACKed"
+    );
     cluster.server("p").observation.executed = transactions(1, 100);
     assert_eq!(forgotten(&cluster.look(), &policy()), [addr("r2")]);
 }
@@ -182,7 +189,7 @@ fn deleted_semi_sync_pod_stays_until_other_replicas_have_its_transactions() {
         cluster.look();
         cluster.fail("r2", FailureKind::Silent);
         cluster.look_at("r2");
-        assert!(forgotten(&cluster.snapshot, &policy()).is_empty(), "the primary was not looked at since");
+        assert!(forgotten(&cluster.snapshot, &policy()).is_empty(), "the primary has not been probed since");
         if answers {
             // The address responds again, but the server there has no channel to the primary.
             let there = cluster.server("r2");
@@ -203,7 +210,7 @@ fn deleted_pod_stays_while_the_primary_is_down_under_unmanaged_semi_sync() {
     cluster.look();
     cluster.snapshot.servers.get_mut(&addr("r2")).unwrap().named = true;
     ["p", "r2"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Silent));
-    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "it died with the primary");
+    assert!(forgotten(&cluster.look(), &policy()).is_empty(), "the replica failed together with the primary");
     // A user has promoted another server.
     let mut replaced = cluster.clone();
     replaced.add("r3");
@@ -294,5 +301,5 @@ fn an_address_that_never_answered_is_dropped_when_the_networks_exclude_it() {
     assert_eq!(forgotten(&snapshot, &limited_to("10.0.0.0/8")), [addr("192.0.2.9")]);
     let ackers = [addr("192.0.2.9")].into();
     snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
-    assert!(forgotten(&snapshot, &limited_to("10.0.0.0/8")).is_empty(), "it may have confirmed commits");
+    assert!(forgotten(&snapshot, &limited_to("10.0.0.0/8")).is_empty(), "the server may have confirmed writes");
 }

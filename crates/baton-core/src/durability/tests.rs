@@ -33,9 +33,9 @@ fn lingering_connection_is_not_counted_as_another_semi_sync_replica() {
         source.replicas = named.map(|named| named.iter().copied().map(uuid).collect());
         Durability::found(&cluster.look(), &addr("p"))
     };
-    assert_eq!(found_with(None).ackers_count(), 4, "only counted");
-    assert_eq!(found_with(Some(&[2, 3])).ackers_count(), 2, "all of them known");
-    assert_eq!(found_with(Some(&[2, 3, 9])).ackers_count(), 3, "one of them not known");
+    assert_eq!(found_with(None).ackers_count(), 4, "the primary reports only a count");
+    assert_eq!(found_with(Some(&[2, 3])).ackers_count(), 2, "all listed replicas are known");
+    assert_eq!(found_with(Some(&[2, 3, 9])).ackers_count(), 3, "one listed replica is unknown");
 }
 
 /// The primary has just listed `r3`. Semi-sync is now disabled there, and the other replicas have all its transactions.
@@ -52,12 +52,8 @@ fn replica_with_semi_sync_disabled_is_not_counted_as_unknown() {
     cluster.advance(10);
     cluster.look_at("p");
     let count = |cluster: &Cluster| Durability::found(&cluster.snapshot, &addr("p")).ackers_count();
-    assert_eq!(count(&cluster), 3, "the primary was looked at last");
-    assert_eq!(
-        Durability::strangers(&cluster.snapshot, &addr("p")),
-        0,
-        "people are not told of a server that is known"
-    );
+    assert_eq!(count(&cluster), 3, "the primary was probed last");
+    assert_eq!(Durability::strangers(&cluster.snapshot, &addr("p")), 0, "a known server is not reported as unknown");
     cluster.server("p").observation.semi_sync.source.as_mut().unwrap().replicas = Some([2, 3, 4, 9].map(uuid).into());
     cluster.look_at("p");
     assert_eq!(Durability::strangers(&cluster.snapshot, &addr("p")), 1);
@@ -69,7 +65,7 @@ fn replica_with_semi_sync_disabled_is_not_counted_as_unknown() {
     cluster.server("r3").observation.executed = transactions(1, 500);
     cluster.advance(10);
     cluster.look_at("r3");
-    assert_eq!(count(&cluster), 3, "it alone has what it may have acknowledged");
+    assert_eq!(count(&cluster), 3, "only this replica has the transactions that it may have ACKed");
 }
 
 #[test]
@@ -114,7 +110,11 @@ fn read_only_primary_is_evaluated_with_its_last_writable_settings() {
     }
     let primary = &mut cluster.server("p").observation;
     (primary.settings.read_only, primary.settings.super_read_only) = (false, false);
-    assert_eq!(Durability::found(&cluster.look(), &addr("p")).wait_count, 0, "from now on it acknowledges alone");
+    assert_eq!(
+        Durability::found(&cluster.look(), &addr("p")).wait_count,
+        0,
+        "the primary now confirms commits without ACKs"
+    );
 }
 
 /// A restarted operator reads the semi-sync settings from the persisted membership.
@@ -153,7 +153,7 @@ fn replica_that_lost_its_data_and_channel_still_counts_in_n() {
     cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 1;
     cluster.server("p").failure = None;
     let found = Durability::found(&cluster.look(), &addr("p"));
-    assert_eq!(found.ackers, [addr("r2")].into(), "the other has all that the primary had since");
+    assert_eq!(found.ackers, [addr("r2")].into(), "r2 has everything that the primary had after the loss");
 }
 
 /// `r1` lost its data. It counts as evidence again once the replicas have the set that the primary had after the loss.
@@ -199,7 +199,7 @@ fn gone_replica_need_not_be_stopped_but_makes_loss_possible() {
         let found = Durability::found(&snapshot, &addr("p"));
         assert_eq!((found.fence_needs(), found.lossless), (3, seen));
         let same = found.clone().without(&[addr("p")], &snapshot, &addr("p"));
-        assert_eq!(same, found, "it acknowledges nothing for itself");
+        assert_eq!(same, found, "the primary is not its own semi-sync replica");
         let left = found.without(&["p", "r3"].map(addr), &snapshot, &addr("p"));
         assert_eq!((left.fence_needs(), left.lossless, left.wait_count), (2, false, 1));
     }

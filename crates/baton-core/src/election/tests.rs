@@ -11,7 +11,7 @@ fn version(resource: &str) -> Version {
 }
 
 fn lease(words: &[&str]) -> Record {
-    let [holder, resource, duration, transitions] = words else { panic!("a lease has four words: {words:?}") };
+    let [holder, resource, duration, transitions] = words else { panic!("a Lease needs four words: {words:?}") };
     let number = |text: &&str| text.trim_end_matches('s').trim_start_matches('x').parse().ok();
     Record {
         version: version(resource),

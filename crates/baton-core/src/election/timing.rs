@@ -16,11 +16,11 @@ pub struct Timing {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
     /// The lease duration is out of range, or is not a whole number of seconds as the Lease resource requires.
-    #[error("lease duration is {0} ms, hint: it must be a whole number of seconds from 1 to 600")]
+    #[error("the lease duration is {0} ms, but must be a whole number of seconds from 1 to 600")]
     Lease(u64),
     /// The renew deadline is not shorter than the lease duration, so a leader could still act after another has taken
     /// over.
-    #[error("renew deadline is {deadline_ms} ms and lease duration {lease_ms} ms, hint: the deadline must be shorter")]
+    #[error("the renew deadline ({deadline_ms} ms) must be shorter than the lease duration ({lease_ms} ms)")]
     Deadline {
         /// Renew deadline, in milliseconds.
         deadline_ms: u64,
@@ -29,8 +29,8 @@ pub enum TimingError {
     },
     /// The retry period is zero, or so long that one slow response would cost the leadership.
     #[error(
-        "retry period is {retry_ms} ms and renew deadline {deadline_ms} ms, \
-         hint: the period must be above 0 and 1.2 times it must be shorter than the deadline"
+        "the retry period ({retry_ms} ms) must be above 0, and 1.2 times the period must be shorter than the renew \
+         deadline ({deadline_ms} ms)"
     )]
     Retry {
         /// Retry period, in milliseconds.
@@ -117,10 +117,10 @@ mod tests {
     }
 
     #[test]
-    fn errors_include_a_hint() {
+    fn errors_state_the_valid_range() {
         let text = Timing::new(2_500, 2_000, 400).unwrap_err().to_string();
-        assert_eq!(text, "lease duration is 2500 ms, hint: it must be a whole number of seconds from 1 to 600");
+        assert_eq!(text, "the lease duration is 2500 ms, but must be a whole number of seconds from 1 to 600");
         let text = Timing::new(2_000, 2_000, 400).unwrap_err().to_string();
-        assert_eq!(text, "renew deadline is 2000 ms and lease duration 2000 ms, hint: the deadline must be shorter");
+        assert_eq!(text, "the renew deadline (2000 ms) must be shorter than the lease duration (2000 ms)");
     }
 }

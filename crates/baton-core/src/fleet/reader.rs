@@ -13,7 +13,7 @@ const IGNORED_MAX: usize = 20;
 
 /// The inventory has more than [`ROWS_MAX`] rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("it has more than the limit of {ROWS_MAX} rows; split it among several fleets")]
+#[error("the inventory has more than the limit of {ROWS_MAX} rows; split it among several fleets")]
 pub struct TooManyRows;
 
 /// The rows of one cluster so far.
@@ -113,12 +113,12 @@ impl Reader {
         let owner = self.owners.entry(seed.addr.clone()).or_insert_with(|| object.clone());
         if *owner != object {
             self.invalid.insert(owner.clone());
-            return Err(format!("{} is also listed for {owner}", seed.addr));
+            return Err(format!("{} is also listed for the cluster {owner}", seed.addr));
         }
         let new = || Cluster { name: name.clone(), domain: None, servers: BTreeMap::new() };
         let cluster = self.clusters.entry(object.clone()).or_insert_with(new);
         if cluster.name != name {
-            return Err(format!("{} and {name} would have the same object, {object}", cluster.name));
+            return Err(format!("the names {} and {name} would both become the MysqlCluster {object}", cluster.name));
         }
         match (&cluster.domain, domain) {
             (Some(known), Some(other)) if canonical(known) != canonical(&other) => {

@@ -57,9 +57,12 @@ fn invalid_row_is_reported_and_does_not_affect_other_clusters() {
         ("name=shop host=a/b", "row 3 (shop a/b): host is not"),
         ("name=shop host=a promotion=never", "row 3 (shop a): promotion \"never\" is not one of Must,"),
         ("name=shop host=a domain=a/b", "row 3 (shop a): domain \"a/b\" is not a DNS name"),
-        ("name=SHOP host=10.0.0.9", "row 3 (SHOP 10.0.0.9): shop and SHOP would have the same object, shop"),
+        (
+            "name=SHOP host=10.0.0.9",
+            "row 3 (SHOP 10.0.0.9): the names shop and SHOP would both become the MysqlCluster shop",
+        ),
         ("name=shop host=10.0.0.9 domain=other.example", "row 3 (shop 10.0.0.9): shop has two domains"),
-        ("name=crm host=10.0.0.1", "row 3 (crm 10.0.0.1): 10.0.0.1:3306 is also listed for shop"),
+        ("name=crm host=10.0.0.1", "row 3 (crm 10.0.0.1): 10.0.0.1:3306 is also listed for the cluster shop"),
         ("name=;drop host=10.0.0.9", "row 3 (;drop 10.0.0.9): name \";drop\" is not a cluster name"),
     ] {
         let found = read(&format!("name=shop host=10.0.0.1 domain=shop.example\nname=hr host=10.0.0.2\n{line}"));
@@ -121,11 +124,15 @@ fn unlisted_cluster_is_pruned_after_the_delay() {
     let first = of(&BTreeMap::new(), &PRUNE, 0);
     assert_eq!((&first.missing, first.remove.len()), (&since(0, &["c0"]), 0));
     let at_once = Prune { after_ms: Some(0), ..PRUNE };
-    assert!(of(&BTreeMap::new(), &at_once, 0).remove.is_empty(), "not by one look");
+    assert!(of(&BTreeMap::new(), &at_once, 0).remove.is_empty(), "a single read prunes nothing");
     assert!(of(&first.missing, &PRUNE, 59).remove.is_empty());
     assert_eq!(of(&first.missing, &PRUNE, 60).remove, ["c0".to_owned()].into());
     assert!(of(&first.missing, &Prune { after_ms: None, ..PRUNE }, 99_999).remove.is_empty());
-    assert_eq!(farewell(&listing(0..10), &all, &first.missing, 0, &PRUNE, at(60)), Farewell::default(), "it is back");
+    assert_eq!(
+        farewell(&listing(0..10), &all, &first.missing, 0, &PRUNE, at(60)),
+        Farewell::default(),
+        "the cluster is listed again"
+    );
 }
 
 #[test]
@@ -142,9 +149,17 @@ fn broken_inventory_prunes_nothing() {
     let (all, missing) = (objects(10), since(0, &["c0", "c1", "c2"]));
     for (inventory, mistakes, why) in [
         (Inventory::default(), 0, "the inventory lists no cluster"),
-        (listing(3..10), 0, "3 of 10 are not listed, more than prune.maxShare (20 %)"),
-        (listing(1..10), 1, "1 are not listed, but something else is wrong"),
-        (Inventory { partial: Some("9 of 10 rows".to_owned()), ..listing(1..10) }, 0, "1 are not listed, but"),
+        (listing(3..10), 0, "the inventory omits 3 of 10 clusters, more than prune.maxShare (20%)"),
+        (
+            listing(1..10),
+            1,
+            "the inventory omits 1 cluster, but pruning is suspended until the fleet's other problems are fixed",
+        ),
+        (
+            Inventory { partial: Some("9 of 10 rows".to_owned()), ..listing(1..10) },
+            0,
+            "the inventory omits 1 cluster, but",
+        ),
     ] {
         let found = farewell(&inventory, &all, &missing, mistakes, &PRUNE, at(99_999));
         assert!(found.held.as_ref().is_some_and(|held| held.starts_with(why)), "{found:?}");
@@ -153,7 +168,7 @@ fn broken_inventory_prunes_nothing() {
     assert_eq!(
         farewell(&listing(2..10), &all, &missing, 0, &PRUNE, at(99_999)).remove.len(),
         2,
-        "as many may go at once"
+        "this share may be pruned at once"
     );
     let none = Prune { max_share: 0, ..PRUNE };
     assert!(farewell(&listing(1..10), &all, &missing, 0, &none, at(99_999)).held.is_some());

@@ -84,7 +84,7 @@ mod tests {
         let alone = |own: &str, other: &str| state(own).binlog_extra(&state(other)).to_string();
         assert_eq!(alone("0-1-100", "0-1-95,0-2-120"), "0-1:96-100");
         assert_eq!(alone("0-1-95", "0-1-95,0-2-120"), "");
-        assert_eq!(alone("0-3-40,0-1-60", "0-1-60,0-2-120"), "", "made from a copy that was at 0-1-60");
+        assert_eq!(alone("0-3-40,0-1-60", "0-1-60,0-2-120"), "", "restored from a backup at 0-1-60");
         assert_eq!(alone("0-3-70,0-1-60", "0-1-60,0-2-120"), "0-3:61-70");
         assert_eq!(alone("0-1-9,1-1-3", "0-1-9"), "1-1:1-3", "another domain");
         let beyond = |own: &str, positions: &str| state(own).beyond(&positions.parse().unwrap()).to_string();

@@ -33,14 +33,21 @@ pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, prima
     let refused: Vec<_> = refused.filter(|(_, seen)| seen.channels.iter().any(full)).collect();
     let duty = |server: &ServerAddr, action, reason| Duty { server: server.clone(), action, reason };
     let more = (!refused.is_empty()).then(|| {
-        let reason = "commits wait for replicas that it refuses, as all its connections are used";
+        let reason =
+            "commits wait for semi-sync replicas that cannot connect, because the primary has reached max_connections";
         duty(addr, Action::AllowConnections { more: EXTRA_CONNECTIONS }, reason)
     });
     // Restarting a MariaDB receiver can discard relay logs, so wait for its own retry.
     let again = refused
         .into_iter()
         .filter(|(addr, seen)| seen.identity.version.flavor == Flavor::MySql && policy.rests(addr).is_none());
-    let again = again.map(|(addr, _)| duty(addr, Action::RestartReceiver, "its source refused it and allows more now"));
+    let again = again.map(|(addr, _)| {
+        duty(
+            addr,
+            Action::RestartReceiver,
+            "the primary rejected the replica's connection, and Baton is raising its max_connections",
+        )
+    });
     more.into_iter().chain(again).collect()
 }
 
@@ -94,7 +101,11 @@ mod tests {
             refused(|cluster| change(cluster.server("p").observation.semi_sync.source.as_mut().unwrap()))
         };
         let helped = [(addr("p"), "EmptyCommit")];
-        assert_eq!(source(|source| source.clients = 1), helped, "an acker is there, and they wait all the same");
+        assert_eq!(
+            source(|source| source.clients = 1),
+            helped,
+            "commits wait although a semi-sync replica is connected"
+        );
         assert_eq!(source(|source| source.waiting = 0), []);
         assert_eq!(source(|source| source.enabled = false), []);
         let code = |code: u32| {

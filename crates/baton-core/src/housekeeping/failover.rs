@@ -40,7 +40,7 @@ pub(super) fn after_failover(
     let leave = handling == OldPrimary::Leave;
     let unsettled = !seen.settings.closed() || !seen.channels.iter().any(follows) && waits(seen);
     if holds(Rule::FenceOld) && !leave && unsettled && was_primary(snapshot, record, addr, seen, primary) {
-        return duty(Action::Fence, "it was the primary before and does not refuse writes");
+        return duty(Action::Fence, "the server is a former primary and is not fully fenced");
     }
     let left_out = || {
         let named = snapshot.servers.get(addr).is_some_and(|state| state.named);
@@ -66,14 +66,15 @@ pub(super) fn after_failover(
             {
                 duty(
                     Action::Repoint { source: primary_addr.clone(), semi_sync: acks() },
-                    "the old primary has nothing of its own",
+                    "the old primary has no errant transactions and can rejoin as a replica",
                 )
             }
-            () if seen.channels.iter().any(follows) && source_side_on(seen) => {
-                duty(Action::SemiSyncSource { on: false, wait_count: 0 }, "a replica must not wait for ackers")
-            }
+            () if seen.channels.iter().any(follows) && source_side_on(seen) => duty(
+                Action::SemiSyncSource { on: false, wait_count: 0 },
+                "source-side semi-sync is enabled on a replica, where the applier thread would wait for ACKs",
+            ),
             () if seen.channels.iter().any(follows) && seen.settings.offline_mode => {
-                duty(Action::SetReadOnly, "the old primary is a replica now")
+                duty(Action::SetReadOnly, "the old primary has rejoined as a replica and can leave offline_mode")
             }
             () => None,
         };
@@ -109,10 +110,13 @@ fn late_replica(
     let detached = lost && !fed && left_behind(snapshot, record, addr, behind);
     let moves = !lost && in_order(seen, primary);
     if behind.receiver != Receiver::Stopped && (moves || detached) {
-        return duty(Action::StopReceiver, "it was left behind by the failover");
+        return duty(Action::StopReceiver, "the replica was not repointed to the new primary during the failover");
     }
     if detached && seen.done_with_source() {
-        return duty(Action::ForgetSource, "it cannot follow the new primary, and must not follow the old one");
+        return duty(
+            Action::ForgetSource,
+            "the replica cannot replicate from the new primary, and must not reconnect to the old one",
+        );
     }
     if !moves || behind.receiver != Receiver::Stopped {
         return None;
@@ -120,17 +124,20 @@ fn late_replica(
     if behind.drained(&seen.executed) || seen.moves_undrained() {
         return duty(
             Action::Repoint { source: primary_addr.clone(), semi_sync: acks },
-            "it was left behind by the failover",
+            "the replica was not repointed to the new primary during the failover",
         );
     }
     if behind.applier_running {
         return duty(
             Action::WaitApplied { set: behind.received.clone(), wait_ms: DRAIN_MS },
-            "it applies what it received",
+            "the replica must finish applying its relay log before it is repointed",
         );
     }
     behind.applier_error.is_none().then_some(())?;
-    duty(Action::StartApplier, "it has to apply what it received")
+    duty(
+        Action::StartApplier,
+        "the applier thread is stopped, and the relay log must be applied before the replica is repointed",
+    )
 }
 
 /// Returns actions that repoint replicas to a new primary that is read-only.
@@ -191,7 +198,7 @@ pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> 
         let lost = |seen: &Observation| !seen.channels.is_empty() || record.missed_by(seen);
         !exempt && seen.is_some_and(|seen| !seen.settings.closed() && lost(seen)) && holds(Rule::FenceOld)
     };
-    let reason = "it was the primary before and does not refuse writes";
+    let reason = "the server is a former primary and is not fully fenced";
     let fence = |addr: &ServerAddr| Duty { server: addr.clone(), action: Action::Fence, reason };
     lost.into_iter().filter(open).map(fence).collect()
 }
@@ -222,7 +229,7 @@ pub(super) fn leftover(
     (due && !record.steps.iter().any(forgot)).then(|| Duty {
         server: addr.clone(),
         action: Action::ForgetSource,
-        reason: "it is the primary, and died before it forgot its source",
+        reason: "the new primary still has a replication channel to the old primary",
     })
 }
 

@@ -35,7 +35,7 @@ pub(super) fn due(
     (acts && tries && keeps && missed && snapshot.leads_to(source, primary)).then(|| Duty {
         server: addr.clone(),
         action: Action::Repoint { source: source.clone(), semi_sync: None },
-        reason: "its source is a pod that has another address now",
+        reason: "the pod of the replica's source was recreated with a new IP address",
     })
 }
 
@@ -107,7 +107,7 @@ mod tests {
         assert_eq!(repointed(None, |_, _, _| {}), Some(addr("p")));
         let detect_only =
             |_: &mut Cluster, policy: &mut Policy, _: &mut Channel| policy.failover.mode = Mode::DetectOnly;
-        assert_eq!(repointed(None, detect_only), None, "Baton never told it an address");
+        assert_eq!(repointed(None, detect_only), None, "Baton never configured the replica's source");
         let mut last = recovery(1, "a", &addr("x"));
         last.phase = crate::recovery::Phase::Succeeded;
         assert_eq!(repointed(Some(&last), detect_only), Some(addr("p")));
@@ -122,7 +122,11 @@ mod tests {
             let outside = |_: &mut Cluster, policy: &mut Policy, _: &mut Channel| {
                 policy.servers.remove(&addr(name));
             };
-            assert_eq!(repointed(None, outside), None, "{name} is no pod, and the address may lead there all the same");
+            assert_eq!(
+                repointed(None, outside),
+                None,
+                "{name} is not a pod, so the address may still reach the source"
+            );
         }
         assert_eq!(repointed(None, |_, policy, _| assert!(policy.maintenance.insert(addr("r1")))), None);
     }
@@ -135,7 +139,7 @@ mod tests {
             cluster.advance(AGAIN_MS);
         }
         cluster.server("p").failure = None;
-        assert_eq!(next(&mut cluster, &policy, None), None, "the way may be free since a moment ago");
+        assert_eq!(next(&mut cluster, &policy, None), None, "the network may have just recovered");
         cluster.advance(100);
         assert_eq!(next(&mut cluster, &policy, None), None);
         cluster.advance(AGAIN_MS);

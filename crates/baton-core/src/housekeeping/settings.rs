@@ -35,7 +35,7 @@ pub(super) fn settings(
     (wrong && healthy).then(|| Duty {
         server: addr.clone(),
         action: Action::EnforceReplicationSettings { heartbeat_ms: wanted_ms, net_timeout_s },
-        reason: "its replication settings would hide a failure of the source",
+        reason: "the replica's heartbeat and timeout settings would delay detecting a failed source",
     })
 }
 

@@ -70,9 +70,13 @@ mod tests {
         let wanted = found("old", &last).unwrap();
         assert_eq!((&wanted.source, wanted.acks), (&addr("p"), 1));
         assert!([addr("r1"), addr("r2")].iter().all(|addr| wanted.ackers.contains(addr)), "{wanted:?}");
-        assert_eq!(wanted.uuids, [(addr("p"), uuid(1)), (addr("r1"), uuid(2))].into(), "r2 has a copy");
-        assert_eq!(found("p", &last), None, "it is written");
+        assert_eq!(
+            wanted.uuids,
+            [(addr("p"), uuid(1)), (addr("r1"), uuid(2))].into(),
+            "r2 shares its UUID with a clone"
+        );
+        assert_eq!(found("p", &last), None, "the membership is already persisted");
         last.wait_count = 0;
-        assert_eq!(found("old", &last), None, "it never waited");
+        assert_eq!(found("old", &last), None, "the primary never waited for ACKs");
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn due(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr, prima
     let logs = primary.identity.version.flavor == Flavor::MySql;
     let due =
         logs && commits_wait(snapshot, addr, primary) && enough_connected(primary) && policy.rests(addr).is_none();
-    let reason = "commits wait, and what its replicas had before they connected they do not acknowledge";
+    let reason = "commits wait for semi-sync ACKs that reconnected replicas send only after the next commit";
     due.then(|| Duty { server: addr.clone(), action: Action::EmptyCommit, reason })
 }
 
@@ -48,10 +48,10 @@ mod tests {
     #[test]
     fn empty_commit_releases_commits_that_get_no_ack() {
         assert!(due(1000, |_| {}, Mode::Automatic));
-        assert!(!due(300, |_| {}, Mode::Automatic), "they may just be on their way");
-        assert!(!due(1000, |source| source.clients = 0, Mode::Automatic), "nobody could acknowledge it");
+        assert!(!due(300, |_| {}, Mode::Automatic), "the ACKs may still be in transit");
+        assert!(!due(1000, |source| source.clients = 0, Mode::Automatic), "no replica could ACK the commit");
         assert!(!due(1000, |source| source.waiting = 0, Mode::Automatic));
-        assert!(!due(1000, |_| {}, Mode::DetectOnly), "Baton only looks");
+        assert!(!due(1000, |_| {}, Mode::DetectOnly), "Baton only observes");
     }
 
     #[test]

@@ -34,7 +34,10 @@ pub(super) fn due(
     // A feed may need the channel name that the old source still has.
     let feeds = workload.missing_feeds(primary.1).filter(|_| moving && primary.1.channels.is_empty());
     let start = |source: &ServerAddr| {
-        duty(Action::StartFeed { source: source.clone() }, "the outside feed follows the primary")
+        duty(
+            Action::StartFeed { source: source.clone() },
+            "replication from a source outside the cluster must run on the current primary",
+        )
     };
     let mut due: Vec<_> = feeds.map(start).collect();
 
@@ -44,7 +47,9 @@ pub(super) fn due(
         wanted.enabled.extend(old.setup.events.enabled.iter().filter(|it| !wanted.disabled.contains(it)).cloned());
     }
     let events = events_to_restore(&wanted, primary.1);
-    due.extend(events.map(|events| duty(Action::RestoreEvents { events }, "scheduled events follow the primary")));
+    due.extend(events.map(|events| {
+        duty(Action::RestoreEvents { events }, "the old primary's scheduled events must run on the current primary")
+    }));
 
     due.extend(old.into_iter().flat_map(|old| release(snapshot, old, primary.1)));
     due.retain(|duty| policy.rests(&duty.server).is_none());
@@ -58,8 +63,12 @@ fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primar
         feed(old, source).is_some_and(|it| moved && (!it.stopped() || old.setup.portable_channels.contains(&it.name)))
     };
     let feeds = snapshot.workload.feeds.iter().filter(released);
-    let feeds =
-        feeds.map(|source| duty(Action::ReleaseFeed { source: source.clone() }, "the feed runs on the new primary"));
+    let feeds = feeds.map(|source| {
+        duty(
+            Action::ReleaseFeed { source: source.clone() },
+            "replication from the source outside the cluster has moved to the new primary",
+        )
+    });
     // This lifts super_read_only for a moment, which a quarantined server must never see. Until it rejoins, that setting stops
     // its events anyway.
     let may_write = !old.channels.is_empty() || !old.identity.version.has_super_read_only();
@@ -68,7 +77,7 @@ fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primar
     };
     let events: BTreeSet<_> = old.setup.events.enabled.iter().filter(moved).cloned().collect();
     let events = (may_write && !events.is_empty())
-        .then(|| duty(Action::DisableEvents { events }, "scheduled events run on the new primary"));
+        .then(|| duty(Action::DisableEvents { events }, "the scheduled events have moved to the new primary"));
     feeds.chain(events).collect()
 }
 

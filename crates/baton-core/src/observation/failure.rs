@@ -51,14 +51,16 @@ impl FailureKind {
     #[must_use]
     pub fn hint(self) -> &'static str {
         match self {
-            Self::Refused => "is MySQL running there, and is the port right?",
-            Self::Silent => "is the server hung, or does a firewall drop what Baton sends?",
-            Self::Credentials => "check the Secret of spec.credentials, and the hosts that the account may come from",
-            Self::Saturated => "raise max_connections, or end connections",
+            Self::Refused => "check that MySQL is running and listens on this port",
+            Self::Silent => "check whether the server hangs or a firewall drops the operator's traffic",
+            Self::Credentials => {
+                "check the Secret in spec.credentials, and that the account may connect from the operator's pods"
+            }
+            Self::Saturated => "raise max_connections, or close unneeded connections",
             Self::Tls => "check spec.tls and the server's certificates",
-            Self::NotMysql => "something else answers: check the port",
-            Self::Address => "check the name, or name the server by its IP address",
-            Self::Statement => "check what Baton's account may do",
+            Self::NotMysql => "check the port, because the service that listens on it is not MySQL",
+            Self::Address => "check the host name and the network, or list the server by its IP address",
+            Self::Statement => "check the privileges of Baton's MySQL account",
         }
     }
 }
@@ -80,8 +82,8 @@ impl Failure {
     #[must_use]
     pub fn shown(&self) -> &str {
         match self.kind {
-            FailureKind::Silent => "no answer in time",
-            FailureKind::Address => "its name does not resolve, or there is no route to it",
+            FailureKind::Silent => "no response within the timeout",
+            FailureKind::Address => "the host name does not resolve, or there is no route to the host",
             _ => &self.message,
         }
     }

@@ -39,12 +39,15 @@ impl fmt::Display for Holder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { id, seconds, kind } = self;
         let does = match kind {
-            HolderKind::Writes => "has been writing",
-            HolderKind::Locks => "has held a lock on tables",
+            HolderKind::Writes => "has been running a write statement",
+            HolderKind::Locks => "has held a table lock",
             HolderKind::Uncommitted => {
                 return write!(f, "the transaction of connection {id}, open for {seconds} s, would be rolled back");
             }
         };
-        write!(f, "connection {id} {does} for {seconds} s, and everybody would wait for it")
+        write!(
+            f,
+            "connection {id} {does} for {seconds} s; SET GLOBAL read_only would wait for it and block all other writes"
+        )
     }
 }

@@ -143,13 +143,23 @@ impl fmt::Display for Lock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::GlobalRead(Some(id)) => {
-                write!(f, "connection {id} holds FLUSH TABLES WITH READ LOCK; wait for it or run KILL {id}")
+                write!(
+                    f,
+                    "connection {id} holds FLUSH TABLES WITH READ LOCK; wait until it is released, or run KILL \
+                     {id}"
+                )
             }
             Self::GlobalRead(None) => f.write_str(
-                "a session holds FLUSH TABLES WITH READ LOCK or a backup lock; wait for it or find it with SHOW PROCESSLIST",
+                "a session holds FLUSH TABLES WITH READ LOCK or a backup lock; wait until it is released, or find the \
+                 session with SHOW PROCESSLIST",
             ),
-            Self::Instance(id) => write!(f, "connection {id} holds LOCK INSTANCE FOR BACKUP; wait for it or run KILL {id}"),
-            Self::Table => f.write_str("the applier waits for a table metadata lock; find its holder with SHOW PROCESSLIST"),
+            Self::Instance(id) => {
+                write!(f, "connection {id} holds LOCK INSTANCE FOR BACKUP; wait until it is released, or run KILL {id}")
+            }
+            Self::Table => f.write_str(
+                "the applier thread waits for a table metadata lock; find the session that holds it with SHOW \
+                 PROCESSLIST",
+            ),
         }
     }
 }

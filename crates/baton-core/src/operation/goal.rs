@@ -17,9 +17,10 @@ use crate::{
 };
 
 /// Refusal message for changes to semi-sync that Baton manages.
-const MANAGED_SEMI_SYNC: &str = "Baton keeps semi-sync here: durability.mode";
+const MANAGED_SEMI_SYNC: &str =
+    "Baton manages semi-sync in this cluster (durability.mode is SemiSync); change spec.durability instead";
 /// The reason attached to every action of an operation.
-const REQUESTED: &str = "it was asked for";
+const REQUESTED: &str = "a user requested the change";
 
 /// The inputs for evaluating an operation.
 #[derive(Clone, Copy)]
@@ -49,7 +50,7 @@ pub(super) fn done() -> Next {
 
 /// Waits for a newer probe of the primary, which is needed to determine errant transactions.
 pub(super) fn await_comparison() -> Next {
-    Next::Wait("it is being compared with the primary".to_owned())
+    Next::Wait("the server's GTID set has not been compared with the primary's yet".to_owned())
 }
 
 impl<'a> Context<'a> {
@@ -90,16 +91,16 @@ impl<'a> Context<'a> {
     /// Returns the state of a cluster member, whether or not it responds.
     fn known(&self, addr: &ServerAddr) -> Result<&'a ServerState, Next> {
         let state = self.snapshot.servers.get(addr);
-        state.ok_or_else(|| Next::Never(format!("{addr} is no server of this cluster")))
+        state.ok_or_else(|| Next::Never(format!("{addr} is not a server of this cluster")))
     }
 
     /// Returns the observation of a server that can be changed: it responds, and is neither fenced nor being rebuilt.
     pub(super) fn answering(&self, addr: &ServerAddr) -> Result<&'a Observation, Next> {
         let state = self.known(addr)?;
-        let Some(seen) = state.answering() else { return Err(Next::Wait(format!("{addr} does not answer"))) };
+        let Some(seen) = state.answering() else { return Err(Next::Wait(format!("{addr} does not respond"))) };
         match () {
             () if self.policy.rebuilding.contains(addr) => Err(Next::Never(format!("{addr} is being rebuilt"))),
-            () if seen.settings.offline_mode => Err(Next::Never(format!("{addr} is fenced"))),
+            () if seen.settings.offline_mode => Err(Next::Never(format!("{addr} is fenced (offline_mode=ON)"))),
             () => Ok(seen),
         }
     }
@@ -115,7 +116,10 @@ impl<'a> Context<'a> {
         let few = u32::try_from(others).unwrap_or(u32::MAX) < durability.wait_count;
         let needed = few && durability.ackers.contains(addr) && self.acknowledges(addr);
         needed.then(|| {
-            refuse("commits on the primary wait for its acknowledgements: let another replica acknowledge first")
+            refuse(
+                "commits on the primary depend on this replica's semi-sync ACKs; enable semi-sync on another \
+                 replica first",
+            )
         })
     }
 
@@ -163,9 +167,10 @@ impl<'a> Context<'a> {
         }
         match self.needed(addr) {
             Some(needed) => needed,
-            None if self.policy.repair_replicas && !self.policy.maintenance.contains(addr) => {
-                refuse("Baton would start it again: put it under maintenance first")
-            }
+            None if self.policy.repair_replicas && !self.policy.maintenance.contains(addr) => refuse(
+                "Baton would restart replication, because repair.replicas is Repair; put the server under maintenance \
+                 first",
+            ),
             None => act(addr, Action::StopReplication),
         }
     }
@@ -177,10 +182,10 @@ impl<'a> Context<'a> {
         match () {
             () if seen.settings.closed() => done(),
             () if addr == self.primary.0 && self.last.filter(promoted).is_some_and(since) => {
-                refuse("it became the primary after that was asked for")
+                refuse("the server was promoted to primary after the operation was requested")
             }
             () if addr == self.primary.0 && self.policy.failover.read_only != Mode::DetectOnly => {
-                refuse("Baton would make the primary writable again: failover.readOnlyPrimary")
+                refuse("Baton would make the primary writable again, because failover.readOnlyPrimary is Automatic")
             }
             () => act(addr, Action::SetReadOnly),
         }
@@ -191,39 +196,48 @@ impl<'a> Context<'a> {
     fn set_writable(&self, addr: &ServerAddr, progress: &mut Course) -> Next {
         let (primary, seen) = self.primary;
         match () {
-            () if addr != primary => refuse("only the primary accepts writes: replace it with a MysqlSwitchover"),
+            () if addr != primary => {
+                refuse("only the primary can be made writable; to promote this server, create a MysqlSwitchover")
+            }
             () if seen.settings.writable() => done(),
             // The earlier attempt may have succeeded, and a user may have made the primary read-only again since.
-            () if progress.operation.begun => {
-                refuse("whoever began it did not say whether it was done: look, and ask again")
-            }
+            () if progress.operation.begun => refuse(
+                "the operation was interrupted and may already have taken effect; check the server, and create a new \
+                 MysqlOperation if needed",
+            ),
             () => match reopen::objection(self.snapshot, self.policy, addr, true) {
                 Some(reason) if progress.recorded => Next::Never(reason),
                 Some(reason) => Next::Wait(reason),
                 None if self.snapshot.at.since_ms(progress.since) >= MAKE_WRITABLE_MS => {
-                    refuse("the recovery that makes it writable did not: see the newest MysqlFailover")
+                    refuse("the recovery did not make the primary writable; see the newest MysqlFailover")
                 }
                 None => {
                     progress.opening = true;
-                    Next::Wait("it was not made writable in time".to_owned())
+                    Next::Wait("the primary was not made writable in time".to_owned())
                 }
             },
         }
     }
 
     fn await_acknowledgements(&self, addr: &ServerAddr, seen: &Observation, on: bool) -> Next {
-        let Some(source) = &seen.semi_sync.source else { return refuse("it has no plugin for that") };
+        let Some(source) = &seen.semi_sync.source else {
+            return refuse("the semi-sync plugin that this operation needs is not loaded on the server");
+        };
         let acking = self.snapshot.servers.keys().filter(|other| self.acknowledges(other)).count();
         let enough = u32::try_from(acking).unwrap_or(u32::MAX) >= source.wait_count;
         match () {
             () if self.policy.semi_sync.is_some() => refuse(MANAGED_SEMI_SYNC),
             () if source.enabled == on => done(),
-            () if on && addr != self.primary.0 => refuse("nobody acknowledges what a replica applies"),
-            () if on && !enough => refuse("too few replicas acknowledge: commits would wait"),
+            () if on && addr != self.primary.0 => refuse(
+                "source-side semi-sync can only be enabled on the primary; on a replica it would block the applier \
+                 thread",
+            ),
+            () if on && !enough => refuse("too few semi-sync replicas are connected, so commits would hang"),
             // Disabling semi-sync would confirm the waiting commits to their clients without an ACK.
-            () if !on && (source.waiting > 0 || !enough && seen.settings.writable()) => {
-                refuse("commits wait for acknowledgements, and would be acknowledged without")
-            }
+            () if !on && (source.waiting > 0 || !enough && seen.settings.writable()) => refuse(
+                "commits may be waiting for semi-sync ACKs, and disabling semi-sync would confirm them although no \
+                 replica has them",
+            ),
             () => act(addr, Action::SemiSyncSource { on, wait_count: source.wait_count }),
         }
     }
@@ -231,7 +245,7 @@ impl<'a> Context<'a> {
     fn acknowledge(&self, addr: &ServerAddr, seen: &Observation, on: bool, acted: bool) -> Next {
         match seen.semi_sync.replica_enabled {
             _ if self.policy.semi_sync.is_some() => refuse(MANAGED_SEMI_SYNC),
-            None => refuse("it has no plugin for that"),
+            None => refuse("the semi-sync plugin that this operation needs is not loaded on the server"),
             // The setting takes effect only when the receiver reconnects.
             Some(is) if is == on && (!on || acted || seen.semi_sync.replica_active) => done(),
             Some(_) if on => act(addr, Action::Acknowledge { on }),
@@ -251,10 +265,10 @@ impl<'a> Context<'a> {
             _ if acted => done(),
             _ if addr != self.primary.0 && self.primary.1.at < seen.at => await_comparison(),
             _ if addr != self.primary.0 && !self.errant(addr).is_empty() => {
-                refuse("it has transactions that the primary lacks, and they are nowhere but in its binary logs")
+                refuse("the server has errant transactions that can only be exported from its binary logs")
             }
             Some(disconnected) => {
-                Next::Never(format!("{disconnected}, a replica of it, is not connected and may need them"))
+                Next::Never(format!("the replica {disconnected} is not connected and may still need these binary logs"))
             }
             None => act(addr, Action::PurgeBinaryLogs { to }),
         }
@@ -263,17 +277,19 @@ impl<'a> Context<'a> {
     fn delay(&self, addr: &ServerAddr, seen: &Observation, seconds: u32, progress: &Course) -> Next {
         let stopped = |channel: &Channel| channel.receiver == Receiver::Stopped || !channel.applier_running;
         match () {
-            () if addr == self.primary.0 => refuse("it is the primary"),
+            () if addr == self.primary.0 => refuse("this operation does not apply to the primary"),
             // Check this only before the start, because the operation itself stops the threads.
-            () if !progress.begun() && seen.channels.iter().any(stopped) => refuse("it is stopped: start it first"),
+            () if !progress.begun() && seen.channels.iter().any(stopped) => {
+                refuse("replication is stopped; start it first with StartReplica")
+            }
             () if seen.channels.iter().all(|channel| channel.delay_s == u64::from(seconds)) => {
                 start(addr, seen, progress.acted)
             }
             // A failover could not rely on commits that only a delayed replica has. If Baton manages semi-sync, it
             // chooses another semi-sync replica itself where there is one.
-            () if seconds > 0 && self.policy.semi_sync.is_none() && self.acknowledges(addr) => {
-                refuse("it acknowledges for the primary: switch that off first (DisableSemiSyncReplica)")
-            }
+            () if seconds > 0 && self.policy.semi_sync.is_none() && self.acknowledges(addr) => refuse(
+                "the replica sends semi-sync ACKs to the primary; disable them first with DisableSemiSyncReplica",
+            ),
             () if let Some(needed) = self.needed(addr).filter(|_| seconds > 0) => needed,
             // A `STOP REPLICA` that timed out during a long transaction still takes effect afterwards, so start
             // replication again.
@@ -288,7 +304,7 @@ impl<'a> Context<'a> {
 fn flush(addr: &ServerAddr, seen: &Observation, to: Option<String>, acted: bool) -> Next {
     match () {
         () if acted => done(),
-        () if !seen.settings.log_bin => refuse("it has no binary log"),
+        () if !seen.settings.log_bin => refuse("binary logging is disabled (log_bin=OFF)"),
         () => act(addr, Action::FlushBinaryLogs { to }),
     }
 }
@@ -296,8 +312,8 @@ fn flush(addr: &ServerAddr, seen: &Observation, to: Option<String>, acted: bool)
 pub(super) fn start(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next {
     let runs = |channel: &Channel| channel.receiver != Receiver::Stopped && channel.applier_running;
     let errors = seen.channels.iter().flat_map(|channel| channel.applier_error.iter().chain(&channel.receiver_error));
-    match errors.map(|error| format!("it stopped with error {}: {}", error.code, error.message)).next() {
-        _ if seen.channels.is_empty() => refuse("it replicates from nobody: relocate it"),
+    match errors.map(|error| format!("replication stopped with error {}: {}", error.code, error.message)).next() {
+        _ if seen.channels.is_empty() => refuse("the server has no replication source; set one with Relocate"),
         _ if seen.channels.iter().all(runs) => done(),
         Some(error) if acted => Next::Never(error),
         _ => act(addr, Action::StartReplication),
@@ -306,10 +322,10 @@ pub(super) fn start(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next 
 
 fn restart(addr: &ServerAddr, seen: &Observation, acted: bool) -> Next {
     match () {
-        () if seen.channels.is_empty() => refuse("it replicates from nobody"),
+        () if seen.channels.is_empty() => refuse("the server has no replication source"),
         () if acted => done(),
         () if seen.channels.iter().any(|channel| !channel.applier_running) => {
-            refuse("its applier is stopped: start it first")
+            refuse("the applier thread is stopped; start it first with StartReplica")
         }
         () => act(addr, Action::RestartReceiver),
     }

@@ -18,7 +18,7 @@ use crate::{
 /// Maximum number of replicas that are repointed concurrently.
 const AT_ONCE: usize = 5;
 pub(super) const WOULD_BE_UNDONE: &str =
-    "Baton would have it replicate from the primary again: put it under maintenance first";
+    "Baton would repoint the server to the primary again; put the server under maintenance first";
 
 impl Context<'_> {
     pub(super) fn relocate(&self, addr: &ServerAddr, source: &ServerAddr) -> Next {
@@ -33,8 +33,14 @@ impl Context<'_> {
             return arrived(addr, channel);
         }
         match () {
-            () if addr == self.primary.0 => return refuse("it is the primary: make a MysqlSwitchover"),
-            () if self.snapshot.leads_to(source, addr) => return Next::Never(format!("{source} replicates from it")),
+            () if addr == self.primary.0 => {
+                return refuse("the server is the primary; to replace it, create a MysqlSwitchover");
+            }
+            () if self.snapshot.leads_to(source, addr) => {
+                return Next::Never(format!(
+                    "{source} replicates from this server, so the move would create a replication loop"
+                ));
+            }
             () if let Some(reason) = self.unfit(source) => return Next::Never(format!("{source}: {reason}")),
             () if source == self.primary.0 => {}
             () if let Some(needed) = self.needed(addr) => return needed,
@@ -61,7 +67,7 @@ impl Context<'_> {
         let known = || self.topology.replicas(server).filter(|addr| *addr != source).cloned().collect();
         let wanted: &BTreeSet<_> = progress.wanted.get_or_insert_with(known);
         if source == server {
-            return refuse("they replicate from it");
+            return refuse("the replicas already replicate from this server");
         }
         let (mut due, mut waits, mut left, mut moved) = (Vec::new(), None, Vec::new(), 0);
         for addr in wanted {
@@ -82,7 +88,7 @@ impl Context<'_> {
         let first = due.iter().find(|duty| acks(duty)).map(|duty| duty.server.clone());
         due.retain(|duty| !acks(duty) || first.as_ref() == Some(&duty.server));
         due.truncate(AT_ONCE);
-        let left = if left.is_empty() { String::new() } else { format!("not moved: {}", left.join(", ")) };
+        let left = if left.is_empty() { String::new() } else { format!("replicas not moved: {}", left.join(", ")) };
         match waits {
             _ if !due.is_empty() => Next::Do(due),
             Some(reason) => Next::Wait(reason),
@@ -113,10 +119,10 @@ impl Context<'_> {
                 self.relocate_replicas(&leader, progress)
             }
             None if self.answering(self.server).is_err() => {
-                refuse("it does not answer: RelocateReplicas moves them away")
+                refuse("the server does not respond; move its replicas with RelocateReplicas instead")
             }
             None if replicas.len() < 2 => done(),
-            None => refuse("none of its replicas can follow another"),
+            None => refuse("none of the server's replicas can be a source for the others"),
         }
     }
 
@@ -124,24 +130,28 @@ impl Context<'_> {
         let (primary, at_primary) = self.primary;
         let below = |channel: &Channel| self.snapshot.source_of(channel) == Some(primary);
         match &at_primary.channels[..] {
-            _ if addr == primary => return refuse("it is the primary"),
+            _ if addr == primary => return refuse("this operation does not apply to the primary"),
             [channel] if self.snapshot.source_of(channel) == Some(addr) => {
                 if !at_old_address(channel, addr) {
                     return arrived(primary, channel);
                 }
             }
             [] => {}
-            _ => return refuse("the primary replicates from another server"),
+            _ => return refuse("the primary already replicates from another server"),
         }
         match () {
             () if !matches!(&seen.channels[..], [channel] if below(channel)) => {
-                refuse("it does not replicate from the primary alone")
+                refuse("the server must replicate directly from the primary and from no other source")
             }
-            () if !seen.settings.closed() => refuse("it accepts writes: both would"),
+            () if !seen.settings.closed() => {
+                refuse("the server is writable, so both co-primaries would accept writes; make it read-only first")
+            }
             // The primary would replicate any errant transactions of the server.
             () if let Some(reason) = self.unfit(addr) => Next::Never(reason),
             () => match obstacle(at_primary, seen, at_primary) {
-                Some(obstacle) => Next::Never(format!("the primary cannot follow it: {}", obstacle.reason())),
+                Some(obstacle) => {
+                    Next::Never(format!("the primary cannot become a replica of this server: {}", obstacle.reason()))
+                }
                 None => act(primary, Action::Repoint { source: addr.clone(), semi_sync: None }),
             },
         }
@@ -173,9 +183,11 @@ fn arrived(addr: &ServerAddr, channel: &Channel) -> Next {
     match (&channel.receiver_error, channel.receiver) {
         (_, Receiver::Running) => done(),
         (Some(error), Receiver::Stopped) => {
-            Next::Never(format!("its receiver stopped with error {}: {}", error.code, error.message))
+            Next::Never(format!("the receiver thread stopped with error {}: {}", error.code, error.message))
         }
         (None, Receiver::Stopped) => act(addr, Action::StartReplication),
-        (_, Receiver::Connecting) => Next::Wait("it is not connected to its source yet".to_owned()),
+        (_, Receiver::Connecting) => {
+            Next::Wait("the receiver thread has not connected to the new source yet".to_owned())
+        }
     }
 }

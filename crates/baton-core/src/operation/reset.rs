@@ -19,8 +19,8 @@ use crate::{
 };
 
 /// Suffix for the message of every failure that may have left the server without GTIDs.
-pub(super) const RESTORE_HINT: &str =
-    " (if it has its data and no GTIDs, set gtid_purged to status.kept.gtids before it starts)";
+pub(super) const RESTORE_HINT: &str = " (if the server still has its data but an empty GTID set, set gtid_purged to status.kept.gtids of this \
+     MysqlOperation before you start replication)";
 
 /// The state to restore after a GTID reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,15 +39,22 @@ impl Context<'_> {
         let stopped = seen.channels.iter().all(Channel::stopped);
         let maria = [seen, at_primary].iter().any(|one| one.identity.version.flavor == Flavor::MariaDb);
         match &progress.operation.kept {
-            _ if addr == primary => return refuse("it is the primary"),
-            _ if maria => return refuse("MariaDB has no such transactions"),
-            Some(kept) if kept.uuid != seen.identity.uuid => return refuse("another server is at its address now"),
+            _ if addr == primary => return refuse("this operation does not apply to the primary"),
+            _ if maria => return refuse("this operation is not supported on MariaDB"),
+            Some(kept) if kept.uuid != seen.identity.uuid => {
+                return refuse("a server with a different server_uuid now responds at this address");
+            }
             Some(kept) if has.contains(&kept.gtids) => {}
             Some(kept) if has.is_empty() && stopped => return reset(&kept.gtids),
             Some(_) if has.is_empty() => return act(addr, Action::StopReplication),
-            Some(_) => return refuse("it has lost its GTIDs, and has committed others since: rebuild it"),
+            Some(_) => {
+                return refuse("the server lost its GTID set and has committed other transactions since; rebuild it");
+            }
             None if has.is_empty() && !at_primary.executed.is_empty() => {
-                return refuse("it has no GTIDs: where a reset took them, status.kept.gtids of that has them");
+                return refuse(
+                    "the server's GTID set is empty; if an earlier reset cleared it, restore it from \
+                     status.kept.gtids of that MysqlOperation",
+                );
             }
             None => {}
         }
@@ -62,7 +69,10 @@ impl Context<'_> {
             (Some(objection), _) => return objection,
             // The persisted set is never replaced, so no leader can act on an outdated version of it.
             (_, Some(kept)) if kept.gtids != gtids => {
-                return refuse("it or the primary has changed meanwhile: ask again");
+                return refuse(
+                    "the GTID set of the server or of the primary changed during the operation; create a new \
+                     MysqlOperation",
+                );
             }
             _ if !stopped => return act(addr, Action::StopReplication),
             (_, Some(_)) => {}
@@ -81,18 +91,23 @@ impl Context<'_> {
         };
         Some(refuse(match () {
             () if self.replaced(addr) || last.is_some_and(|last| last.left().any(|left| left == addr)) => {
-                "it was the primary, or was to be, and clients may know of them: see its quarantine"
+                "the server is the old primary or an abandoned failover candidate, so its errant transactions may be \
+                 confirmed writes; see status.quarantined of the MysqlCluster"
             }
             () if old.is_some_and(|uuid| !errant.of_source(uuid).is_empty()) => {
-                "the old primary wrote them, and clients may know of them: see its quarantine"
+                "the errant transactions originate on the old primary and may be confirmed writes; see \
+                 status.quarantined of the MysqlCluster"
             }
             () if self.topology.replicas(addr).next().is_some() || !seen.downstream.is_empty() => {
-                "it has replicas, which need its binary logs: move them first"
+                "the server has replicas that need its binary logs; move them first with RelocateReplicas"
             }
-            () if !seen.channels.iter().all(brings_none) => "its source may have them too, and would send them again",
-            () if !seen.settings.closed() => "it accepts writes: make it read-only first",
+            () if !seen.channels.iter().all(brings_none) => {
+                "the server's source may also have the errant transactions, and would send them again"
+            }
+            () if !seen.settings.closed() => "the server is writable; make it read-only first",
             () if !self.policy.maintenance.contains(addr) => {
-                "nothing may start it while it has no GTIDs: put it under maintenance or downtime first"
+                "replication must not start while the GTID set is being reset; put the server under maintenance or \
+                 downtime first"
             }
             () => return self.needed(addr),
         }))
@@ -107,9 +122,11 @@ impl Context<'_> {
         };
         match () {
             () if !progress.begun() => done(),
-            () if seen.channels.is_empty() || !seen.channels.iter().all(below) => {
-                Next::Done("it is not started, as it is not below the primary: relocate it".to_owned())
-            }
+            () if seen.channels.is_empty() || !seen.channels.iter().all(below) => Next::Done(
+                "replication was not restarted, because the server does not replicate from the current \
+                     primary; repoint it with Relocate"
+                    .to_owned(),
+            ),
             () => start(addr, seen, started),
         }
     }

@@ -72,7 +72,7 @@ fn run_to_end(cluster: &mut Cluster, policy: &Policy, server: &str, task: Task) 
             progress.acted(snapshot.at, &server, None);
         }
     }
-    panic!("it never ends: {progress:?}");
+    panic!("the operation did not finish: {progress:?}");
 }
 
 fn succeeds(cluster: &mut Cluster, server: &str, task: Task) -> Vec<String> {
@@ -96,22 +96,26 @@ fn source_of(cluster: &Cluster, server: &str) -> Option<String> {
 fn relocate_repoints_replicas_and_refuses_invalid_sources() {
     let mut cluster = Cluster::primary_and_replicas(3);
     assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(Some(addr("r2")))), ["Repoint r1:3306"]);
-    assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(Some(addr("r2")))), [""; 0], "it is there");
+    assert_eq!(
+        succeeds(&mut cluster, "r1", Task::Relocate(Some(addr("r2")))),
+        [""; 0],
+        "the replica already has this source"
+    );
     let ring = refused(&mut cluster, "r2", Task::Relocate(Some(addr("r1"))));
-    assert_eq!(ring, "r1:3306 replicates from it");
+    assert_eq!(ring, "r1:3306 replicates from this server, so the move would create a replication loop");
     assert_eq!(succeeds(&mut cluster, "r2", Task::RelocateReplicas(None)), ["Repoint r1:3306"]);
     assert_eq!(source_of(&cluster, "r1").as_deref(), Some("p"));
     assert!(refused(&mut cluster, "p", Task::Relocate(Some(addr("r1")))).contains("MysqlSwitchover"));
     for task in [Task::Relocate(None), Task::RelocateReplicas(None)] {
-        assert_eq!(refused(&mut cluster, "x", task), "x:3306 is no server of this cluster");
+        assert_eq!(refused(&mut cluster, "x", task), "x:3306 is not a server of this cluster");
     }
     cluster.server("r3").observation.settings.log_replica_updates = false;
     assert_eq!(
         refused(&mut cluster, "r1", Task::Relocate(Some(addr("r3")))),
-        "r3:3306: it does not log replicated transactions"
+        "r3:3306: replicated transactions are not written to the binary log (log_replica_updates=OFF)"
     );
     cluster.fail("r3", FailureKind::Silent);
-    assert_eq!(refused(&mut cluster, "r1", Task::Relocate(Some(addr("r3")))), "r3:3306 does not answer");
+    assert_eq!(refused(&mut cluster, "r1", Task::Relocate(Some(addr("r3")))), "r3:3306 does not respond");
 }
 
 #[test]
@@ -126,7 +130,7 @@ fn regroup_picks_the_most_advanced_replica_and_reports_those_not_moved() {
     old.settings.log_replica_updates = false;
     let (phase, left, steps) = run_to_end(&mut cluster, &policy(), "p", Task::Regroup);
     assert_eq!((phase, steps), (Phase::Succeeded, vec!["Repoint r1:3306".to_owned(), "Repoint r3:3306".to_owned()]));
-    assert_eq!(left, "not moved: r4:3306 (its version is older than the new source's)");
+    assert_eq!(left, "replicas not moved: r4:3306 (the replica runs an older version than the new source)");
     assert_eq!(source_of(&cluster, "r3").as_deref(), Some("r2"));
 }
 
@@ -136,11 +140,11 @@ fn semi_sync_replica_that_commits_depend_on_is_not_stopped_or_moved() {
     cluster.semi_sync(2);
     for task in [Task::StopReplica, Task::Detach, Task::Relocate(Some(addr("r2"))), Task::Acknowledge(false)] {
         let why = refused(&mut cluster, "r1", task);
-        assert!(why.starts_with("commits on the primary wait for its acknowledgements"), "{why}");
+        assert!(why.starts_with("commits on the primary depend on this replica's semi-sync ACKs"), "{why}");
     }
     cluster.semi_sync(1);
     assert_eq!(succeeds(&mut cluster, "r1", Task::StopReplica), ["StopReplication r1:3306"]);
-    assert!(refused(&mut cluster, "r2", Task::StopReplica).starts_with("commits on the primary wait"));
+    assert!(refused(&mut cluster, "r2", Task::StopReplica).starts_with("commits on the primary depend on"));
     assert_eq!(succeeds(&mut cluster, "r1", Task::StartReplica), ["StartReplication r1:3306"]);
     // Only one semi-sync replica is moved, and no other follows it.
     let (phase, left, steps) = run_to_end(&mut cluster, &policy(), "p", Task::RelocateReplicas(Some(addr("r2"))));
@@ -162,10 +166,16 @@ fn thread_and_read_only_operations_reach_their_goal_or_are_refused() {
     let mut cluster = Cluster::primary_and_replicas(2);
     assert_eq!(succeeds(&mut cluster, "r1", Task::RestartReplica), ["RestartReceiver r1:3306"]);
     assert_eq!(succeeds(&mut cluster, "r1", Task::Detach), ["ForgetSource r1:3306"]);
-    assert_eq!(refused(&mut cluster, "r1", Task::StartReplica), "it replicates from nobody: relocate it");
+    assert_eq!(
+        refused(&mut cluster, "r1", Task::StartReplica),
+        "the server has no replication source; set one with Relocate"
+    );
     assert_eq!(succeeds(&mut cluster, "r1", Task::Relocate(None)), ["Repoint r1:3306"]);
     assert_eq!(succeeds(&mut cluster, "r1", Task::SetReadOnly), [""; 0]);
-    assert_eq!(refused(&mut cluster, "r1", Task::Acknowledge(true)), "it has no plugin for that");
+    assert_eq!(
+        refused(&mut cluster, "r1", Task::Acknowledge(true)),
+        "the semi-sync plugin that this operation needs is not loaded on the server"
+    );
     let mut spec = policy();
     spec.repair_replicas = true;
     assert!(run_to_end(&mut cluster, &spec, "r1", Task::StopReplica).1.contains("under maintenance first"));
@@ -174,7 +184,7 @@ fn thread_and_read_only_operations_reach_their_goal_or_are_refused() {
     spec.failover.read_only = Mode::Automatic;
     assert!(run_to_end(&mut cluster, &spec, "p", Task::SetReadOnly).1.contains("failover.readOnlyPrimary"));
     cluster.server("r2").observation.settings.offline_mode = true;
-    assert_eq!(refused(&mut cluster, "r2", Task::SetReadOnly), "r2:3306 is fenced");
+    assert_eq!(refused(&mut cluster, "r2", Task::SetReadOnly), "r2:3306 is fenced (offline_mode=ON)");
 }
 
 /// Returns the record of a failover from `old` to `new` that began at the wall-clock time `began_ms`.
@@ -198,7 +208,7 @@ fn set_read_only_is_refused_if_the_server_was_promoted_after_the_request() {
     let mut requested = progress("p", Task::SetReadOnly);
     requested.operation.asked_ms = 5_000;
     let after = compared(&mut cluster, requested.clone(), &failover("r1", "p", 6_000));
-    assert_eq!(after, "it became the primary after that was asked for");
+    assert_eq!(after, "the server was promoted to primary after the operation was requested");
     assert_eq!(compared(&mut cluster, requested, &failover("r1", "p", 4_000)), "SetReadOnly");
 }
 
@@ -214,7 +224,11 @@ fn inject_empty_is_refused_if_the_old_primary_has_the_transactions() {
     cluster.look();
     cluster.advance(200);
     let message = compared(&mut cluster, progress("r1", Task::InjectEmpty), &failover("r2", "p", 1));
-    assert_eq!(message, "the old primary has them too, and would follow without their rows");
+    assert_eq!(
+        message,
+        "the old primary also has these errant transactions, and would then rejoin although the other servers lack \
+         their rows"
+    );
 }
 
 #[test]
@@ -237,7 +251,11 @@ fn only_the_primary_is_made_writable_and_not_by_an_action() {
             assert_eq!((due.len(), progress.needs_record(&due)), (0, server == "p" && !recorded));
             let opens = progress.opens(snapshot.at);
             assert_eq!(opens, Some(&addr("p")).filter(|_| server == "p" && recorded));
-            assert_eq!(progress.opens(snapshot.at.plus_ms(MAKE_WRITABLE_MS)), None, "nobody waits for it for ever");
+            assert_eq!(
+                progress.opens(snapshot.at.plus_ms(MAKE_WRITABLE_MS)),
+                None,
+                "the request for a recovery expires"
+            );
             progress.record();
         }
     }
@@ -260,16 +278,23 @@ fn resumed_set_writable_fails_instead_of_repeating() {
 fn source_semi_sync_is_toggled_only_with_enough_semi_sync_replicas() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let (on, off) = (Task::AwaitAcknowledgements(true), Task::AwaitAcknowledgements(false));
-    assert_eq!(refused(&mut cluster, "p", on.clone()), "it has no plugin for that");
+    assert_eq!(
+        refused(&mut cluster, "p", on.clone()),
+        "the semi-sync plugin that this operation needs is not loaded on the server"
+    );
     cluster.semi_sync(1);
     assert_eq!(succeeds(&mut cluster, "p", off.clone()), ["SemiSyncSource p:3306"]);
     assert_eq!(succeeds(&mut cluster, "p", on.clone()), ["SemiSyncSource p:3306"]);
     assert_eq!(succeeds(&mut cluster, "p", off), ["SemiSyncSource p:3306"]);
     ["r1", "r2"].into_iter().for_each(|name| cluster.server(name).observation.semi_sync.replica_active = false);
-    assert_eq!(refused(&mut cluster, "p", on), "too few replicas acknowledge: commits would wait");
+    assert_eq!(refused(&mut cluster, "p", on), "too few semi-sync replicas are connected, so commits would hang");
     cluster.server("p").observation.semi_sync.source.as_mut().unwrap().enabled = true;
     let off = refused(&mut cluster, "p", Task::AwaitAcknowledgements(false));
-    assert_eq!(off, "commits wait for acknowledgements, and would be acknowledged without");
+    assert_eq!(
+        off,
+        "commits may be waiting for semi-sync ACKs, and disabling semi-sync would confirm them although no replica \
+         has them"
+    );
 }
 
 #[test]
@@ -277,10 +302,13 @@ fn make_co_primary_requires_a_read_only_replica() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.server("r2").observation.settings.super_read_only = false;
     cluster.server("r2").observation.settings.read_only = false;
-    assert_eq!(refused(&mut cluster, "r2", Task::MakeCoPrimary), "it accepts writes: both would");
+    assert_eq!(
+        refused(&mut cluster, "r2", Task::MakeCoPrimary),
+        "the server is writable, so both co-primaries would accept writes; make it read-only first"
+    );
     assert_eq!(succeeds(&mut cluster, "r1", Task::MakeCoPrimary), ["Repoint p:3306"]);
     assert_eq!(source_of(&cluster, "p").as_deref(), Some("r1"));
-    assert_eq!(refused(&mut cluster, "r2", Task::MakeCoPrimary), "the primary replicates from another server");
+    assert_eq!(refused(&mut cluster, "r2", Task::MakeCoPrimary), "the primary already replicates from another server");
 }
 
 #[test]
@@ -290,7 +318,10 @@ fn failing_transaction_is_skipped_and_errant_ones_are_injected_empty() {
         seen.executed = seen.executed.union(&transactions(2, 3));
     };
     let mut cluster = Cluster::primary_and_replicas(2);
-    assert_eq!(refused(&mut cluster, "r1", Task::SkipTransaction), "its applier did not stop with an error");
+    assert_eq!(
+        refused(&mut cluster, "r1", Task::SkipTransaction),
+        "there is no transaction to skip, because the applier thread has not stopped with an error"
+    );
     let channel = &mut cluster.server("r1").observation.channels[0];
     channel.applier_running = false;
     channel.applier_error = Some(ThreadError { code: 1062, message: "Duplicate entry".to_owned() });
@@ -303,12 +334,12 @@ fn failing_transaction_is_skipped_and_errant_ones_are_injected_empty() {
         seen.executed = seen.executed.union(&transactions(2, last));
     };
     again(&mut cluster, 4);
-    assert!(refused(&mut cluster, "r1", Task::InjectEmpty).contains("may have been the primary"));
+    assert!(refused(&mut cluster, "r1", Task::InjectEmpty).contains("may be a former primary"));
     let mut sure = policy();
     sure.maintenance.insert(addr("r1"));
     again(&mut cluster, 100);
     let (phase, left, steps) = run_to_end(&mut cluster, &sure, "r1", Task::InjectEmpty);
-    assert_eq!((phase, left.as_str(), steps.len()), (Phase::Succeeded, "", 2), "a few at a time");
+    assert_eq!((phase, left.as_str(), steps.len()), (Phase::Succeeded, "", 2), "transactions are injected in batches");
 }
 
 #[test]
@@ -352,9 +383,9 @@ fn purge_is_refused_for_disconnected_replicas_and_errant_transactions() {
     assert_eq!(succeeds(&mut cluster, "p", purge()), ["PurgeBinaryLogs p:3306"]);
     let seen = &mut cluster.server("r1").observation;
     seen.executed = seen.executed.union(&transactions(2, 3));
-    assert!(refused(&mut cluster, "r1", purge()).contains("nowhere but in its binary logs"));
+    assert!(refused(&mut cluster, "r1", purge()).contains("can only be exported from its binary logs"));
     cluster.lose_source("r2");
-    assert!(refused(&mut cluster, "p", purge()).starts_with("r2:3306, a replica of it, is not connected"));
+    assert!(refused(&mut cluster, "p", purge()).starts_with("the replica r2:3306 is not connected"));
 }
 
 #[test]
@@ -367,7 +398,10 @@ fn operation_fails_with_the_last_error_after_repeated_failures() {
     for _ in 0..FAILURES_MAX {
         let due = progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);
         progress.started(snapshot.at, &due[0].server, due[0].action.clone());
-        assert!(progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty(), "one at a time");
+        assert!(
+            progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None).is_empty(),
+            "only one action runs at a time"
+        );
         progress.acted(snapshot.at, &addr("r1"), Some(&reason()));
     }
     progress.pass(&snapshot, &Topology::of(&snapshot), &policy(), None);

@@ -27,12 +27,12 @@ const CACHE_MAX: usize = 16 * 1024;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PatternError {
     /// The pattern cannot be parsed.
-    #[error("is not a regular expression that Baton can use")]
+    #[error("is not a valid regular expression")]
     Syntax,
     /// The patterns are too large together.
     #[error(
-        "exceeds the limit of {SIZE_MAX} characters for all patterns of the field, with counted repetitions written out; \
-         use * or + instead of large counts"
+        "exceeds the limit of {SIZE_MAX} characters for all patterns of the field, with counted repetitions written \
+         out; use * or + instead of large counts"
     )]
     TooLarge,
     /// The patterns with Unicode classes are too long together.

@@ -101,7 +101,7 @@ fn any_gap_in_the_proof_means_commits_may_have_been_confirmed() {
         ("may fall back", |record| record.lossless = false),
         ("one of two stopped", |record| record.steps.truncate(1)),
         ("the same one twice", |record| record.steps[1].server = addr("r1")),
-        ("an unknown acker", |record| record.unknown_ackers = 1),
+        ("an unknown semi-sync replica", |record| record.unknown_ackers = 1),
         ("stopped too late", |record| record.steps[1].started_ms = 48),
         ("not stopped", |record| record.steps[1].outcome = Outcome::Failed("no answer".to_owned())),
         ("loss unknown", |record| record.lost = Some(Loss::Unknown)),
@@ -123,7 +123,11 @@ fn old_primary_that_returns_writable_may_have_confirmed_commits() {
     let open = &mut cluster.server("p").observation.settings;
     (open.super_read_only, open.read_only) = (false, false);
     let found = evaluated(&mut cluster, &record);
-    assert_eq!((found[0].acknowledged, found[0].extra.clone()), (Acknowledged::Possible, None), "it may become more");
+    assert_eq!(
+        (found[0].acknowledged, found[0].extra.clone()),
+        (Acknowledged::Possible, None),
+        "the errant set may still grow"
+    );
     cluster.server("p").observation.settings = settings;
     let found = evaluated(&mut cluster, &record);
     assert_eq!(found[0].acknowledged, Acknowledged::Possible, "{}", found[0].reason);
@@ -157,16 +161,16 @@ fn errant_transactions_on_a_replica_count_as_possibly_confirmed() {
     assert_eq!(
         (found.len(), found[0].record.clone(), found[0].extra.clone()),
         (1, None, None),
-        "it was only just seen"
+        "the errant set was only just found"
     );
     assert_eq!(found[0].acknowledged, Acknowledged::Possible);
     for _ in 0..31 {
         cluster.advance(1000);
         probe(&mut cluster);
     }
-    assert_eq!(probe(&mut cluster)[0].extra, Some(errant), "it has been the same for a while");
+    assert_eq!(probe(&mut cluster)[0].extra, Some(errant), "the errant set has been unchanged long enough");
     cluster.server("r1").observation.executed = executed.union(&transactions(2, 5));
-    assert_eq!(probe(&mut cluster)[0].extra, None, "it grows");
+    assert_eq!(probe(&mut cluster)[0].extra, None, "the errant set has grown");
 }
 
 proptest! {

@@ -43,13 +43,17 @@ impl Plan<'_> {
     fn locked(&self) -> Option<String> {
         let (chosen, seen) = self.chosen;
         if let Some(lock) = seen.setup.lock.filter(|lock| lock.blocks_commits()) {
-            return Some(format!("{chosen} would be promoted but cannot commit: {lock}"));
+            return Some(format!("a failover would choose {chosen}, but commits on it would be blocked: {lock}"));
         }
         let (stuck, free): (Vec<_>, Vec<_>) =
             self.semi_sync_replicas().partition(|(_, seen)| seen.setup.lock.is_some() && !seen.repoints_live());
         let enough = u32::try_from(free.len()).is_ok_and(|free| free >= self.durability.wait_count);
         let (addr, seen) = stuck.first().filter(|_| !enough)?;
-        Some(format!("commits on {chosen} would wait for the semi-sync replica {addr}: {}", seen.setup.lock?))
+        Some(format!(
+            "a failover would choose {chosen}, but commits on it would wait for the locked semi-sync replica {addr}: \
+             {}",
+            seen.setup.lock?
+        ))
     }
 
     fn missing_rights(&self) -> Option<String> {
@@ -57,7 +61,8 @@ impl Plan<'_> {
         let (addr, seen) = needed.find(|(_, seen)| !seen.lacks.is_empty())?;
         let rights = seen.lacks.join(", ");
         Some(format!(
-            "{} would be promoted, but Baton's account lacks privileges on {addr}; run GRANT {rights} ON *.* for it",
+            "a failover would choose {}, but Baton's account lacks privileges on {addr}; run GRANT {rights} ON *.* \
+             for that account",
             self.chosen.0
         ))
     }
@@ -67,10 +72,14 @@ impl Plan<'_> {
         let (chosen, source) = self.chosen;
         let cannot_follow = |(addr, seen): (&ServerAddr, &Observation)| {
             let (own, new) = (seen.identity.version, source.identity.version);
-            let older =
-                (own.series() < new.series()).then(|| format!("it runs {own}, which is older than {new}; upgrade it"));
+            let older = (own.series() < new.series()).then(|| {
+                format!(
+                    "the replica runs version {own}, which is older than the new primary's {new}; upgrade the replica"
+                )
+            });
             let reason = candidate::incompatibility(seen, source).or(older)?;
-            candidate::works(self.policy, addr, seen).then(|| format!("{addr} could not follow {chosen}: {reason}"))
+            candidate::works(self.policy, addr, seen)
+                .then(|| format!("{addr} could not replicate from {chosen} after a failover: {reason}"))
         };
         self.others().find_map(cannot_follow)
     }
@@ -78,6 +87,6 @@ impl Plan<'_> {
     fn unchecked(&self) -> Option<String> {
         let (addr, _) =
             [self.chosen].into_iter().chain(self.semi_sync_replicas()).find(|(_, seen)| seen.setup.pending)?;
-        Some(format!("a failover would start, but the configuration of {addr} has not been read yet"))
+        Some(format!("a failover would start, but Baton has not read the configuration of {addr} yet"))
     }
 }

@@ -271,7 +271,7 @@ fn not_moved_message(left: &[(&ServerAddr, &Fate)]) -> String {
     let more = left.len().saturating_sub(NAMED_MAX);
     match (named.is_empty(), more) {
         (true, _) => String::new(),
-        (false, 0) => format!("not moved: {}", named.join(", ")),
-        (false, more) => format!("not moved: {}, and {more} more", named.join(", ")),
+        (false, 0) => format!("replicas not moved: {}", named.join(", ")),
+        (false, more) => format!("replicas not moved: {}, and {more} more", named.join(", ")),
     }
 }

@@ -39,20 +39,23 @@ pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observati
     if replica.identity.version.flavor == Flavor::MariaDb {
         // A MariaDB source rejects a replica whose position it has not reached yet.
         let there = source.executed.contains(&own);
-        return (!there).then(|| Obstacle::NotYet("it is ahead of the new source".to_owned()));
+        return (!there)
+            .then(|| Obstacle::NotYet("the replica is ahead of the new source, which must catch up first".to_owned()));
     }
     let known = source.total().union(&primary.executed).union(&primary.originated(&own));
     let extra = own.subtract(&known);
     let lost_by_source = own.of_source(&source.identity.uuid).subtract(&source.executed);
     match () {
-        () if !extra.is_empty() => never("it has transactions that neither the new source nor the primary has"),
+        () if !extra.is_empty() => {
+            never("the replica has transactions that neither the new source nor the primary has")
+        }
         // A source rejects a replica that has more of the source's own transactions than the source has (error 1236).
         // The primary is exempt, because it may still be committing them.
         () if !lost_by_source.is_empty() && source.identity.uuid != primary.identity.uuid => {
-            never("it has transactions of the new source that this one has lost")
+            never("the replica has transactions that originate on the new source but are missing there")
         }
         () if !own.contains(&source.purged) => {
-            never("it lacks transactions whose binary logs the new source no longer has")
+            never("the replica needs transactions that the new source has purged from its binary logs")
         }
         () => None,
     }
@@ -64,19 +67,23 @@ fn incompatibility(replica: &Observation, source: &Observation) -> Option<&'stat
     let logs = replica.settings.log_bin && replica.settings.log_replica_updates;
     match () {
         () if replica.identity.version.flavor != source.identity.version.flavor => {
-            Some("the new source is of another make")
+            Some("one server is MySQL and the other is MariaDB")
         }
-        () if replica.identity.server_id == source.identity.server_id => Some("it has the new source's server_id"),
-        () if replica.identity.uuid == source.identity.uuid => Some("it has the new source's server_uuid"),
+        () if replica.identity.server_id == source.identity.server_id => {
+            Some("the replica has the same server_id as the new source")
+        }
+        () if replica.identity.uuid == source.identity.uuid => {
+            Some("the replica has the same server_uuid as the new source")
+        }
         () if replica.identity.version.series() < source.identity.version.series() => {
-            Some("its version is older than the new source's")
+            Some("the replica runs an older version than the new source")
         }
         () if logs && replica.settings.binlog_format < source.settings.binlog_format => {
-            Some("it logs in a format that cannot follow the new source's")
+            Some("the replica's binlog_format cannot log the events of the new source's binlog_format")
         }
-        () if !gtid(replica) || !gtid(source) || replica.channels.iter().any(|channel| !channel.auto_position) => {
-            Some("it replicates by file and position: where it stands in another binary log is not known")
-        }
+        () if !gtid(replica) || !gtid(source) || replica.channels.iter().any(|channel| !channel.auto_position) => Some(
+            "GTID auto-positioning is not in use, and a binary log file and position is not valid on another source",
+        ),
         () => None,
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{id::ServerAddr, recovery::Phase};
+use crate::{id::ServerAddr, recovery::Phase, wording::duration};
 
 /// Initial backoff before replicas that were not moved are retried, in milliseconds.
 const BACKOFF_MS: u64 = 30_000;
@@ -46,7 +46,10 @@ pub fn held(history: &[Earlier], block_ms: u64, lost: &ServerAddr, movable: &BTr
     let doublings = u32::try_from(recent.len().saturating_sub(1)).unwrap_or(u32::MAX);
     let backoff_ms = BACKOFF_MS.saturating_mul(2u64.saturating_pow(doublings)).min(block_ms);
     let wait_ms = if left_over { backoff_ms } else { block_ms };
-    (newest.age_ms < wait_ms).then(|| format!("{} moved some a short while ago; acknowledge it or wait", newest.record))
+    let (name, length) = (&newest.record, duration(wait_ms));
+    (newest.age_ms < wait_ms).then(|| {
+        format!("relocation {name} started a {length} cooldown; wait, or clear it with `kubectl baton ack {name}`")
+    })
 }
 
 /// Returns the number of the cluster's next relocation record, based on the names of the existing ones.
@@ -94,7 +97,7 @@ mod tests {
     fn unmoved_replicas_are_retried_with_exponential_backoff() {
         assert!(holds(&[earlier(1, 29_000, &["r1"])], &["r1"]));
         assert!(!holds(&[earlier(1, 30_000, &["r1"])], &["r1"]));
-        assert!(holds(&[earlier(1, 30_000, &["r1"])], &["r1", "r2"]), "r2 was moved, and is back");
+        assert!(holds(&[earlier(1, 30_000, &["r1"])], &["r1", "r2"]), "r2 was moved and has returned");
         let twice = [earlier(1, 95_000, &["r1"]), earlier(2, 59_000, &["r1"])];
         assert!(holds(&twice, &["r1"]));
         assert!(!holds(&[earlier(1, 95_000, &["r1"]), earlier(2, 60_000, &["r1"])], &["r1"]));

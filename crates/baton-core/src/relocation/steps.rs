@@ -20,15 +20,18 @@ pub fn toward(seen: &Observation, source: &ServerAddr) -> Result<(Action, &'stat
     let keeps = seen.identity.version.can_repoint_receiver_alone() && channel.applier_running && channel.auto_position;
     if keeps || channel.drained(&seen.executed) {
         let action = Action::Repoint { source: source.clone(), semi_sync: None };
-        return Ok((action, "it is to follow another source"));
+        return Ok((action, "the replica is being moved to a new source"));
     }
     if channel.applier_running {
         let action = Action::WaitApplied { set: channel.received.clone(), wait_ms: DRAIN_MS };
-        return Ok((action, "it applies what it received"));
+        return Ok((action, "the replica must finish applying its relay log before it is repointed"));
     }
     match &channel.applier_error {
-        Some(error) => Err(format!("its applier stopped with error {}", error.code)),
-        None => Ok((Action::StartApplier, "it has to apply what it received")),
+        Some(error) => Err(format!("the applier thread stopped with error {}", error.code)),
+        None => Ok((
+            Action::StartApplier,
+            "the applier thread is stopped, and the relay log must be applied before the replica is repointed",
+        )),
     }
 }
 
@@ -51,7 +54,7 @@ pub fn silenced(action: Action, policy: &Policy) -> Action {
 pub fn only_channel(seen: &Observation) -> Result<&Channel, String> {
     match seen.channels.as_slice() {
         [channel] => Ok(channel),
-        [] => Err("it replicates from nobody".to_owned()),
-        _ => Err("it has several channels".to_owned()),
+        [] => Err("the server has no replication source".to_owned()),
+        _ => Err("the server has more than one replication channel".to_owned()),
     }
 }

@@ -59,20 +59,26 @@ impl<'a> Context<'a> {
     /// Returns the reason why a server should not be used as a source, or `None` if it is a reliable one.
     pub(super) fn unfit(&self, addr: &ServerAddr) -> Option<String> {
         let state = self.snapshot.servers.get(addr)?;
-        let Some(seen) = state.answering() else { return Some("it does not answer".to_owned()) };
+        let Some(seen) = state.answering() else { return Some("the server does not respond".to_owned()) };
         let reason = match () {
             () if let Some(reason) = self.policy.rests(addr) => reason,
-            () if seen.refuses_new.is_some() => "it takes no new connections",
-            () if !seen.settings.log_bin => "it writes no binary log",
-            () if seen.settings.gtid_mode != GtidMode::On => "it does not use GTIDs",
+            () if seen.refuses_new.is_some() => "the server does not accept new connections",
+            () if !seen.settings.log_bin => "binary logging is disabled (log_bin=OFF)",
+            () if seen.settings.gtid_mode != GtidMode::On => "GTIDs are not enabled (gtid_mode is not ON)",
             () if addr == self.primary.0 => return None,
-            () if !self.errant(addr).is_empty() => "it has transactions that the primary lacks",
-            () if !seen.settings.log_replica_updates => "it does not log replicated transactions",
-            () if seen.channels.len() != 1 || seen.is_multi_source() => "it does not have exactly one source",
-            () if seen.channels.iter().any(|channel| channel.filtered) => "its replication is filtered",
-            () if seen.channels.iter().any(|channel| channel.delay_s > 0) => "it is delayed on purpose",
-            () if !replicates(seen) => "it does not replicate",
-            () if !self.fed(addr) => "it does not get what the primary writes",
+            () if !self.errant(addr).is_empty() => "the server has errant transactions",
+            () if !seen.settings.log_replica_updates => {
+                "replicated transactions are not written to the binary log (log_replica_updates=OFF)"
+            }
+            () if seen.channels.len() != 1 || seen.is_multi_source() => {
+                "the server does not have exactly one replication source"
+            }
+            () if seen.channels.iter().any(|channel| channel.filtered) => "replication filters are set",
+            () if seen.channels.iter().any(|channel| channel.delay_s > 0) => {
+                "replication is delayed (SOURCE_DELAY is set)"
+            }
+            () if !replicates(seen) => "replication is not running",
+            () if !self.fed(addr) => "the chain of replication from the primary to this server is broken",
             () => return None,
         };
         Some(reason.to_owned())

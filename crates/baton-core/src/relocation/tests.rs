@@ -64,8 +64,10 @@ fn without_a_local_sibling_the_most_advanced_replica_moves_first() {
     let policy = zones(&[("p", "x"), ("s", "x"), ("a", "y"), ("b", "y")]);
     cluster.server("b").observation.channels[0].received = transactions(1, 101);
     let plan = planned(&mut cluster, &policy, &Tried::default());
-    assert_eq!(plan.orphans[&addr("b")], moves("s"), "it has more");
-    assert!(matches!(&plan.orphans[&addr("a")], Fate::Waits(reason) if reason == "b:3306 is moved first"));
+    assert_eq!(plan.orphans[&addr("b")], moves("s"), "b is more advanced");
+    assert!(
+        matches!(&plan.orphans[&addr("a")], Fate::Waits(reason) if reason == "waiting for b:3306, the replica's future source, to be moved")
+    );
     assert_eq!(plan.due.len(), 1);
     // `b` has now been moved.
     cluster.server("b").observation.channels.clear();
@@ -75,7 +77,11 @@ fn without_a_local_sibling_the_most_advanced_replica_moves_first() {
     let starts = Channel { receiver: Receiver::Connecting, applier_running: false, ..channel.clone() };
     cluster.server("b").observation.channels = vec![starts];
     let fate = planned(&mut cluster, &policy, &tried).orphans.remove(&addr("a")).unwrap();
-    assert_eq!(fate, Fate::Waits("b:3306 is to be connected first".to_owned()), "its threads are about to start");
+    assert_eq!(
+        fate,
+        Fate::Waits("waiting for b:3306, the replica's future source, to connect to its own source".to_owned()),
+        "b's threads are about to start"
+    );
     cluster.server("b").observation.channels = vec![channel];
     let plan = planned(&mut cluster, &policy, &tried);
     assert_eq!(plan.orphans.into_values().collect::<Vec<_>>(), [moves("b")]);
@@ -119,13 +125,16 @@ fn unfit(change: impl Fn(&mut Cluster)) -> String {
 #[test]
 fn unreliable_server_is_not_chosen_as_a_source() {
     let seen = |change: fn(&mut Observation)| unfit(move |cluster| change(&mut cluster.server("s").observation));
-    assert_eq!(seen(|s| s.settings.log_replica_updates = false), "it does not log replicated transactions");
-    assert_eq!(seen(|s| s.channels[0].filtered = true), "its replication is filtered");
-    assert_eq!(seen(|s| s.channels[0].delay_s = 60), "it is delayed on purpose");
-    assert_eq!(seen(|s| s.channels[0].applier_running = false), "it does not replicate");
-    assert_eq!(seen(|s| s.settings.gtid_mode = GtidMode::OnPermissive), "it does not use GTIDs");
-    assert_eq!(seen(|s| s.executed = transactions(9, 3)), "it has transactions that the primary lacks");
-    assert_eq!(unfit(|cluster| cluster.fail("s", FailureKind::Silent)), "it does not answer");
+    assert_eq!(
+        seen(|s| s.settings.log_replica_updates = false),
+        "replicated transactions are not written to the binary log (log_replica_updates=OFF)"
+    );
+    assert_eq!(seen(|s| s.channels[0].filtered = true), "replication filters are set");
+    assert_eq!(seen(|s| s.channels[0].delay_s = 60), "replication is delayed (SOURCE_DELAY is set)");
+    assert_eq!(seen(|s| s.channels[0].applier_running = false), "replication is not running");
+    assert_eq!(seen(|s| s.settings.gtid_mode = GtidMode::OnPermissive), "GTIDs are not enabled (gtid_mode is not ON)");
+    assert_eq!(seen(|s| s.executed = transactions(9, 3)), "the server has errant transactions");
+    assert_eq!(unfit(|cluster| cluster.fail("s", FailureKind::Silent)), "the server does not respond");
 }
 
 /// Applies `change` and returns the outcome for `a`, with `s` as the only sibling.
@@ -145,24 +154,24 @@ fn a_replica_that_cannot_follow_stays_and_says_why() {
         let seen = &mut cluster.server("a").observation;
         seen.executed = seen.executed.union(&transactions(9, 3));
     });
-    assert_eq!(errant, "it has transactions that neither the new source nor the primary has");
+    assert_eq!(errant, "the replica has transactions that neither the new source nor the primary has");
     let purged = lost(|cluster| {
         for name in ["p", "s"] {
             cluster.server(name).observation.purged = transactions(1, 150);
             cluster.server(name).observation.executed = transactions(1, 200);
         }
     });
-    assert_eq!(purged, "it lacks transactions whose binary logs the new source no longer has");
+    assert_eq!(purged, "the replica needs transactions that the new source has purged from its binary logs");
     let old = lost(|cluster| cluster.server("a").observation.identity.version = Version::mysql(8, 0, 40));
-    assert_eq!(old, "its version is older than the new source's");
+    assert_eq!(old, "the replica runs an older version than the new source");
     let format = lost(|cluster| cluster.server("a").observation.settings.binlog_format = BinlogFormat::Statement);
-    assert_eq!(format, "it logs in a format that cannot follow the new source's");
+    assert_eq!(format, "the replica's binlog_format cannot log the events of the new source's binlog_format");
     let position = lost(|cluster| cluster.server("a").observation.channels[0].auto_position = false);
     assert!(position.contains("file and position"), "{position}");
     let channels = lost(|cluster| {
         cluster.follow("a", "s");
     });
-    assert_eq!(channels, "it has several channels");
+    assert_eq!(channels, "the server has more than one replication channel");
 }
 
 #[test]
@@ -175,8 +184,14 @@ fn two_servers_with_one_id_do_not_replicate_from_each_other() {
         obstacle(&replica, source, primary).map(|obstacle| obstacle.reason().to_owned()).unwrap_or_default()
     };
     assert_eq!(refused(|_, _| {}), "");
-    assert_eq!(refused(|own, other| own.server_id = other.server_id), "it has the new source's server_id");
-    assert_eq!(refused(|own, other| own.uuid.clone_from(&other.uuid)), "it has the new source's server_uuid");
+    assert_eq!(
+        refused(|own, other| own.server_id = other.server_id),
+        "the replica has the same server_id as the new source"
+    );
+    assert_eq!(
+        refused(|own, other| own.uuid.clone_from(&other.uuid)),
+        "the replica has the same server_uuid as the new source"
+    );
 }
 
 #[test]
@@ -212,7 +227,10 @@ fn replica_that_is_down_or_under_maintenance_is_not_moved() {
     let mut cluster = chain(&["s"]);
     cluster.fail("b", FailureKind::Silent);
     let absent = |reason: &str| Fate::Absent(reason.to_owned());
-    assert_eq!(fates(&mut cluster, &policy), [absent("it is under maintenance"), absent("it does not answer")]);
+    assert_eq!(
+        fates(&mut cluster, &policy),
+        [absent("the server is under maintenance"), absent("the server does not respond")]
+    );
 }
 
 #[test]
@@ -234,7 +252,7 @@ fn relay_log_is_applied_first_if_repointing_would_discard_it() {
     seen.channels[0].applier_running = false;
     assert_eq!(toward(seen, &source).unwrap().0, Action::StartApplier);
     seen.channels[0].applier_error = Some(crate::observation::ThreadError { code: 1062, message: String::new() });
-    assert_eq!(toward(seen, &source).unwrap_err(), "its applier stopped with error 1062");
+    assert_eq!(toward(seen, &source).unwrap_err(), "the applier thread stopped with error 1062");
     seen.executed = transactions(1, 120);
     assert!(matches!(toward(seen, &source), Ok((Action::Repoint { .. }, _))));
 }

@@ -78,6 +78,6 @@ mod tests {
         // The server has been healthy for a while.
         assert!(attempts.allowed(Mono(2_000_000), Vec::new()).is_empty());
         attempts.allowed(Mono(2_010_000), duty());
-        assert_eq!(attempts.allowed(Mono(2_020_000), duty()).len(), 1, "as good as new");
+        assert_eq!(attempts.allowed(Mono(2_020_000), duty()).len(), 1, "the count of attempts is reset");
     }
 }

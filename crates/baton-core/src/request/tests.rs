@@ -58,16 +58,25 @@ fn invalid_request_is_refused_with_the_reason() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.server("r2").observation.settings.log_bin = false;
     for (request, why) in [
-        (request(Some("r1"), None), "r1:3306 is not the primary: p:3306 is"),
-        (request(None, Some("x")), "x:3306 was asked for and cannot become primary: it is no replica of the primary"),
-        (request(None, Some("r2")), "r2:3306 was asked for and cannot become primary: it writes no binary log"),
+        (request(Some("r1"), None), "r1:3306 is not the primary; the current primary is p:3306"),
+        (
+            request(None, Some("x")),
+            "the requested server x:3306 cannot be promoted: the server is not a direct replica of the primary",
+        ),
+        (
+            request(None, Some("r2")),
+            "the requested server r2:3306 cannot be promoted: binary logging is disabled (log_bin=OFF)",
+        ),
         (Request { problem: Some(("InTime", "late".to_owned())), ..request(None, None) }, "late"),
     ] {
         assert_eq!(refused(decide(&mut cluster, &request, REFUSAL_DELAY_MS)), why);
     }
     cluster.fail("r1", FailureKind::Refused);
-    assert_eq!(decide(&mut cluster, &request(None, None), REFUSAL_DELAY_MS - 1), Answer::Wait, "a look may be late");
-    assert_eq!(refused(decide(&mut cluster, &request(None, None), REFUSAL_DELAY_MS)), "every replica is excluded");
+    assert_eq!(decide(&mut cluster, &request(None, None), REFUSAL_DELAY_MS - 1), Answer::Wait, "a probe may be late");
+    assert_eq!(
+        refused(decide(&mut cluster, &request(None, None), REFUSAL_DELAY_MS)),
+        "every replica is excluded from promotion"
+    );
 }
 
 #[test]
@@ -75,7 +84,7 @@ fn a_switchover_from_a_primary_that_was_replaced_meanwhile_is_refused() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let options = Wish { dry_run: false, max_block_ms: 3000, patience_ms: 0 };
     let switchover = |server| Request { switchover: Some(options), ..request(server, None) };
-    assert_eq!(refused(decide(&mut cluster, &switchover(Some("r1")), 0)), "r1:3306 is not the primary any more");
+    assert_eq!(refused(decide(&mut cluster, &switchover(Some("r1")), 0)), "r1:3306 is no longer the primary");
     let due = |answer| matches!(answer, Answer::SwitchOver(checked) if checked.servers().is_some());
     assert!(due(decide(&mut cluster, &switchover(Some("p")), 0)) && due(decide(&mut cluster, &switchover(None), 0)));
 }
@@ -122,7 +131,9 @@ fn unresponsive_primary_is_replaced_only_if_its_semi_sync_replicas_can_fence_it(
     cluster.fail("p", FailureKind::Silent);
     assert_eq!(decide(&mut cluster, &request(None, None), DIAGNOSIS_WAIT_MS), begin(false));
     cluster.fail("r1", FailureKind::Silent);
-    assert!(refused(decide(&mut cluster, &request(None, None), DIAGNOSIS_WAIT_MS)).contains("not proven dead"));
+    assert!(
+        refused(decide(&mut cluster, &request(None, None), DIAGNOSIS_WAIT_MS)).contains("not confirmed to be down")
+    );
 }
 
 /// The hosts of the primary and of one of the two semi-sync replicas are destroyed.
@@ -138,11 +149,11 @@ fn servers_declared_gone_are_not_waited_for() {
         cluster.lose_source("r2");
         cluster.look();
         for (names, why) in [
-            (vec![], "not proven dead"),
-            (vec!["p"], "too few replicas answer to prove"),
-            (vec!["r1"], "not proven dead"),
-            (vec!["p", "r2"], "r2:3306 answers: it is not gone"),
-            (vec!["p", "r9"], "r9:3306 is no server of this cluster"),
+            (vec![], "not confirmed to be down"),
+            (vec!["p"], "too few semi-sync replicas respond to prove"),
+            (vec!["r1"], "not confirmed to be down"),
+            (vec!["p", "r2"], "r2:3306 still responds, so it cannot be declared gone"),
+            (vec!["p", "r9"], "r9:3306 is not a server of this cluster"),
         ] {
             let reason = refused(decide(&mut cluster, &gone(&names), DIAGNOSIS_WAIT_MS));
             assert!(reason.contains(why), "{names:?}: {reason}");
@@ -163,7 +174,8 @@ fn primary_is_replaced_if_declared_gone_with_all_its_semi_sync_replicas() {
     cluster.lose_source("r2");
     cluster.look();
     assert!(
-        refused(decide(&mut cluster, &gone(&["p"]), DIAGNOSIS_WAIT_MS)).contains("too few replicas answer to prove")
+        refused(decide(&mut cluster, &gone(&["p"]), DIAGNOSIS_WAIT_MS))
+            .contains("too few semi-sync replicas respond to prove")
     );
     assert_eq!(decide(&mut cluster, &gone(&["p", "r1"]), 0), begin(true));
 }
@@ -175,9 +187,12 @@ fn primary_that_still_sends_heartbeats_cannot_be_declared_gone() {
     cluster.look();
     cluster.fail("p", FailureKind::Silent);
     for _ in 0..2 {
-        assert_eq!(decide(&mut cluster, &gone(&["p"]), 60_000), Answer::Wait, "no look tells yet");
+        assert_eq!(decide(&mut cluster, &gone(&["p"]), 60_000), Answer::Wait, "no probe is conclusive yet");
     }
-    assert_eq!(refused(decide(&mut cluster, &gone(&["p"]), 0)), "p:3306 is not gone: r1:3306 still hears it");
+    assert_eq!(
+        refused(decide(&mut cluster, &gone(&["p"]), 0)),
+        "p:3306 cannot be declared gone, because r1:3306 still receives events or heartbeats from it"
+    );
     ["r1", "r2"].into_iter().for_each(|name| cluster.server(name).hears = false);
     cluster.advance(1000);
     assert_eq!(decide(&mut cluster, &gone(&["p"]), 0), begin(true));
@@ -193,7 +208,10 @@ fn never_seen_primary_is_replaced_if_the_request_names_it() {
         cluster.advance(200);
         cluster.look();
     }
-    assert!(refused(decide(&mut cluster, &request(None, None), 0)).contains("name it in spec.cause.server"));
+    assert!(
+        refused(decide(&mut cluster, &request(None, None), 0))
+            .contains("name the server to replace in spec.cause.server")
+    );
     assert_eq!(decide(&mut cluster, &request(Some("p"), None), 0), begin(true));
 }
 

@@ -20,13 +20,16 @@ const PRIORITY: u32 = 1;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unmet {
     /// The primary's version can wait for only one ACK.
-    #[error("{0} cannot wait for more than one acknowledgement")]
+    #[error("the version of the primary {0} cannot wait for more than one semi-sync ACK; set durability.acks to 1")]
     OneAckOnly(ServerAddr),
     /// The primary's zone is unknown, so zones cannot be counted.
-    #[error("the zone of the primary {0} is not known")]
+    #[error(
+        "the zone of the primary {0} is unknown, and durability.zones requires it; set it in spec.servers or with \
+         queries.zone"
+    )]
     ZoneUnknown(ServerAddr),
     /// Too few replicas can send ACKs.
-    #[error("{acks} replicas must acknowledge, {can} can")]
+    #[error("too few replicas can send semi-sync ACKs (required: {acks}, eligible: {can})")]
     TooFew {
         /// Number of replicas that can send ACKs.
         can: usize,
@@ -35,7 +38,8 @@ pub enum Unmet {
     },
     /// There are enough replicas, but in too few zones.
     #[error(
-        "no {acks} replicas are where any {acks} of those that acknowledge are, with the primary, in {zones} zones"
+        "the eligible semi-sync replicas are in too few zones to guarantee that a confirmed write is in {zones} \
+         zones, including the primary's (durability.acks is {acks})"
     )]
     TooFewZones {
         /// Number of ACKs required.
@@ -80,18 +84,24 @@ pub struct Choice {
 pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Option<&'static str> {
     let channel = seen.channels.first();
     match () {
-        () if candidate::rule_of(addr, seen, policy) == PromotionRule::MustNot => Some("its promotion rule is MustNot"),
-        () if seen.facts.semi_sync_priority == Some(0) => Some("its semi-sync priority is 0"),
+        () if candidate::rule_of(addr, seen, policy) == PromotionRule::MustNot => Some("the promotion rule is MustNot"),
+        () if seen.facts.semi_sync_priority == Some(0) => Some("queries.semiSyncPriority returns 0"),
         () if !seen.settings.log_bin || !seen.settings.log_replica_updates => {
-            Some("it does not log replicated transactions")
+            Some("log_bin or log_replica_updates is disabled")
         }
-        () if seen.settings.relay_log_recovery => Some("relay_log_recovery would discard what it acknowledged"),
+        () if seen.settings.relay_log_recovery => {
+            Some("relay_log_recovery=ON would discard ACKed transactions after a crash")
+        }
         () if seen.settings.gtid_mode != GtidMode::On || channel.is_some_and(|channel| !channel.auto_position) => {
-            Some("it does not replicate by GTID")
+            Some("replication does not use GTID auto-positioning")
         }
-        () if channel.is_some_and(|channel| channel.filtered) => Some("its replication is filtered"),
-        () if channel.is_some_and(|channel| channel.delay_s > 0) => Some("it is delayed on purpose"),
-        () if seen.channels.len() > 1 || seen.is_multi_source() => Some("it has several sources"),
+        () if channel.is_some_and(|channel| channel.filtered) => Some("replication filters are set"),
+        () if channel.is_some_and(|channel| channel.delay_s > 0) => {
+            Some("replication is delayed (SOURCE_DELAY is set)")
+        }
+        () if seen.channels.len() > 1 || seen.is_multi_source() => {
+            Some("the server has more than one replication source")
+        }
         () => None,
     }
 }

@@ -144,7 +144,10 @@ fn replica(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, s
     let duty = |action, reason| Some(Duty { server: addr.clone(), action, reason });
     let enabled = seen.semi_sync.replica_enabled;
     if source_side_on(seen) && !seen.settings.writable() {
-        return duty(Action::SemiSyncSource { on: false, wait_count: 0 }, "a replica must not wait for ackers");
+        return duty(
+            Action::SemiSyncSource { on: false, wait_count: 0 },
+            "source-side semi-sync is enabled on a replica, where the applier thread would wait for ACKs",
+        );
     }
     let attached = cx.attached(wanted);
     if !wanted.contains(addr) {
@@ -154,7 +157,9 @@ fn replica(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, s
         // Load missing plugins now, so that a later promotion of this replica does not have to.
         let lacks_plugin = enabled.is_none() || seen.semi_sync.source.is_none();
         return match () {
-            () if acks && spared => duty(Action::Acknowledge { on: false }, "it is not to acknowledge"),
+            () if acks && spared => {
+                duty(Action::Acknowledge { on: false }, "the replica is not selected as a semi-sync replica")
+            }
             () if lacks_plugin && exclusion(addr, seen, cx.policy).is_none() => load(addr),
             () => None,
         };
@@ -165,14 +170,17 @@ fn replica(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>, addr: &ServerAddr, s
     let receives = cx.acknowledges(seen);
     match enabled {
         None => load(addr),
-        Some(false) => duty(Action::Acknowledge { on: true }, "it is to acknowledge"),
-        Some(true) if receives && stuck && source.clients < source.wait_count => {
-            duty(Action::Acknowledge { on: true }, "commits wait, and its acknowledgements do not arrive")
-        }
+        Some(false) => duty(Action::Acknowledge { on: true }, "the replica is selected as a semi-sync replica"),
+        Some(true) if receives && stuck && source.clients < source.wait_count => duty(
+            Action::Acknowledge { on: true },
+            "commits on the primary are waiting, and this replica's semi-sync ACKs do not arrive",
+        ),
         Some(true) if receives => seen.semi_sync.source.is_none().then(|| load(addr)).flatten(),
         // The receiver may have been stopped on purpose. Leave it stopped until its ACKs are needed.
         Some(true) if cx.enough(attached) && !runs(seen) => None,
-        Some(true) => duty(Action::Acknowledge { on: true }, "it is to acknowledge and does not"),
+        Some(true) => {
+            duty(Action::Acknowledge { on: true }, "the replica is selected as a semi-sync replica but sends no ACKs")
+        }
     }
 }
 
@@ -201,12 +209,16 @@ fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<Duty> {
     let waits = found.enabled && found.wait_count == acks && found.wait_no_replica;
     match (lasts && waits, ready) {
         (true, _) => semi_sync.replica_enabled.is_none().then(|| load(cx.primary)).flatten(),
-        (false, true) => duty(Action::LosslessSemiSync { acks, on: true }, "semi-sync is not set as it is to be kept"),
+        (false, true) => duty(
+            Action::LosslessSemiSync { acks, on: true },
+            "the primary's semi-sync settings differ from spec.durability",
+        ),
         // Fix the timeout and the wait point even with too few replicas connected, because they let commits through
         // without an ACK.
-        (false, false) if found.enabled && !lasts => {
-            duty(Action::LosslessSemiSync { acks, on: false }, "semi-sync could fall back to asynchronous")
-        }
+        (false, false) if found.enabled && !lasts => duty(
+            Action::LosslessSemiSync { acks, on: false },
+            "the primary's semi-sync timeout or wait point lets commits through without an ACK",
+        ),
         (false, false) => None,
     }
 }

@@ -136,8 +136,8 @@ impl<'a> Context<'a> {
 
     /// Returns why a replica should not be sending ACKs.
     pub(super) fn why_unwanted(&self, addr: &ServerAddr, seen: &Observation) -> &'static str {
-        let errant = self.errant(addr).then_some("it has transactions that the primary lacks");
-        exclusion(addr, seen, self.policy).or(errant).unwrap_or("enough others do")
+        let errant = self.errant(addr).then_some("the server has errant transactions");
+        exclusion(addr, seen, self.policy).or(errant).unwrap_or("enough other replicas are selected")
     }
 
     /// Checks whether a server replicated directly from the primary at its last probe.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{ackers::Choice, scene::Context};
 use crate::{
     durability::Durability, id::ServerAddr, observation::SemiSyncSource, policy::Policy, reason::Reason,
-    snapshot::Snapshot, status::Answer,
+    snapshot::Snapshot, status::Answer, wording::counted,
 };
 
 /// Reports whether the semi-sync settings in the spec are in force. Returns `None` if Baton does not manage semi-sync
@@ -37,8 +37,8 @@ fn plugins(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Violation {
     let without_plugin: Vec<_> =
         source.into_iter().chain(wanted.iter().filter(replica)).map(ToString::to_string).collect();
     (!without_plugin.is_empty()).then(|| {
-        let message = "a semi-sync plugin is not loaded; Baton loads it where its account may (INSERT on mysql.plugin) \
-                       and the server has it, else set plugin-load-add";
+        let message = "a semi-sync plugin is not loaded; grant Baton's account INSERT on mysql.plugin so that Baton can \
+             install it, or set plugin-load-add";
         ("PluginMissing", format!("{}: {message}", without_plugin.join(", ")))
     })
 }
@@ -52,26 +52,43 @@ fn settings(cx: &Context<'_>) -> Violation {
     match () {
         () if !found.enabled && !cx.enough(attached) => Some((
             Reason::TooFewAckers.name(),
-            format!("semi-sync is switched on when {acks} replicas acknowledge: {attached} do"),
+            format!(
+                "semi-sync stays disabled until enough semi-sync replicas are connected (required: {acks}, connected: \
+                 {attached})"
+            ),
         )),
-        () if !found.enabled => Some(("SwitchedOff", format!("semi-sync is off on {primary}"))),
-        () if *timeout_ms < SemiSyncSource::TIMEOUT_LOSSLESS_MS => {
-            Some(("Timeout", format!("semi-sync on {primary} falls back to asynchronous after {timeout_ms} ms")))
-        }
+        () if !found.enabled => Some(("SwitchedOff", format!("semi-sync is disabled on the primary {primary}"))),
+        () if *timeout_ms < SemiSyncSource::TIMEOUT_LOSSLESS_MS => Some((
+            "Timeout",
+            format!(
+                "semi-sync on the primary {primary} falls back to asynchronous replication after {timeout_ms} ms \
+                 (rpl_semi_sync_source_timeout)"
+            ),
+        )),
         () if !found.after_sync => {
-            let message =
-                format!("{primary} shows a transaction before replicas have it: its wait point is AFTER_COMMIT");
+            let message = format!(
+                "the primary {primary} makes a transaction visible before a replica has it \
+                 (rpl_semi_sync_source_wait_point=AFTER_COMMIT)"
+            );
             Some(("WaitPoint", message))
         }
-        () if !found.wait_no_replica => {
-            Some(("NoReplicaNoWait", format!("{primary} does not wait when too few replicas are connected")))
-        }
-        () if *wait_count != acks => {
-            Some(("WaitCount", format!("{primary} waits for {wait_count} acknowledgements, not for {acks}")))
-        }
-        () if !found.active => {
-            Some(("FellBack", format!("semi-sync on {primary} fell back to asynchronous and did not come back yet")))
-        }
+        () if !found.wait_no_replica => Some((
+            "NoReplicaNoWait",
+            format!(
+                "the primary {primary} does not wait for ACKs when too few semi-sync replicas are connected \
+                 (rpl_semi_sync_source_wait_no_replica=OFF)"
+            ),
+        )),
+        () if *wait_count != acks => Some((
+            "WaitCount",
+            format!("the semi-sync wait count on the primary {primary} is {wait_count}, but durability.acks is {acks}"),
+        )),
+        () if !found.active => Some((
+            "FellBack",
+            format!(
+                "semi-sync on the primary {primary} has fallen back to asynchronous replication and has not resumed yet"
+            ),
+        )),
         () => None,
     }
 }
@@ -84,7 +101,9 @@ fn too_few(cx: &Context<'_>, choice: &Choice) -> Violation {
     }
     let acks = cx.spec.acks;
     (!cx.enough(attached)).then(|| {
-        let message = format!("{attached} of the {acks} replicas that must acknowledge are attached: commits wait");
+        let message = format!(
+            "commits hang, because too few semi-sync replicas are connected (required: {acks}, connected: {attached})"
+        );
         (Reason::TooFewAckers.name(), message)
     })
 }
@@ -92,19 +111,34 @@ fn too_few(cx: &Context<'_>, choice: &Choice) -> Violation {
 /// Reports unwanted or unknown semi-sync replicas. A commit that one of them acknowledged may be on no other replica.
 fn strays(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Violation {
     if let Some((addr, seen)) = cx.strays(wanted).first() {
-        return Some(("StrayAcker", format!("{addr} acknowledges and must not: {}", cx.why_unwanted(addr, seen))));
+        return Some((
+            "StrayAcker",
+            format!(
+                "{addr} has semi-sync enabled but is not selected as a semi-sync replica: {}",
+                cx.why_unwanted(addr, seen)
+            ),
+        ));
     }
     let unknown = Durability::strangers(cx.snapshot, cx.primary);
     // An unknown replica may be a member of the cluster that discovery has not found yet.
-    (unknown > 0).then(|| ("StrayAcker", format!("{} counts {unknown} ackers that are not known", cx.primary)))
+    (unknown > 0).then(|| {
+        (
+            "StrayAcker",
+            format!(
+                "the primary {} reports {} that Baton does not know; check SHOW PROCESSLIST on the primary",
+                cx.primary,
+                counted(unknown, "semi-sync replica")
+            ),
+        )
+    })
 }
 
 fn holds(cx: &Context<'_>) -> Answer {
     let acks = cx.spec.acks;
     let zones = match cx.spec.zones {
         0 | 1 => String::new(),
-        zones => format!(", in {zones} zones with the primary's"),
+        zones => format!(", in {zones} zones including the primary's"),
     };
-    let message = format!("an acknowledged write is on {acks} replicas besides the primary{zones}");
+    let message = format!("every confirmed write is on the primary and at least {}{zones}", counted(acks, "replica"));
     Answer::new(Some(true), "SemiSync", message)
 }

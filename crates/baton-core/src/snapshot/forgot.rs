@@ -213,7 +213,7 @@ mod tests {
             }
             ["p", "r1"].into_iter().for_each(|name| cluster.look_at(name));
             cluster.snapshot.excuse_new_servers();
-            assert!(forgot(&cluster, "r1"), "r2 may have something");
+            assert!(forgot(&cluster, "r1"), "r2 may have transactions");
             cluster.advance(late_ms);
             cluster.look_at("r2");
             cluster.snapshot.excuse_new_servers();
@@ -234,13 +234,13 @@ mod tests {
             cluster.look_at("r1");
             forgot(&cluster, "r1")
         };
-        assert!(!away(|_| {}), "it was only restarted");
-        assert!(!away(|seen| seen.settings.relay_log_recovery = true), "it was only out of reach");
+        assert!(!away(|_| {}), "the server was only restarted");
+        assert!(!away(|seen| seen.settings.relay_log_recovery = true), "the server was only unreachable");
         assert!(away(|seen| {
             seen.settings.relay_log_recovery = true;
             seen.channels[0].received = Default::default();
         }));
-        assert!(away(|seen| seen.identity.uuid = uuid(9)), "it was restored from another server");
+        assert!(away(|seen| seen.identity.uuid = uuid(9)), "the server was restored from another server");
     }
 
     /// A new leader has not seen the server that had the address before.
@@ -259,9 +259,12 @@ mod tests {
             vouching(&cluster.snapshot, [&addr("r1")]).contains(&&addr("r1"))
         };
         assert!(!is_trusted([("r1", 7), ("r2", 3)], false));
-        assert!(is_trusted([("r1", 7), ("r2", 3)], true), "it has what the primary had after that");
+        assert!(
+            is_trusted([("r1", 7), ("r2", 3)], true),
+            "the replica has everything that the primary had after the loss"
+        );
         assert!(is_trusted([("r1", 2), ("r2", 3)], false));
-        assert!(is_trusted([("r1", 3), ("r2", 2)], false), "each has the other's address");
+        assert!(is_trusted([("r1", 3), ("r2", 2)], false), "the pods have swapped addresses");
     }
 
     #[test]

@@ -39,5 +39,5 @@ fn errant_sets_are_recomputed_when_the_primary_changes() {
     assert!(alone(&cluster));
     cluster.snapshot.servers.entry(addr("new")).or_default();
     cluster.snapshot.follow(Some(addr("new")));
-    assert!(alone(&cluster), "nobody has seen what that one has");
+    assert!(alone(&cluster), "the new primary has never been probed");
 }

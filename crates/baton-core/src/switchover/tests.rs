@@ -33,7 +33,7 @@ fn pause_and_detect_only_do_not_prevent_a_switchover() {
     policy.maintenance.insert(addr("p"));
     assert!(check(None, &cluster.look(), &policy).unwrap().servers().is_some());
     policy.maintenance.insert(addr("r1"));
-    assert_eq!(check(None, &cluster.look(), &policy).unwrap().objections(), "no replica can become the primary");
+    assert_eq!(check(None, &cluster.look(), &policy).unwrap().objections(), "no replica is eligible for promotion");
 }
 
 #[test]
@@ -42,20 +42,20 @@ fn each_failed_check_reports_its_reason() {
     cluster.add("below");
     cluster.follow("below", "r1");
     for (wanted, why) in [
-        ("p", "p:3306 is the primary"),
-        ("x", "x:3306 is no server of this cluster"),
-        ("below", "below:3306 does not replicate from the primary p:3306 itself"),
+        ("p", "p:3306 is already the primary"),
+        ("x", "x:3306 is not a server of this cluster"),
+        ("below", "below:3306 does not replicate directly from the primary p:3306"),
     ] {
         assert_eq!(objections(&mut cluster, Some(wanted)), why);
     }
     cluster.server("r1").observation.channels[0].seconds_behind = Some(60);
-    assert_eq!(objections(&mut cluster, Some("r1")), "r1:3306 is more than 3 s behind");
+    assert_eq!(objections(&mut cluster, Some("r1")), "the replication lag of r1:3306 is more than 3 s");
     cluster.server("r1").observation.channels[0].applier_running = false;
-    assert_eq!(objections(&mut cluster, Some("r1")), "replication on r1:3306 does not run");
+    assert_eq!(objections(&mut cluster, Some("r1")), "replication on r1:3306 is not running");
     cluster.server("p").observation.settings.read_only = true;
-    assert!(objections(&mut cluster, Some("r2")).contains("the primary p:3306 refuses writes"));
+    assert!(objections(&mut cluster, Some("r2")).contains("the primary p:3306 is not writable"));
     cluster.fail("p", FailureKind::Silent);
-    assert!(objections(&mut cluster, Some("r2")).contains("the primary p:3306 does not answer"));
+    assert!(objections(&mut cluster, Some("r2")).contains("the primary p:3306 does not respond"));
 }
 
 #[test]
@@ -71,15 +71,21 @@ fn indirect_replica_is_checked_as_if_repointed_to_the_primary() {
     assert_eq!(found.servers(), Some((&addr("p"), &addr("below"))), "{found:?}");
     let detail_of =
         found.checks.iter().find(|check| check.name == "TargetReplicates").map(|check| check.detail.as_str());
-    assert_eq!(detail_of, Some("below:3306 replicates from r1:3306: it would be moved below p:3306 first"));
+    assert_eq!(
+        detail_of,
+        Some("below:3306 replicates from r1:3306, and would first be repointed to the primary p:3306")
+    );
     cluster.server("below").observation.channels[0].seconds_behind = Some(60);
-    assert_eq!(moved(&mut cluster, "below").unwrap().objections(), "below:3306 is more than 3 s behind");
+    assert_eq!(
+        moved(&mut cluster, "below").unwrap().objections(),
+        "the replication lag of below:3306 is more than 3 s"
+    );
     cluster.server("below").observation.channels[0].seconds_behind = Some(0);
     cluster.server("p").observation.purged = transactions(9, 5);
     assert_eq!(
         moved(&mut cluster, "below").unwrap().objections(),
-        "below:3306 replicates from r1:3306 and cannot be moved below p:3306: \
-         it lacks transactions whose binary logs the new source no longer has"
+        "below:3306 replicates from r1:3306 and cannot be repointed to the primary p:3306: \
+         the replica needs transactions that the new source has purged from its binary logs"
     );
 }
 
@@ -104,7 +110,10 @@ fn every_check_is_listed_with_its_detail() {
             "ReplicationAccount"
         ]
     );
-    assert_eq!(found.checks[5].detail, "p:3306 cannot follow r1:3306, which has a newer version", "it is an upgrade");
+    assert_eq!(
+        found.checks[5].detail, "p:3306 will not be able to replicate from r1:3306, which runs a newer version",
+        "an upgrade is allowed"
+    );
 }
 
 #[test]
@@ -116,13 +125,14 @@ fn missing_replication_account_is_reported_but_does_not_fail_the_checks() {
         assert!(found.servers().is_some(), "{found:?}");
         found.checks.last().unwrap().detail.clone()
     };
-    assert_eq!(detail_of(&mut cluster), "p:3306 has an account to follow r1:3306 with");
+    assert_eq!(detail_of(&mut cluster), "p:3306 has a replication account with which it can replicate from r1:3306");
     for name in ["p", "r1"] {
         cluster.server(name).observation.no_account = true;
     }
     assert_eq!(
         detail_of(&mut cluster),
-        "p:3306 cannot follow r1:3306 before the Secret has replication-username or a replica shows its account"
+        "p:3306 has no replication account, and will not replicate from r1:3306 until you add replication-username \
+         and replication-password to the Secret or Baton can read an account from a replica"
     );
 }
 
@@ -130,15 +140,17 @@ fn missing_replication_account_is_reported_but_does_not_fail_the_checks() {
 fn blocking_statement_or_table_lock_fails_the_checks() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.server("p").observation.holders = None;
-    assert_eq!(check(None, &cluster.look(), &policy()), None, "nobody has asked yet");
+    assert_eq!(check(None, &cluster.look(), &policy()), None, "the connections have not been queried yet");
     let mut held = |kind| {
         cluster.server("p").observation.holders = Some(vec![Holder { id: 7, seconds: 9, kind }]);
         let found = checked(&mut cluster, None);
         (found.servers().is_some(), found.objections())
     };
-    let writes = "p:3306: connection 7 has been writing for 9 s, and everybody would wait for it";
+    let writes = "p:3306: connection 7 has been running a write statement for 9 s; SET GLOBAL read_only would wait for it \
+         and block all other writes";
     assert_eq!(held(HolderKind::Writes), (false, writes.to_owned()));
-    let locks = "p:3306: connection 7 has held a lock on tables for 9 s, and everybody would wait for it";
+    let locks = "p:3306: connection 7 has held a table lock for 9 s; SET GLOBAL read_only would wait for it and block all \
+         other writes";
     assert_eq!(held(HolderKind::Locks), (false, locks.to_owned()));
 }
 
@@ -150,12 +162,12 @@ fn open_transaction_is_reported_but_does_not_fail_the_checks() {
     let found = checked(&mut cluster, None);
     assert!(found.servers().is_some(), "{found:?}");
     let detail_of = found.checks.iter().find(|check| check.name == "WritesCanStop").map(|check| check.detail.as_str());
-    let named = "nothing would keep p:3306 from refusing writes at once, but the transaction of connection 7, open for \
-                 3600 s, would be rolled back; the transaction of connection 8, open for 12 s, would be rolled back";
+    let named = "no statement or lock would delay making p:3306 read-only, but the transaction of connection 7, open for \
+         3600 s, would be rolled back; the transaction of connection 8, open for 12 s, would be rolled back";
     assert_eq!(detail_of, Some(named));
     let writes = Holder { kind: HolderKind::Writes, ..open(9, 2) };
     cluster.server("p").observation.holders = Some(vec![open(7, 3600), writes]);
-    assert_eq!(objections(&mut cluster, None), format!("p:3306: {writes}"), "whom everybody waits for comes first");
+    assert_eq!(objections(&mut cluster, None), format!("p:3306: {writes}"), "the blocking connection comes first");
 }
 
 #[test]
@@ -172,14 +184,14 @@ fn reason_shared_by_two_checks_is_reported_once() {
         seen.executed = seen.executed.union(&transactions(9, 3));
     });
     assert_eq!(names, "TargetEligible TargetHasNoErrantTransactions");
-    assert_eq!(why, "r1:3306: it has 3 errant transactions");
+    assert_eq!(why, "r1:3306: the server has 3 errant transactions");
     let (names, why) = failed(|cluster| {
         for name in ["r2", "r3"] {
             cluster.server(name).observation.identity.version = Version::mysql(8, 4, 6);
         }
     });
     assert_eq!(names, "TargetEligible VersionsMatch");
-    assert_eq!(why, "r1:3306: most replicas have an older version and could not follow it");
+    assert_eq!(why, "r1:3306: most other replicas run an older version and could not replicate from this server");
 }
 
 /// Builds a semi-sync cluster in which the replicas also have the source plugin loaded.
@@ -198,7 +210,7 @@ fn with_semi_sync() -> Cluster {
 fn target_without_the_semi_sync_source_plugin_is_refused() {
     let mut cluster = with_semi_sync();
     cluster.server("r1").observation.semi_sync.source = None;
-    assert_eq!(objections(&mut cluster, Some("r1")), "r1:3306 has not loaded the semi-sync source plugin");
+    assert_eq!(objections(&mut cluster, Some("r1")), "the semi-sync source plugin is not loaded on r1:3306");
     assert_eq!(objections(&mut cluster, Some("r2")), "");
 }
 
@@ -212,7 +224,7 @@ fn replica_excluded_from_semi_sync_does_not_count_for_the_target() {
     let objections = |kept: &Policy| check(Some(&addr("r1")), &snapshot, kept).unwrap().objections();
     assert_eq!(objections(&kept), "");
     kept.servers.entry(addr("r2")).or_default().promotion = Some(PromotionRule::MustNot);
-    assert_eq!(objections(&kept), "only 0 replicas could acknowledge for r1:3306, and 1 must");
+    assert_eq!(objections(&kept), "too few replicas could send semi-sync ACKs to r1:3306 (required: 1, available: 0)");
 }
 
 #[test]
@@ -220,11 +232,14 @@ fn target_without_enough_semi_sync_replicas_is_refused() {
     let mut cluster = with_semi_sync();
     assert_eq!(objections(&mut cluster, None), "");
     cluster.fail("r2", FailureKind::Refused);
-    assert_eq!(objections(&mut cluster, None), "only 0 replicas could acknowledge for r1:3306, and 1 must");
+    assert_eq!(
+        objections(&mut cluster, None),
+        "too few replicas could send semi-sync ACKs to r1:3306 (required: 1, available: 0)"
+    );
     let mut kept = policy();
     kept.semi_sync = Some(SemiSync { acks: 2, zones: 1 });
     let objections = check(None, &cluster.look(), &kept).unwrap().objections();
-    assert_eq!(objections, "only 0 replicas could acknowledge for r1:3306, and 2 must");
+    assert_eq!(objections, "too few replicas could send semi-sync ACKs to r1:3306 (required: 2, available: 0)");
 }
 
 #[test]

@@ -66,20 +66,20 @@ fn old_primary_is_fenced_even_if_the_new_one_is_down_or_read_only() {
         due.into_iter().map(|duty| format!("{} {}", duty.action.name(), duty.server.host())).collect::<Vec<_>>()
     };
     cluster.server("r1").observation.settings.read_only = true;
-    assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "it is closed");
+    assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "the new primary is read-only");
     cluster.fail("r1", FailureKind::Silent);
-    assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "it is away");
+    assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "the new primary is unreachable");
     let mut excluding = policy();
     excluding.maintenance.insert(addr("p"));
     assert_eq!(fenced(&mut cluster, &excluding), [""; 0]);
     let p = &mut cluster.server("p").observation;
     let before = p.executed.clone();
     p.executed = before.union(&transactions(9, 1));
-    assert_eq!(fenced(&mut cluster, &policy()), [""; 0], "it was a replica of r1, and a person has opened it");
+    assert_eq!(fenced(&mut cluster, &policy()), [""; 0], "p was a replica of r1, and a user has made it writable");
     cluster.follow("p", "r1");
     let settings = &mut cluster.server("p").observation.settings;
     (settings.read_only, settings.super_read_only) = (false, false);
-    assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "it is one still, and has booted like this");
+    assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "p is still a replica, and restarted writable");
     cluster.server("p").observation.channels.clear();
     cluster.server("p").observation.executed = before;
     cluster.server("p").observation.settings.super_read_only = true;
@@ -117,7 +117,7 @@ fn empty_or_rebuilding_old_primary_is_fenced_but_not_rejoined() {
     assert_eq!(due(&mut cluster, false), ["Repoint"]);
     assert_eq!(due(&mut cluster, true), Vec::<&str>::new());
     cluster.server("p").observation.executed = GtidSet::default();
-    assert_eq!(due(&mut cluster, false), Vec::<&str>::new(), "its data is gone");
+    assert_eq!(due(&mut cluster, false), Vec::<&str>::new(), "the old primary has lost its data");
 }
 
 #[test]
@@ -168,14 +168,14 @@ fn replica_of_a_former_primary_is_repointed_unless_that_server_has_rejoined() {
         let due = due(&cluster.snapshot, &policy(), Some(&record));
         due.into_iter().any(|duty| duty.server == addr("r2") && duty.action == Action::StopReceiver)
     };
-    assert!(!moved(&mut cluster), "nothing says that x ever was a primary");
+    assert!(!moved(&mut cluster), "there is no evidence that x was ever a primary");
     let x = cluster.number("x");
     let executed = &mut cluster.server("r1").observation.executed;
     *executed = executed.union(&transactions(x, 100));
     assert!(moved(&mut cluster));
     cluster.follow("x", "r1");
     cluster.look_at("x");
-    assert!(!moved(&mut cluster), "it gets everything by way of x");
+    assert!(!moved(&mut cluster), "the replica receives all writes through x");
 }
 
 /// Probes are periodic, so the primary's probe may always begin just before the old primary's probe ends.
@@ -206,7 +206,7 @@ fn old_primary_rejoins_regardless_of_probe_order() {
         due.into_iter().any(|duty| duty.server == addr("p") && matches!(duty.action, Action::Repoint { .. }))
     };
     assert!(rejoins(0));
-    assert!(!rejoins(1_000_000), "the primary may have got them since");
+    assert!(!rejoins(1_000_000), "the primary may have received the transactions since");
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn leftover_channel_of_a_crashed_new_primary_is_removed_once() {
         let due = due(&cluster.snapshot, &policy(), Some(record));
         due.into_iter().any(|duty| duty.server == addr("r1") && duty.action == Action::ForgetSource)
     };
-    assert!(forgets(&mut cluster, machine.record()), "it is closed, as it boots");
+    assert!(forgets(&mut cluster, machine.record()), "the new primary restarted read-only");
     let record = machine.record_mut();
     let step = |outcome| StepRecord {
         step: Action::ForgetSource.name().to_owned(),
@@ -240,13 +240,13 @@ fn leftover_channel_of_a_crashed_new_primary_is_removed_once() {
     record.steps.push(step(Outcome::Failed("no answer".to_owned())));
     assert!(forgets(&mut cluster, record));
     cluster.server("r1").observation.channels[0].receiver = Receiver::Running;
-    assert!(forgets(&mut cluster, record), "the old primary is back, and nobody can write");
+    assert!(forgets(&mut cluster, record), "the old primary is back, and no server is writable");
     let closed = cluster.server("r1").observation.settings.clone();
     cluster.server("r1").observation.settings = cluster.server("p").observation.settings.clone();
-    assert!(!forgets(&mut cluster, record), "somebody may want it so");
+    assert!(!forgets(&mut cluster, record), "the channel may be deliberate");
     cluster.server("r1").observation.settings = closed;
     record.steps.push(step(Outcome::Done));
-    assert!(!forgets(&mut cluster, record), "somebody gave it that source again");
+    assert!(!forgets(&mut cluster, record), "a user has recreated the channel");
 }
 
 #[test]
@@ -277,16 +277,16 @@ fn an_old_primary_without_any_transactions_rejoins_only_if_it_had_none_before() 
     let rejoins = |record: &Recovery| with(&policy(), record);
     let mut overwrites = policy();
     overwrites.failover.rebuild = true;
-    assert!(!with(&overwrites, machine.record()), "a copy to it may have been broken off");
-    assert!(rejoins(machine.record()), "nobody had written to it");
+    assert!(!with(&overwrites, machine.record()), "a clone to the server may have been interrupted");
+    assert!(rejoins(machine.record()), "the server never had transactions");
     machine.record_mut().old_primary_uuid = Some("another".to_owned());
-    assert!(!rejoins(machine.record()), "it may have a new disk");
+    assert!(!rejoins(machine.record()), "the server may have a new disk");
     machine.record_mut().old_primary_uuid = Some(uuid(1));
     assert!(rejoins(machine.record()));
     machine.record_mut().old_primary_set = Some(transactions(1, 5));
-    assert!(!rejoins(machine.record()), "it has lost what it had");
+    assert!(!rejoins(machine.record()), "the server has lost its transactions");
     machine.record_mut().old_primary_set = None;
-    assert!(!rejoins(machine.record()), "it may have lost what it had");
+    assert!(!rejoins(machine.record()), "the server may have lost its transactions");
 }
 
 /// `p` failed. The recovery chose `r1`, repointed `r3` to it, and then abandoned `r1` for `r2`.
@@ -317,7 +317,7 @@ fn pending_replica_of_an_abandoned_candidate_is_repointed() {
         let due = due(&cluster.snapshot, &policy(), Some(record));
         due.into_iter().any(|duty| duty.server == addr("r3") && duty.action == Action::StopReceiver)
     };
-    assert!(!moved(machine.record()), "it may always have been below r1");
+    assert!(!moved(machine.record()), "the server may always have replicated from r1");
     machine.record_mut().pending_replicas.push(addr("r3"));
     assert!(moved(machine.record()));
 }
@@ -344,20 +344,20 @@ fn replica_that_cannot_follow_is_detached_unless_its_source_has_rejoined() {
     };
     cluster.server("r1").observation.purged = cluster.server("r1").observation.executed.clone();
     cluster.server("r2").observation.executed = GtidSet::default();
-    assert_eq!(due(&mut cluster, record), Some("StopReceiver"), "it would acknowledge for the old primary");
+    assert_eq!(due(&mut cluster, record), Some("StopReceiver"), "the replica would send ACKs to the old primary");
     cluster.server("r2").observation.channels[0].receiver = Receiver::Stopped;
-    assert_eq!(due(&mut cluster, record), None, "it has not applied what it received");
+    assert_eq!(due(&mut cluster, record), None, "the relay log is not applied yet");
     cluster.server("r2").observation.channels[0].received = GtidSet::default();
-    assert_eq!(due(&mut cluster, record), Some("ForgetSource"), "it would do so when it starts again");
+    assert_eq!(due(&mut cluster, record), Some("ForgetSource"), "the replica would send ACKs after a restart");
     cluster.server("r2").observation.channels[0].receiver = Receiver::Running;
     cluster.server("p").observation.settings.read_only = true;
     cluster.follow("p", "r1");
-    assert_eq!(due(&mut cluster, record), None, "it gets everything by way of p");
+    assert_eq!(due(&mut cluster, record), None, "the replica receives all writes through p");
     record.pending_replicas.push(addr("r2"));
-    assert_eq!(due(&mut cluster, record), None, "it may catch up there");
+    assert_eq!(due(&mut cluster, record), None, "the replica may catch up from its source");
     cluster.server("r2").observation.executed = cluster.server("r1").observation.executed.clone();
     cluster.server("r2").observation.channels[0].received = GtidSet::default();
-    assert_eq!(due(&mut cluster, record), Some("StopReceiver"), "it was waited for");
+    assert_eq!(due(&mut cluster, record), Some("StopReceiver"), "the failover waited for the replica");
 }
 
 /// `r2` was chosen and its channel was removed. It died before any client wrote to it, and `r1` was promoted instead.
@@ -380,20 +380,20 @@ fn abandoned_candidate_rejoins_if_it_has_no_errant_transactions() {
         due.into_iter().any(|duty| duty.server == addr("r2") && matches!(duty.action, Action::Repoint { .. }))
     };
     cluster.server("r2").observation.executed = shared.clone();
-    assert!(!follows(&mut cluster, record), "it may never have been a replica");
+    assert!(!follows(&mut cluster, record), "the server may never have been a replica");
     record.pending_replicas.push(addr("r2"));
-    assert!(!follows(&mut cluster, record), "nobody named it");
+    assert!(!follows(&mut cluster, record), "the spec does not list the server");
     cluster.snapshot.servers.get_mut(&addr("r2")).unwrap().named = true;
     assert!(follows(&mut cluster, record));
     cluster.server("r2").observation.settings.read_only = false;
-    assert!(!follows(&mut cluster, record), "somebody opened it");
+    assert!(!follows(&mut cluster, record), "a user has made the server writable");
     cluster.server("r2").observation.settings.read_only = true;
     cluster.server("r2").observation.executed = shared.union(&transactions(3, 9));
-    assert!(!follows(&mut cluster, record), "it has something of its own");
+    assert!(!follows(&mut cluster, record), "the server has errant transactions");
     (record.pending_replicas, record.lost_replicas) = (Vec::new(), vec![addr("r2")]);
-    assert!(!follows(&mut cluster, record), "and was lost for it");
+    assert!(!follows(&mut cluster, record), "the server is recorded as lost and still has errant transactions");
     cluster.server("r2").observation.executed = shared;
-    assert!(follows(&mut cluster, record), "somebody mended it");
+    assert!(follows(&mut cluster, record), "a user has fixed the server");
     cluster.server("r1").observation.purged = transactions(1, 1000);
-    assert!(!follows(&mut cluster, record), "it lacks what nobody can send");
+    assert!(!follows(&mut cluster, record), "the server lacks purged transactions");
 }

@@ -13,7 +13,7 @@ fn a_replica_is_moved_to_the_address_that_its_source_has_now() {
         if tried {
             assert_eq!((phase, steps), (Phase::Succeeded, vec!["Repoint r1:3306".to_owned()]), "{message}");
         } else {
-            assert_eq!((phase, steps.len()), (Phase::Refused, 0), "it may connect yet: {message}");
+            assert_eq!((phase, steps.len()), (Phase::Refused, 0), "the receiver may still connect: {message}");
         }
     }
 }

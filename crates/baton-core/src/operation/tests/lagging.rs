@@ -10,15 +10,15 @@ fn delay(seconds: u32) -> Task {
 fn delay_is_set_only_on_a_running_asynchronous_replica() {
     let mut cluster = Cluster::primary_and_replicas(2);
     assert_eq!(succeeds(&mut cluster, "r1", delay(60)), ["DelayReplication r1:3306"]);
-    assert_eq!(succeeds(&mut cluster, "r1", delay(60)), [""; 0], "it does");
+    assert_eq!(succeeds(&mut cluster, "r1", delay(60)), [""; 0], "the delay is already set");
     assert_eq!(refused(&mut cluster, "p", delay(60)), "it is the primary");
     cluster.semi_sync(1);
     cluster.server("r1").observation.semi_sync.replica_active = false;
-    assert!(refused(&mut cluster, "r2", delay(60)).starts_with("it acknowledges for the primary"));
+    assert!(refused(&mut cluster, "r2", delay(60)).starts_with("the replica sends semi-sync ACKs to the primary"));
     cluster.server("r1").observation.channels[0].applier_running = false;
-    assert_eq!(refused(&mut cluster, "r1", delay(0)), "it is stopped: start it first");
+    assert_eq!(refused(&mut cluster, "r1", delay(0)), "replication is stopped; start it first with StartReplica");
     cluster.server("r1").observation.channels.clear();
-    assert_eq!(refused(&mut cluster, "r1", delay(0)), "it replicates from nobody: relocate it");
+    assert_eq!(refused(&mut cluster, "r1", delay(0)), "the server has no replication source; set one with Relocate");
 }
 
 /// An applier in a long transaction stops only after the action has timed out.
@@ -51,5 +51,5 @@ fn flush_binary_logs_requires_log_bin() {
         assert_eq!(steps, [format!("FlushBinaryLogs {server}:3306")]);
     }
     cluster.server("r1").observation.settings.log_bin = false;
-    assert_eq!(refused(&mut cluster, "r1", Task::FlushBinaryLogs(None)), "it has no binary log");
+    assert_eq!(refused(&mut cluster, "r1", Task::FlushBinaryLogs(None)), "binary logging is disabled (log_bin=OFF)");
 }

@@ -63,8 +63,8 @@ fn replica_is_never_started_without_gtids_after_an_interrupted_reset() {
     for (has, read, runs, wanted, end) in [
         (0, true, false, vec![written, "ResetGtids", "StartReplication"], ""),
         (0, true, true, vec![written, "StopReplication", "ResetGtids", "StartReplication"], ""),
-        (0, false, false, vec![], "it has no GTIDs"),
-        (7, true, false, vec![], "it has lost its GTIDs"),
+        (0, false, false, vec![], "the server's GTID set is empty"),
+        (7, true, false, vec![], "the server lost its GTID set"),
     ] {
         let (mut cluster, _, kept) = strayed();
         done(&mut cluster, "r1", if runs { &Action::StartReplication } else { &Action::StopReplication });
@@ -94,7 +94,10 @@ fn kept_gtids_are_not_restored_on_a_different_server() {
         let seen = &mut cluster.server("r1").observation;
         (seen.identity.uuid, seen.executed) = (uuid(9), GtidSet::default());
     });
-    assert!(events.is_empty() && end.message.starts_with("another server"), "{events:?} {end:?}");
+    assert!(
+        events.is_empty() && end.message.starts_with("a server with a different server_uuid"),
+        "{events:?} {end:?}"
+    );
 }
 
 #[test]
@@ -103,7 +106,7 @@ fn persisted_kept_gtids_are_never_replaced() {
         let executed = &mut cluster.server("r1").observation.executed;
         *executed = executed.union(&transactions(1, 5000));
     });
-    assert!(events.is_empty() && end.message.contains("changed meanwhile"), "{events:?} {end:?}");
+    assert!(events.is_empty() && end.message.contains("changed during the operation"), "{events:?} {end:?}");
 }
 
 /// The replica would otherwise send ACKs to the old primary while the new one is writable.
@@ -116,7 +119,7 @@ fn replica_of_a_replaced_primary_stays_stopped_after_the_reset() {
         seen.channels.clear();
         cluster.snapshot.primary = Some(addr("r2"));
     });
-    assert!(events.is_empty() && end.message.starts_with("it is not started"), "{events:?} {end:?}");
+    assert!(events.is_empty() && end.message.starts_with("replication was not restarted"), "{events:?} {end:?}");
 }
 
 #[test]
@@ -126,15 +129,15 @@ fn reset_is_refused_if_a_precondition_fails() {
         Some(Recovery { old_primary_uuid: Some(uuid(number)), ..super::failover(old, "p", 1) })
     }
     let cases: [(Change, &str); 6] = [
-        (|_, policy, _| policy.maintenance.clear(), "nothing may start it"),
-        (|_, _, last| *last = failover("r1", 9), "it was the primary"),
-        (|_, _, last| *last = failover("gone", 2), "the old primary wrote them"),
+        (|_, policy, _| policy.maintenance.clear(), "replication must not start"),
+        (|_, _, last| *last = failover("r1", 9), "the server is the old primary"),
+        (|_, _, last| *last = failover("gone", 2), "the errant transactions originate on the old primary"),
         (
             |cluster, _, _| {
                 cluster.server("r2").observation.channels.clear();
                 cluster.follow("r2", "r1");
             },
-            "it has replicas",
+            "the server has replicas",
         ),
         (
             |cluster, _, _| {
@@ -142,14 +145,14 @@ fn reset_is_refused_if_a_precondition_fails() {
                 cluster.server("r1").observation.channels.clear();
                 cluster.follow("r1", "r2");
             },
-            "its source may have them",
+            "the server's source may also have",
         ),
         (
             |cluster, _, _| {
                 let settings = &mut cluster.server("r1").observation.settings;
                 (settings.read_only, settings.super_read_only) = (false, false);
             },
-            "it accepts writes",
+            "the server is writable",
         ),
     ];
     for (change, reason) in cases {
@@ -162,6 +165,6 @@ fn reset_is_refused_if_a_precondition_fails() {
     }
     let mut empty = strayed().0;
     empty.server("r1").observation.executed = GtidSet::default();
-    assert!(refused(&mut empty, "r1", Task::ResetErrant).starts_with("it has no GTIDs"));
+    assert!(refused(&mut empty, "r1", Task::ResetErrant).starts_with("the server's GTID set is empty"));
     assert_eq!(refused(&mut strayed().0, "p", Task::ResetErrant), "it is the primary");
 }

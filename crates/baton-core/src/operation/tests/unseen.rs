@@ -22,7 +22,7 @@ fn applier_is_checked_one_second_after_it_was_started() {
             }
             progress.report()
         };
-        assert!(pass(0, false).steps.len() == 1 && pass(0, true).phase == Phase::Running, "it runs, for now");
+        assert!(pass(0, false).steps.len() == 1 && pass(0, true).phase == Phase::Running, "the applier still runs");
         let end = pass(SETTLE_MS, false);
         assert!(end.phase != Phase::Running && end.message.contains("stopped"), "{end:?}");
     }
@@ -41,5 +41,5 @@ fn inject_empty_is_refused_for_writes_of_an_unresponsive_old_primary() {
     cluster.advance(200);
     let last = Recovery { old_primary_uuid: Some(uuid(3)), ..failover("r2", "p", 1) };
     let message = compared(&mut cluster, progress("r1", Task::InjectEmpty), &last);
-    assert_eq!(message, "the old primary may have them too, and does not answer");
+    assert_eq!(message, "the old primary does not respond, and may also have these errant transactions");
 }

@@ -87,7 +87,11 @@ fn one_spare_replica_is_selected_and_current_ones_are_kept() {
     let two = SemiSync { acks: 2, ..ONE };
     assert_eq!(names(&choose_in(&[0, 0, 0, 0], &["r4"], two, &mut policy())), ["r1", "r2", "r4"]);
     let other = SemiSync { acks: 1, zones: 2 };
-    assert_eq!(names(&choose_in(&[0, 1, 0, 2], &[], other, &mut policy())), ["r2", "r4"], "other zones alone");
+    assert_eq!(
+        names(&choose_in(&[0, 1, 0, 2], &[], other, &mut policy())),
+        ["r2", "r4"],
+        "only replicas in other zones are selected"
+    );
 }
 
 #[test]

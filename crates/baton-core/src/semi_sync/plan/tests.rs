@@ -50,7 +50,7 @@ impl Fixture {
     }
 
     fn source(&mut self) -> &mut SemiSyncSource {
-        self.seen("p").semi_sync.source.as_mut().expect("it is loaded")
+        self.seen("p").semi_sync.source.as_mut().expect("the source plugin is loaded")
     }
 
     fn attached(&mut self) -> Vec<String> {
@@ -81,7 +81,7 @@ impl Fixture {
         let Plan { record, duties } = plan(&self.cluster.snapshot, &self.policy);
         let known = self.cluster.snapshot.ledger.newest().cloned();
         let servers: BTreeSet<_> = duties.iter().map(|duty| &duty.server).collect();
-        assert_eq!(servers.len(), duties.len(), "one action a server");
+        assert_eq!(servers.len(), duties.len(), "at most one action per server");
         if let Some(record) = record {
             let ackers: Vec<_> = record.ackers.iter().map(ServerAddr::host).collect();
             self.done.push(format!("record {} of {}", record.acks, ackers.join(",")));
@@ -94,7 +94,7 @@ impl Fixture {
         match action {
             Action::Acknowledge { on } => {
                 let written = known.is_some_and(|known| known.ackers.contains(&server));
-                assert!(!on || written, "{name} acknowledges before it is written down");
+                assert!(!on || written, "{name} sends ACKs before it is in the persisted membership");
                 let waits = self.source().enabled && attached.contains(&name);
                 let left = u32::try_from(attached.len()).unwrap() - u32::from(waits);
                 assert!(on || !waits || left >= self.policy.semi_sync.unwrap().acks, "commits wait for {name}");
@@ -106,7 +106,7 @@ impl Fixture {
             Action::LosslessSemiSync { acks, on } => {
                 assert!(!on || attached.len() >= usize::try_from(acks).unwrap(), "the primary would wait");
                 let least = known.map_or(u32::MAX, |known| known.acks);
-                assert!(!on || least <= acks, "fewer are waited for than are written down");
+                assert!(!on || least <= acks, "the primary waits for fewer ACKs than are persisted");
                 let source = self.source();
                 (source.timeout_ms, source.after_sync) = (u64::MAX, true);
                 if on {
@@ -137,7 +137,7 @@ impl Fixture {
             }
             self.look();
         }
-        panic!("something is due all the time: {:?}", self.done);
+        panic!("the plan never becomes empty: {:?}", self.done);
     }
 
     fn durable(&self) -> (Option<bool>, &'static str) {
@@ -156,7 +156,7 @@ fn membership_is_persisted_before_replicas_and_source_are_enabled() {
     assert_eq!(done[..2], ["record 1 of r1,r2", "on r1"]);
     assert!(done[2..].contains(&"lossless 1 true".to_owned()) && done.contains(&"on r2".to_owned()), "{done:?}");
     assert_eq!(fixture.durable(), KEPT);
-    assert_eq!(fixture.settle(), Vec::<String>::new(), "and that is all");
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "no further action is due");
 }
 
 #[test]
@@ -245,7 +245,7 @@ fn stopped_semi_sync_replica_is_not_started_until_needed() {
     fixture.settle();
     fixture.seen("r1").channels[0].receiver = Receiver::Stopped;
     fixture.seen("r1").semi_sync.replica_active = false;
-    assert_eq!(fixture.settle(), Vec::<String>::new(), "somebody stopped it, and the other one serves");
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "a user stopped the receiver, and the other replica sends ACKs");
     assert_eq!(fixture.durable(), KEPT);
     fixture.seen("r2").channels[0].receiver = Receiver::Stopped;
     fixture.seen("r2").semi_sync.replica_active = false;
@@ -262,9 +262,9 @@ fn failed_semi_sync_replica_is_replaced_when_commits_would_block() {
     let mut fixture = Fixture::new(3, 1);
     fixture.settle();
     fixture.cluster.fail("r1", FailureKind::Refused);
-    assert_eq!(fixture.settle(), Vec::<String>::new(), "one is enough for a while");
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "one semi-sync replica is enough for a while");
     fixture.cluster.fail("r2", FailureKind::Refused);
-    assert_eq!(fixture.settle(), ["record 1 of r1,r2,r3", "on r3"], "who is away is still written down");
+    assert_eq!(fixture.settle(), ["record 1 of r1,r2,r3", "on r3"], "the unreachable replica stays in the membership");
     assert_eq!(fixture.durable(), KEPT);
     fixture.cluster.server("r1").failure = None;
     fixture.cluster.server("r2").failure = None;
@@ -317,7 +317,7 @@ fn zones_determine_the_semi_sync_replicas() {
     assert_eq!(fixture.attached(), ["r2"]);
     assert_eq!(fixture.durable(), KEPT);
     fixture.cluster.fail("r2", FailureKind::Refused);
-    assert_eq!(fixture.settle(), Vec::<String>::new(), "nobody of the primary's own zone helps out");
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "no replica in the primary's own zone is a substitute");
     assert_eq!(fixture.durable(), (Some(false), "TooFewZones"));
     fixture.policy.servers.insert(addr("p"), ServerFacts::default());
     fixture.look();
@@ -344,7 +344,7 @@ fn new_leader_confirms_the_membership_before_enabling_a_replica() {
     fixture.settle();
     let written = fixture.cluster.snapshot.ledger.written.take();
     fixture.cluster.snapshot.ledger.read = written;
-    assert_eq!(fixture.settle(), Vec::<String>::new(), "nothing is due, nothing is asked");
+    assert_eq!(fixture.settle(), Vec::<String>::new(), "nothing is persisted while no action is due");
     fixture.seen("r1").semi_sync = off();
     assert_eq!(fixture.settle(), ["record 1 of r1,r2", "on r1"]);
 }
@@ -378,10 +378,10 @@ fn replica_stays_a_member_while_semi_sync_is_being_enabled() {
     assert!(!written.ackers.contains(&addr("r3")) && !kept(&mut fixture), "two are enough");
     fixture.cluster.snapshot.ledger.begins(&addr("r3"));
     fixture.look();
-    assert!(kept(&mut fixture), "it is under way");
+    assert!(kept(&mut fixture), "the action is still running");
     let now = fixture.cluster.snapshot.at.plus_ms(10);
     fixture.cluster.snapshot.ledger.has_begun(&addr("r3"), now);
-    assert!(kept(&mut fixture), "no look shows what came of it");
+    assert!(kept(&mut fixture), "no probe shows the result yet");
     fixture.look();
-    assert!(!kept(&mut fixture), "a look shows that it does not acknowledge");
+    assert!(!kept(&mut fixture), "a probe shows that the replica sends no ACKs");
 }

@@ -13,7 +13,7 @@ fn disabled_replica_stays_a_member_until_others_have_its_transactions() {
     }
     fixture.settle();
     let ledger = &mut fixture.cluster.snapshot.ledger;
-    let written = ledger.newest().cloned().expect("it is kept");
+    let written = ledger.newest().cloned().expect("the membership is persisted");
     assert_eq!(written.ackers, [addr("r1"), addr("r2")].into());
     ledger.written = Some(Membership { ackers: [addr("r1"), addr("r2"), addr("r3")].into(), ..written });
     fixture.seen("r3").executed = transactions(1, 101);
