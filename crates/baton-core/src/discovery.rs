@@ -26,8 +26,8 @@ pub const SERVERS_MAX: usize = 1000;
 /// ACKs.
 pub const FORGET_MS: u64 = 3_600_000;
 
-/// Replaces `FORGET_MS` for a server that this process has never seen, provided that the primary responds and so would
-/// list the server if it were a replica.
+/// Shorter time than `FORGET_MS`, for a server that this process has never seen, provided that the primary responds and
+/// so would list the server if it were a replica.
 const FORGET_UNSEEN_MS: u64 = 60_000;
 
 /// Returns the new addresses to probe: those in the spec, and those that members report as sources or replicas.
@@ -65,8 +65,8 @@ pub fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr)
     named.filter(|addr| policy.discovery.is_outside(addr) && !policy.discovery.ignores(addr)).collect()
 }
 
-/// Whether discovery added the address before `discovery.networks` excluded it, and no server has answered there. Its probes would go on
-/// sending the password to that address.
+/// Whether discovery added the address before `discovery.networks` excluded it, and no server has responded there.
+/// Further probes would keep sending the password to that address.
 fn is_excluded_unseen(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
     let never_seen = snapshot.servers.get(addr).is_some_and(|state| !state.named && state.last.is_none());
     never_seen
@@ -212,7 +212,8 @@ fn neighbors(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     named.filter(|addr| admitted(policy, addr)).collect()
 }
 
-/// The unknown source of a server. Of several channels only one can be this cluster's, so none is followed while that is ambiguous.
+/// The unknown source of a server. Of several channels only one can be this cluster's, so none is followed while that
+/// is ambiguous.
 fn sources(snapshot: &Snapshot, policy: &Policy, seen: &Observation) -> Vec<ServerAddr> {
     let ignored = |channel: &Channel| channel.source.as_ref().is_some_and(|source| policy.discovery.ignores(source));
     let mut channels: Vec<_> = seen.channels.iter().filter(|channel| !ignored(channel)).collect();
@@ -264,8 +265,8 @@ fn address(policy: &Policy, downstream: &Downstream) -> Option<ServerAddr> {
     ServerAddr::new(&downstream.host, port).ok()
 }
 
-/// Whether the only evidence for a server at `addr` is a client there that reads a binary log and does not identify itself as a
-/// replica. MariaDB and MySQL 5.6 list all their replicas that way.
+/// Whether the only evidence for a server at `addr` is a client there that reads a binary log and does not identify
+/// itself as a replica. MariaDB and MySQL 5.6 list all their replicas that way.
 #[must_use]
 pub fn only_listed(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
     let servers = || snapshot.servers.values().filter_map(|state| state.last.as_ref());

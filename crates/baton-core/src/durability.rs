@@ -155,8 +155,8 @@ impl Durability {
 }
 
 /// Returns the servers that lost data after sending ACKs, unless the `known` semi-sync replicas have everything that
-/// they may have lost. Such a server still counts in N, even if it lost its replication channel too and can send no
-/// more ACKs.
+/// they may have lost. Such a server still counts among the possible semi-sync replicas (N), even if it lost its
+/// replication channel too and can send no more ACKs.
 fn lost<'a>(snapshot: &'a Snapshot, known: &[(&ServerAddr, &ServerState)]) -> Vec<&'a ServerAddr> {
     let forgot = |state: &'a ServerState| state.forgot.as_ref().filter(|forgot| forgot.acked);
     let mut lost = snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, forgot(state)?))).peekable();

@@ -111,7 +111,8 @@ pub struct Election {
     pub stage: Stage,
     /// Last known state of the Lease; `None` before the first read.
     pub seen: Option<Seen>,
-    /// Whether `seen` may be outdated, because a write conflicted or its outcome is unknown.
+    /// Whether the last known state of the Lease (`seen`) may be outdated, because a write conflicted or its outcome is
+    /// unknown.
     pub unsure: bool,
     /// Request in flight.
     pub call: Call,
@@ -119,7 +120,7 @@ pub struct Election {
     pub round: Mono,
     /// Whether this attempt has already reread the Lease after a conflict.
     pub reread: bool,
-    /// See [`Election::leader_until`].
+    /// End of this process's leadership. See [`Election::leader_until`].
     pub leader_until: Option<Mono>,
 }
 
@@ -198,7 +199,7 @@ impl Election {
         self.seen.as_ref().and_then(|seen| seen.record.as_ref())
     }
 
-    /// Processes one input and returns the next effect.
+    /// Processes one input and returns the next operation for the caller to perform.
     pub fn step(&mut self, now: Mono, input: Input) -> Effect {
         let call = std::mem::replace(&mut self.call, Call::None);
         if self.stage == Stage::Ended {

@@ -193,7 +193,7 @@ fn normalize(mut intervals: Vec<Interval>) -> Vec<Interval> {
     merged
 }
 
-/// Returns whether one of the normalized `runs` covers the whole interval.
+/// Returns whether one of the normalized intervals in `runs` covers the whole interval.
 fn covers(runs: &[Interval], (first, last): Interval) -> bool {
     let next = runs.partition_point(|run| run.1 < first);
     runs.get(next).is_some_and(|run| run.0 <= first && last <= run.1)

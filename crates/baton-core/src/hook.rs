@@ -1,7 +1,8 @@
 //! Decides which of a cluster's hooks run for a recovery, and in which order.
 //!
-//! The planned runs are persisted with the first write of the recovery's record. A hook that is added later therefore
-//! does not run for earlier events, and the next leader knows which runs are outstanding.
+//! A *hook run* is one execution of one hook for one event. The planned runs are persisted with the first write of the
+//! recovery's record (its `MysqlFailover`). A hook that is added later therefore does not run for earlier events, and
+//! the next leader knows which runs are outstanding.
 
 #[doc(hidden)]
 pub mod text;
@@ -34,7 +35,7 @@ pub fn plan(wanted: &[Wanted], part: Part, cause: &Cause) -> Vec<Run> {
     runs(wanted, applies)
 }
 
-/// Returns one run for each hook and each of its events that `applies` accepts.
+/// Returns one hook run for each hook and each of its events that `applies` accepts.
 #[must_use]
 pub fn runs(wanted: &[Wanted], applies: impl Fn(Event) -> bool) -> Vec<Run> {
     let of = |hook: &Wanted| {
@@ -57,8 +58,8 @@ pub fn happened(recovery: &Recovery, event: Event) -> bool {
     }
 }
 
-/// Returns whether `runs[index]` is canceled because an earlier run that it had to wait for vetoed the operation.
-/// `ended` holds the result of each run: whether it succeeded, or `None` if it has not finished.
+/// Returns whether the hook run `runs[index]` is canceled because an earlier run that it had to wait for vetoed the
+/// operation. `ended` holds the result of each run: whether it succeeded, or `None` if it has not finished.
 #[must_use]
 pub fn moot(wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
     let Some(run) = runs.get(index) else { return false };
@@ -72,7 +73,7 @@ fn waits(wanted: &[Wanted], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.waits)
 }
 
-/// Returns whether `runs[index]` should have been started by now. `ended` is as for [`moot`].
+/// Returns whether the hook run `runs[index]` should have been started by now. `ended` is as for [`moot`].
 #[must_use]
 pub fn due(recovery: &Recovery, wanted: &[Wanted], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
     let Some(run) = runs.get(index) else { return false };
@@ -83,7 +84,7 @@ pub fn due(recovery: &Recovery, wanted: &[Wanted], runs: &[Run], ended: &[Option
     happened(recovery, run.on) && !held && !moot(wanted, runs, ended, index)
 }
 
-/// Returns whether the failover or switchover must wait for this run, because its failure is a veto.
+/// Returns whether the failover or switchover must wait for this hook run, because its failure is a veto.
 #[must_use]
 pub fn gates(wanted: &[Wanted], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.gates(run.on))

@@ -46,7 +46,8 @@ pub struct Observation {
     /// On MariaDB, the union of `gtid_binlog_state` and `gtid_slave_pos`, keyed by domain and server ID
     /// ([`GtidSet::of_binlog_state`]). Empty on MySQL.
     pub written: GtidSet,
-    /// This cluster's replication channels: one for an ordinary replica, none for a primary. Others are in `outside`.
+    /// This cluster's replication channels: one for an ordinary replica, none for a primary. Channels from outside the
+    /// cluster are in `outside`.
     pub channels: Vec<Channel>,
     /// The replicas that this server lists as connected.
     pub downstream: Vec<Downstream>,
@@ -87,7 +88,8 @@ pub struct Observation {
 pub struct Outside {
     /// Channels from another cluster, and channels left over from an earlier topology.
     pub channels: Vec<Channel>,
-    /// Executed transactions of another cluster. Always empty on the primary, whose feeds are part of the cluster's history.
+    /// Executed transactions of another cluster. Always empty on the primary, whose outside feeds are part of the
+    /// cluster's history.
     pub executed: GtidSet,
 }
 
@@ -106,8 +108,8 @@ impl Observation {
         channels.fold(self.executed.clone(), |set, channel| set.union(&channel.received))
     }
 
-    /// The part of `set` that enters the cluster through this server as its primary: its own transactions and those of its
-    /// outside feeds. A replica can show these before the primary does.
+    /// The part of `set` that enters the cluster through this server as its primary: its own transactions and those of
+    /// its outside feeds. A replica can show these before the primary does.
     #[must_use]
     pub fn originated(&self, set: &GtidSet) -> GtidSet {
         let own = set.of_source(&self.identity.uuid);
@@ -135,8 +137,8 @@ impl Observation {
         self.channels.iter().fold(server_wide, |all, channel| channel.setup.filters.or(&all))
     }
 
-    /// Whether the source can be changed while the applier runs, which keeps the relay logs. Before MySQL 8.4 this is used only
-    /// when a lock or a delay keeps the applier from finishing.
+    /// Whether the source can be changed while the applier runs, which keeps the relay logs. Before MySQL 8.4 this is
+    /// used only when a lock or a delay keeps the applier from finishing.
     #[must_use]
     pub fn repoints_live(&self) -> bool {
         let version = self.identity.version;
@@ -321,7 +323,8 @@ pub struct Channel {
     pub retry_count: u64,
     /// Replication uses TLS.
     pub tls: bool,
-    /// Filters drop something that the primary keeps. Filters that the whole cluster shares do not count.
+    /// Whether the channel's filters drop something that the primary keeps. Filters that the whole cluster shares do
+    /// not count.
     pub filtered: bool,
     /// Account, filters and other configuration.
     #[serde(default)]
@@ -340,7 +343,8 @@ impl Channel {
             || !before.received.contains(&self.received)
     }
 
-    /// The part of `set` that was written on the source of this channel, or on a server whose transactions the channel has received.
+    /// The part of `set` that was written on the source of this channel, or on a server whose transactions the channel
+    /// has received.
     #[must_use]
     pub fn delivered(&self, set: &GtidSet) -> GtidSet {
         match self.setup.source_server_id {

@@ -131,7 +131,7 @@ pub struct Report {
     pub message: String,
     /// Executed steps that are not persisted yet, oldest first.
     pub steps: Vec<StepRecord>,
-    /// See [`Operation::kept`].
+    /// The state to restore after a GTID reset. See [`Operation::kept`].
     pub kept: Option<Kept>,
 }
 
@@ -186,6 +186,7 @@ pub struct Course {
     /// The replicas to move. For `Regroup`, `leader` is the replica that becomes their source.
     wanted: Option<BTreeSet<ServerAddr>>,
     leader: Option<ServerAddr>,
+    /// Whether the status is persisted, so that actions may start.
     recorded: bool,
     /// Whether an action has succeeded.
     acted: bool,
@@ -193,13 +194,14 @@ pub struct Course {
     settled_at: Mono,
     /// Whether the last pass was waiting for the primary to be made writable.
     opening: bool,
+    /// The running action of each server, with its start time.
     in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
     failures: u32,
     error: String,
     phase: Phase,
     message: String,
     steps: Vec<StepRecord>,
-    /// Number of `steps` that are persisted.
+    /// Number of executed steps that are persisted.
     written: usize,
 }
 
@@ -254,7 +256,7 @@ impl Course {
         wanted.filter(|_| self.opening && self.recorded && now.since_ms(self.since) < MAKE_WRITABLE_MS)
     }
 
-    /// Returns whether the status must be persisted before the operation may go on with `due`.
+    /// Returns whether the status must be persisted before the operation may continue with the actions in `due`.
     #[must_use]
     pub fn needs_record(&self, due: &[Duty]) -> bool {
         (self.opening || !due.is_empty()) && !self.recorded

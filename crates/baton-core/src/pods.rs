@@ -88,7 +88,7 @@ pub fn whereabouts(snapshot: &Snapshot, policy: &Policy) -> BTreeMap<String, Ser
 }
 
 /// Returns `addr` with the UUID that identifies its pod after a recreation: the observed UUID, or the one in the
-/// `written` membership.
+/// persisted semi-sync membership (`written`).
 ///
 /// If `here` is true, the server is still at `addr` and the observed UUID takes precedence. Otherwise another server
 /// may have the address by now, and the persisted UUID takes precedence. Returns `None` if a clone shows the same UUID,

@@ -126,7 +126,7 @@ pub struct Discovery {
     /// Patterns for addresses (`host:port`) that discovery never adds.
     #[serde(with = "patterns")]
     pub ignore: Vec<Regex>,
-    /// Networks that discovered servers must be in. Empty: any.
+    /// Networks that discovered servers must be in. An empty list allows any network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub networks: Vec<Network>,
     /// Port to use for a replica whose source does not report one.
@@ -134,7 +134,8 @@ pub struct Discovery {
 }
 
 impl Discovery {
-    /// Whether the host is an IP address outside `discovery.networks`. A host name is checked when a session resolves it.
+    /// Whether the host is an IP address outside `discovery.networks`. A host name is checked when a session resolves
+    /// it.
     pub fn is_outside(&self, addr: &ServerAddr) -> bool {
         let outside = |ip| !self.networks.iter().any(|network| network.contains(ip));
         !self.networks.is_empty() && addr.host().parse().is_ok_and(outside)
@@ -408,6 +409,6 @@ pub struct Failover {
     pub rebuild: bool,
     /// Time limit of a rebuild, in milliseconds.
     pub rebuild_timeout_ms: u64,
-    /// Number of finished recovery records to keep.
+    /// Number of finished `MysqlFailover` records to keep.
     pub keep_records: u32,
 }

@@ -138,8 +138,8 @@ fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
     }
 }
 
-/// Returns whether the record's steps show that enough semi-sync replicas were stopped to fence the old primary.
-/// The rule is R >= N - W + 1, with R replicas stopped out of N, and W ACKs per commit.
+/// Returns whether the steps in the failover's record show that enough semi-sync replicas were stopped to fence the old
+/// primary. The rule is R >= N - W + 1, with R replicas stopped out of N, and W ACKs per commit.
 fn stopped_enough(record: &Recovery) -> bool {
     let durability = record.durability();
     let stop = Action::StopReceiver.name();

@@ -25,8 +25,8 @@ pub fn parse_rule(text: &str) -> Option<PromotionRule> {
     }
 }
 
-/// Returns why Baton cannot use the trimmed result of the query `field`, for example `queries.domain`. The message does not quote
-/// the value, which could be a password.
+/// Returns why Baton cannot use the trimmed result of the query `field`, for example `queries.domain`. The message does
+/// not quote the value, which could be a password.
 #[must_use]
 pub fn unusable(field: &str, value: &str) -> Option<String> {
     let wanted = match field {

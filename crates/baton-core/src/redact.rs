@@ -54,7 +54,8 @@ pub fn redact<'a>(text: &str, passwords: impl IntoIterator<Item = &'a str>) -> S
     redacted + text.get(done..).unwrap_or_default()
 }
 
-/// The password of an account, unless it equals the user name. Error messages quote that name, so redacting it would reveal it.
+/// The password of an account, unless it equals the user name. Error messages quote that name, so redacting it would
+/// reveal it.
 pub fn unlike_user<'a>((user, password): (&str, &'a str)) -> Option<&'a str> {
     (user != password).then_some(password)
 }

@@ -35,8 +35,8 @@ use super::{
     topology::Topology,
 };
 
-/// Returns the record name for a cluster's relocation number `number`. Every operator derives the same name, so the
-/// record is created at most once.
+/// Returns the name of the `MysqlFailover` record for a cluster's relocation number `number`. Every operator derives
+/// the same name, so the record is created at most once.
 #[must_use]
 pub fn record_name(cluster: &str, number: u64) -> String {
     format!("{cluster}-relocation-{number}")

@@ -41,19 +41,19 @@ pub struct ServerState {
     pub named: bool,
     /// The latest successful probe.
     pub last: Option<Observation>,
-    /// The latest failed probe, if it is newer than `last`.
+    /// The latest failed probe, if it is newer than the latest successful one.
     pub failure: Option<Failure>,
-    /// Start of the current run of failed probes.
+    /// Start of the current series of failed probes.
     pub failing_since: Option<Mono>,
     /// Number of consecutive failed probes.
     pub failures: u32,
     /// Time of the latest probe that showed a sign of the server's source: a heartbeat, a transaction or a new
     /// connection.
     pub heard_at: Option<Mono>,
-    /// The signs of the source and the connection losses of each channel, by channel name.
+    /// The history of each channel's contact with its source, by channel name.
     pub hearing: BTreeMap<String, Hearing>,
-    /// Start of the current run of probes without a sign of life. An error that only a running server can return ends
-    /// the run.
+    /// Start of the current series of probes without a sign of life. An error that only a running server can return
+    /// ends the series.
     pub mute_since: Option<Mono>,
     /// Number of consecutive probes without a sign of life.
     pub mute_looks: u32,
@@ -74,7 +74,7 @@ pub struct ServerState {
     pub stall: Option<Stall>,
     /// Errant transactions: those on this server that a later probe of the primary did not show.
     pub errant: GtidSet,
-    /// Time since which `errant` is unchanged, or `None` if the server has not been compared with the primary.
+    /// Time since which the errant set is unchanged, or `None` if the server has not been compared with the primary.
     pub errant_since: Option<Mono>,
     /// Whether the server was seen writable without lossless semi-sync while it was not the primary. It may then have
     /// confirmed commits that no other server has.
@@ -110,7 +110,8 @@ impl ServerState {
         }
     }
 
-    /// Whether the address is that of a binlog reader: a client there reads a binary log, and no MySQL server ever answered there.
+    /// Whether the address is that of a binlog reader: a client there reads a binary log, and no MySQL server ever
+    /// responded there.
     #[must_use]
     pub fn is_binlog_reader(&self) -> bool {
         let no_server = |failure: &Failure| !failure.kind.alive() || failure.kind == FailureKind::NotMysql;
@@ -197,8 +198,9 @@ impl ServerState {
         self.closed_since.filter(|_| !left).unwrap_or(now.at)
     }
 
-    /// Returns the new value of `opened_with`. It is set only after an outage. Without an outage, a change of the
-    /// semi-sync settings between two probes may have been made while the server was still writable.
+    /// Returns the semi-sync settings with which the server was last seen writable, for the field `opened_with`. They
+    /// are kept only after an outage. Without an outage, a change of the semi-sync settings between two probes may have
+    /// been made while the server was still writable.
     fn opened_with(&mut self, closed: bool, returned: bool) -> Option<(Mono, Option<SemiSyncSource>)> {
         let open = self.last.as_ref().filter(|last| returned && last.settings.writable());
         let just_closed = open.map(|last| (last.at, last.semi_sync.source.clone()));
@@ -281,7 +283,7 @@ pub struct Snapshot {
     /// The boundary of the cluster. It has been applied to all stored observations.
     #[serde(default)]
     pub scope: Scope,
-    /// The feeds and events that move with the primary.
+    /// The outside feeds and scheduled events that move with the primary.
     #[serde(default)]
     pub workload: Workload,
 }
@@ -324,7 +326,7 @@ impl Snapshot {
         state.loose |= state.last.as_ref().is_some_and(|seen| seen.settings.writable() && alone(seen));
     }
 
-    /// Adds the servers from the spec, and marks new and existing ones as `named`.
+    /// Adds the servers from the spec, and marks new and existing ones as listed in the spec (`named`).
     pub fn adopt<'a>(&mut self, named: impl IntoIterator<Item = &'a ServerAddr>) {
         for addr in named {
             self.servers.entry(addr.clone()).or_default().named = true;

@@ -114,7 +114,7 @@ pub struct Quarantined {
     pub extra: Option<GtidSet>,
     /// Whether the transactions may have been confirmed to a client.
     pub acknowledged: Acknowledged,
-    /// A sentence that explains `acknowledged`.
+    /// A sentence that explains whether they may have been confirmed.
     pub reason: String,
 }
 
@@ -164,7 +164,7 @@ pub struct ClusterView {
     pub servers: Vec<ServerView>,
     /// Hosts of clients that read a binary log and are not replicas. They affect no decision.
     pub binlog_readers: BTreeSet<String>,
-    /// The primary's feeds and events, if it has any.
+    /// The primary's outside feeds and scheduled events, if it has any.
     pub workload: Option<Recorded>,
     /// Servers with transactions that the primary lacks.
     pub quarantined: Vec<Quarantined>,

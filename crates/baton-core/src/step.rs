@@ -82,8 +82,8 @@ pub enum Action {
         /// Whether to enable it.
         on: bool,
     },
-    /// Begin the promotion of this server: take its promotion lock, kill sessions of the same or a lower epoch, and read
-    /// its clock for the deadline (safety.md, "Failing over", 7). Fails if the server has seen a higher epoch.
+    /// Begin the promotion of this server: take its promotion lock, kill sessions of the same or a lower epoch, and
+    /// read its clock for the deadline (safety.md, "Failing over", 7). Fails if the server has seen a higher epoch.
     Claim {
         /// The epoch of the promotion.
         epoch: Epoch,
@@ -185,7 +185,7 @@ impl Action {
     /// Name of [`Self::WriteEpoch`].
     pub const WRITE_EPOCH: &str = "WriteEpoch";
 
-    /// Stable name for records, logs and metrics.
+    /// Stable name for `MysqlFailover` records, logs and metrics.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -270,7 +270,7 @@ pub enum ActionError {
         /// The precondition that failed.
         reason: String,
     },
-    /// A write waited for another session's lock and was cancelled.
+    /// A write waited for another session's lock and was canceled.
     #[error("{server}: {lock}")]
     Locked {
         /// The server.

@@ -4,7 +4,7 @@
 //! cooldown has two exceptions, for failures that a network cannot explain:
 //!
 //! - A new primary whose process is gone is replaced, until `BUDGET` failovers have happened within the cooldown.
-//! - A new primary is replaced once if its commits hang after a failover for a dead primary, or if it goes silent after
+//! - A new primary is replaced once if its commits hang after a failover for a dead primary, or if it stops responding after
 //!   a failover for hanging commits.
 //!
 //! A failover that was acknowledged, or that promoted no server, starts no cooldown. Forced failovers are never
@@ -25,7 +25,7 @@ const BUDGET: usize = 3;
 /// Summary of an earlier recovery of this cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Past {
-    /// Name of the record.
+    /// Name of the `MysqlFailover` record.
     pub name: String,
     /// Final or current phase.
     pub phase: Phase,
@@ -62,9 +62,9 @@ pub enum Sign {
 }
 
 impl Sign {
-    /// Returns the symptom that counts as a different failure after the recovery `last`, with its description: silence
-    /// after a stall, or a stall after any other failure. Returns `None` after a forced failover, because the user may
-    /// have reacted to either symptom.
+    /// Returns the symptom that counts as a different failure after the recovery `last`, with its description: no
+    /// response after a stall, or a stall after any other failure. Returns `None` after a forced failover, because the
+    /// user may have reacted to either symptom.
     fn after(last: &Recovery) -> Option<(Self, &'static str)> {
         match last.cause.kind() {
             RecoveryKind::Forced => None,

@@ -1,4 +1,5 @@
-//! Parts of the spec that do not have the effect that the user probably intended. They do not keep the cluster from being served.
+//! Parts of the spec that do not have the effect that the user probably intended. They do not keep the cluster from
+//! being served.
 
 use super::{
     analysis::{Analysis, Code},
@@ -8,7 +9,7 @@ use super::{
 
 /// The port that the API server fills in for an entry of `spec.servers` without one.
 const DEFAULT_PORT: u16 = 3306;
-/// Most servers that the warning about the port names.
+/// Maximum number of servers that the warning about the port names.
 const SERVERS_MAX: usize = 8;
 
 /// Returns all warnings, the most important first.
@@ -16,7 +17,8 @@ pub fn warnings(policy: &Policy, analyses: &[Analysis]) -> Vec<Answer> {
     [failed_queries(analyses), port(policy)].into_iter().flatten().collect()
 }
 
-/// Describes the first server with failing queries. The others usually fail in the same way, and have analyses of their own.
+/// Describes the first server with failing queries. The others usually fail in the same way, and have analyses of their
+/// own.
 fn failed_queries(analyses: &[Analysis]) -> Option<Answer> {
     let mut failed = analyses.iter().filter(|analysis| analysis.code == Code::QueryFailed);
     let first = failed.next()?;
@@ -25,7 +27,8 @@ fn failed_queries(analyses: &[Analysis]) -> Option<Answer> {
     Some(Answer::new(Some(true), "QueryFailed", format!("{} {}{others}", first.server, errors.join("; "))))
 }
 
-/// The API server applies the default before Baton reads the object, so an explicit 3306 cannot be told from a missing port.
+/// The API server applies the default before Baton reads the object, so an explicit 3306 cannot be distinguished from a
+/// missing port.
 fn port(policy: &Policy) -> Option<Answer> {
     let port = policy.discovery.port;
     let listed = policy.servers.iter().filter(|(addr, facts)| !facts.pod && addr.port() == DEFAULT_PORT);

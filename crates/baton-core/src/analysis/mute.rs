@@ -58,8 +58,8 @@ pub(super) fn examine(cx: &Context<'_>, addr: &ServerAddr) -> Option<Finding> {
     Some(Finding { outcome, since, replicas, evidence })
 }
 
-/// Combines the replicas' verdicts. `restart_justified` is true once the failure has lasted long enough to justify restarting
-/// receivers for a definite answer.
+/// Combines the replicas' verdicts. `restart_justified` is true once the failure has lasted long enough to justify
+/// restarting receivers for a definite answer.
 fn conclude(witnesses: &[Witness], restart_justified: bool) -> Outcome {
     let count = |verdict| witnesses.iter().filter(|witness| witness.verdict == verdict).count();
     let absent = count(Verdict::Absent);

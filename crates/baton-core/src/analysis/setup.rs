@@ -7,9 +7,9 @@ use crate::{
     snapshot::workload::feed,
 };
 
-/// Most events that one message names.
+/// Maximum number of scheduled events that one message names.
 const EVENTS_MAX: usize = 5;
-/// Time that feeds and events get to move before they are reported, in milliseconds.
+/// Time that outside feeds and scheduled events get to move to a new primary before they are reported, in milliseconds.
 const MOVE_MS: u64 = 5000;
 
 /// All findings for one server.

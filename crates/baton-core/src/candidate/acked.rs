@@ -7,7 +7,7 @@ const TRIED_MAX: usize = 8;
 
 /// Runs [`decide`], and skips a candidate for which `hangs` reports that too few semi-sync replicas would remain.
 ///
-/// If commits would hang on every candidate tried, returns the first decision and `true`.
+/// If commits would hang for lack of ACKs on every candidate tried, returns the first decision and `true`.
 #[must_use]
 pub fn decide_acked(ballot: &Ballot<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
     let first = decide(ballot);

@@ -13,8 +13,8 @@ const PREFERRED_MS: u64 = 3000;
 
 /// Returns the server to catch up and promote, or `None` if a catch-up is impossible or unnecessary.
 ///
-/// `complete` lists the eligible servers that have every transaction. `leading` is the most advanced server, and `set` is
-/// its GTID set.
+/// `complete` lists the eligible servers that have every transaction. `leading` is the most advanced server, and `set`
+/// is its GTID set.
 pub(super) fn catch_up_candidate(
     ballot: &Ballot<'_>,
     all: &BTreeMap<&ServerAddr, GtidSet>,

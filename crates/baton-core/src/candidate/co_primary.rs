@@ -47,8 +47,8 @@ mod tests {
     };
 
     /// Selects a candidate after `a` fails. `a` and `b` replicate from each other, and the preferred `r` replicates
-    /// from `a`. `writable` makes `b` writable. `more` gives `b` additional transactions written by the server with that
-    /// number.
+    /// from `a`. `writable` makes `b` writable. `more` gives `b` additional transactions written by the server with
+    /// that number.
     fn chosen(writable: bool, more: Option<u32>, wanted: Option<&ServerAddr>) -> Result<ServerAddr, NoCandidate> {
         let mut cluster = Cluster::default();
         ["a", "b", "r"].into_iter().for_each(|name| {

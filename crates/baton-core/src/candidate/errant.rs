@@ -7,10 +7,10 @@ use crate::{gtid::GtidSet, id::ServerAddr, observation::Observation, version::Fl
 
 /// Returns the errant transactions of a replica.
 ///
-/// A transaction is not errant if it was seen on the old primary or came through one of its external feeds. Nor is it
-/// if it was written by the old primary, a writable co-primary, or a server that this recovery chose earlier. On
-/// MariaDB the result is keyed by domain and server ID, and its sequence numbers may include some that other servers
-/// used.
+/// A transaction is not errant if it was seen on the old primary or came through one of its outside feeds (channels
+/// from outside the cluster). Nor is it if it was written by the old primary, a writable co-primary, or a server that
+/// this recovery chose earlier. On MariaDB the result is keyed by domain and server ID, and its sequence numbers may
+/// include some that other servers used.
 pub(super) fn errant(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation) -> GtidSet {
     let source_uuid = || seen.channels.iter().find_map(|channel| channel.source_uuid.as_deref());
     let old_uuid = ballot.old_uuid.or_else(source_uuid);
@@ -27,7 +27,7 @@ pub(super) fn errant(ballot: &Ballot<'_>, addr: &ServerAddr, seen: &Observation)
     old_uuid.into_iter().chain(others).fold(unseen, |left, uuid| left.subtract(&left.of_source(uuid)))
 }
 
-/// Returns the part of `unseen` that came through an external feed of the old primary after its last probe.
+/// Returns the part of `unseen` that came through an outside feed of the old primary after its last probe.
 fn from_feeds(ballot: &Ballot<'_>, seen: &Observation, unseen: &GtidSet) -> GtidSet {
     if unseen.is_empty() || ballot.old.is_some_and(|old| old.outside.channels.is_empty()) {
         return GtidSet::default();

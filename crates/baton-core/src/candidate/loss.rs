@@ -5,8 +5,8 @@ use crate::{gtid::GtidSet, observation::Observation, policy::DataLoss, recovery:
 
 /// Returns `chosen` if the policy allows its data loss.
 ///
-/// A certain loss needs `accept`, which is false by default with semi-sync. A possible loss is refused only if
-/// `failover.dataLoss` is explicitly `Refuse`.
+/// A certain loss is allowed only if `accept` is true, which is false by default with semi-sync. A possible loss is
+/// refused only if `failover.dataLoss` is explicitly `Refuse`.
 pub(super) fn allowed(ballot: &Ballot<'_>, chosen: Chosen, accept: bool) -> Result<Chosen, NoCandidate> {
     match &chosen.loss {
         Loss::AtLeast(missing) if !accept => Err(NoCandidate::KnownLoss(missing.count())),

@@ -1,7 +1,7 @@
 //! The one list of preconditions for a promotion. Both the failover and the `FailoverReady` condition evaluate it.
 //!
-//! There are three grades. An [`exclusion`] rules a server out. A [`handicap`] makes an equally complete server preferable. An
-//! [`incompatibility`] keeps one replica from following one candidate.
+//! There are three grades. An [`exclusion`] rules a server out. A [`handicap`] makes an equally complete server
+//! preferable. An [`incompatibility`] keeps one replica from following one candidate.
 
 use super::{Ballot, EMPTY, errant::errant, facts_of, rule_of};
 use crate::{

@@ -1,4 +1,4 @@
-//! Candidate verdicts in the form that the failover record stores.
+//! Candidate verdicts in the form that a `MysqlFailover` stores.
 
 use std::collections::BTreeMap;
 

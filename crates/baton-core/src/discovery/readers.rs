@@ -1,8 +1,9 @@
 //! Distinguishes binlog readers from replicas on servers whose process list shows both alike, such as MariaDB.
 //!
-//! Every replica registers with its source before it reads the binary log, and `SHOW REPLICAS` lists it. `mysqlbinlog` and most
-//! change data capture tools do not register. A registration shows `report_host`, which need not be the host that the replica
-//! connects from. While an unknown replica cannot be matched to a connection, every connection may be that replica's.
+//! Every replica registers with its source before it reads the binary log, and `SHOW REPLICAS` lists it. `mysqlbinlog`
+//! and most change data capture tools do not register. A registration shows `report_host`, which need not be the host
+//! that the replica connects from. While an unknown replica cannot be matched to a connection, every connection may be
+//! that replica's.
 
 use std::collections::BTreeSet;
 
@@ -18,12 +19,13 @@ fn connections(source: &Observation) -> impl Iterator<Item = &str> {
     unidentified.map(|below| below.host.as_str())
 }
 
-/// Whether a known server has the `server_id` of this registration.
+/// Whether a known server has the `server_id` of this entry in `SHOW REPLICAS`.
 fn has_id(state: &ServerState, replica: &Downstream) -> bool {
     state.last.as_ref().is_some_and(|seen| replica.server_id == Some(seen.identity.server_id))
 }
 
-/// The hosts that a registered replica may connect from: the registered one, and that of a known server with its `server_id`.
+/// The hosts that a registered replica may connect from: the registered one, and that of a known server with its
+/// `server_id`.
 fn hosts<'a>(snapshot: &'a Snapshot, replica: &'a Downstream) -> impl Iterator<Item = &'a str> {
     let known = snapshot.servers.iter().filter(|(_, state)| has_id(state, replica));
     known.map(|(addr, _)| addr.host()).chain([replica.host.as_str()])

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::id::ServerAddr;
 
-/// Most ignored columns that the warning names.
+/// Maximum number of ignored columns that the warning names.
 const IGNORED_MAX: usize = 20;
 
 /// The inventory has more than [`ROWS_MAX`] rows.
@@ -28,11 +28,11 @@ struct Cluster {
 #[derive(Debug, Default)]
 pub struct Reader {
     rows: usize,
-    /// Clusters by the name of their object.
+    /// Clusters by the name of their `MysqlCluster` object.
     clusters: BTreeMap<String, Cluster>,
-    /// The object of the first row that listed each server.
+    /// For each server, the `MysqlCluster` name of the first row that listed it.
     owners: BTreeMap<ServerAddr, String>,
-    /// Objects with a row that cannot be used.
+    /// Names of the `MysqlCluster` objects with a row that cannot be used.
     invalid: BTreeSet<String>,
     /// The first unknown columns in alphabetical order, one more than the warning names.
     ignored: BTreeSet<String>,

@@ -10,32 +10,32 @@ use crate::{
 
 /// The columns that Baton reads.
 pub const COLUMNS: [&str; 7] = ["name", "host", "port", "domain", "zone", "region", "promotion"];
-/// Longest name of an object: `MysqlCluster` has the same limit.
+/// Maximum length of the name of a `MysqlCluster` object.
 const OBJECT_LEN_MAX: usize = 52;
 /// Longest zone or region, as in `MysqlCluster`.
 const PLACE_LEN_MAX: usize = 128;
 /// Longest value of any column that Baton reads, in bytes.
 const VALUE_LEN_MAX: usize = 1024;
-/// Most characters of a value or column name that a message quotes.
+/// Maximum number of characters of a value or column name that a message quotes.
 const EXCERPT_LEN_MAX: usize = 64;
-/// Most columns that the message about a missing column lists.
+/// Maximum number of columns that the message about a missing column lists.
 const FOUND_MAX: usize = 20;
 /// Port of a row that has none.
 const PORT: u16 = 3306;
 
-/// The normalised column names of a row, with their values.
+/// The normalized column names of a row, with their values.
 type Cells<'a> = [(String, &'a str)];
 
 /// One usable row.
 pub(super) struct Entry {
-    /// Name of the cluster's object.
+    /// Name of the cluster's `MysqlCluster` object.
     pub(super) object: String,
     pub(super) name: String,
     pub(super) domain: Option<String>,
     pub(super) seed: Seed,
 }
 
-/// Normalises the name of a column.
+/// Normalizes the name of a column.
 #[must_use]
 pub fn column(name: &str) -> String {
     trim(name).to_ascii_lowercase()
@@ -62,7 +62,7 @@ pub(super) fn label(cells: &Cells<'_>) -> String {
     format!("({name} {host})")
 }
 
-/// Returns the object that a row is about, even if the rest of the row is unusable.
+/// Returns the name of the `MysqlCluster` that a row is about, even if the rest of the row is unusable.
 pub(super) fn object(cells: &Cells<'_>) -> Option<String> {
     object_name(values(cells, "name").next()?)
 }
@@ -138,7 +138,8 @@ fn address(host: &str, port: Option<&str>) -> Result<ServerAddr, String> {
     ServerAddr::new(host, port).map_err(|error| error.to_string())
 }
 
-/// Returns the name of a cluster's object: in lower case, with a dash for each character that Kubernetes does not allow.
+/// Returns the name of a cluster's `MysqlCluster` object: in lower case, with a dash for each character that Kubernetes
+/// does not allow.
 fn object_name(name: &str) -> Option<String> {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     (is_cluster_name(name) && name.len() <= OBJECT_LEN_MAX).then(|| name.chars().map(plain).collect())

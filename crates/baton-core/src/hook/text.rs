@@ -7,8 +7,8 @@ pub const FREE_NAMES: [&str; 2] = ["BATON_REQUESTED_BY", "ORC_SUCCESSOR_ALIAS"];
 /// The punctuation that plain text keeps. The dash is last so that `tr` reads no range.
 pub const PUNCTUATION: &str = ".,:/@+_-";
 
-/// Replaces everything but letters, digits, [`PUNCTUATION`] and the brackets of IPv6 addresses: with a space in a sentence,
-/// and with `_` in other values, which so stay one word.
+/// Replaces everything but letters, digits, [`PUNCTUATION`] and the brackets of IPv6 addresses: with a space in a
+/// sentence, and with `_` in other values, which so stay one word.
 pub fn plain(value: &str, sentence: bool) -> String {
     let keeps = |c: char| c.is_alphanumeric() || PUNCTUATION.contains(c) || matches!(c, '[' | ']');
     let filler = if sentence { ' ' } else { '_' };

@@ -89,7 +89,7 @@ pub const NAMES: [&str; 45] = [
     "ORC_LOST_REPLICAS",
 ];
 
-/// Returns the variables for one run, in the order of [`NAMES`].
+/// Returns the variables for one hook run, in the order of [`NAMES`].
 #[must_use]
 pub fn variables(about: &About<'_>, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
     let values = own(about, recovery, run).into_iter().chain(orchestrator(about, recovery));

@@ -24,7 +24,7 @@ use crate::{
 /// Maximum time that one action waits for an applier, in milliseconds.
 const DRAIN_MS: u64 = 500;
 
-/// Returns the action that the latest failover still requires on a server, if any.
+/// Returns the action that the latest failover (`record`) still requires on a server, if any.
 pub(super) fn after_failover(
     snapshot: &Snapshot,
     policy: &Policy,

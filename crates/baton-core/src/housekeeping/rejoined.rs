@@ -8,7 +8,8 @@ use crate::{
     version::Flavor,
 };
 
-/// Whether the server that `record` replaced is a read-only, unfenced replica below the new primary, directly or not.
+/// Whether the server that the recovery `record` replaced is a read-only, unfenced replica below the new primary,
+/// directly or not.
 pub(crate) fn has_rejoined(snapshot: &Snapshot, record: &Recovery, seen: &Observation) -> bool {
     let ([channel], Some(primary)) = (&seen.channels[..], &snapshot.primary) else { return false };
     let below = snapshot.source_of(channel).is_some_and(|source| snapshot.leads_to(source, primary));

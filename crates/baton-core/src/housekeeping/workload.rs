@@ -1,4 +1,5 @@
-//! Moves the outside feeds and scheduled events to the new primary after a recovery, and takes them off the old one.
+//! Moves the outside feeds and scheduled events to the new primary after a recovery, and takes them off the old one. An
+//! outside feed is a replication channel into the primary from a source outside the cluster.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +43,8 @@ pub(super) fn due(
     let mut due: Vec<_> = feeds.map(start).collect();
 
     let mut wanted = if moving { workload.events.clone() } else { Events::default() };
-    // An old primary that answers also shows the events that were created after its last survey, or before this operator started.
+    // An old primary that responds also shows the scheduled events that were created after Baton last read them, or
+    // before this operator started.
     if let Some((_, old)) = old {
         wanted.enabled.extend(old.setup.events.enabled.iter().filter(|it| !wanted.disabled.contains(it)).cloned());
     }
@@ -69,8 +71,8 @@ fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primar
             "replication from the source outside the cluster has moved to the new primary",
         )
     });
-    // This lifts super_read_only for a moment, which a quarantined server must never see. Until it rejoins, that setting stops
-    // its events anyway.
+    // This lifts super_read_only for a moment, which a quarantined server must never see. Until it rejoins, that
+    // setting stops its events anyway.
     let may_write = !old.channels.is_empty() || !old.identity.version.has_super_read_only();
     let moved = |event: &&EventName| {
         primary.setup.events.enabled.contains(event) || snapshot.workload.events.enabled.contains(event)
@@ -81,7 +83,8 @@ fn release(snapshot: &Snapshot, (addr, old): (&ServerAddr, &Observation), primar
     feeds.chain(events).collect()
 }
 
-/// Whether an old primary should wait a moment before it rejoins: once its feed has moved, the default channel is free again.
+/// Whether an old primary should wait a moment before it rejoins: once its feed has moved, the default channel is free
+/// again.
 pub(super) fn holds_feed(snapshot: &Snapshot, old: &Observation) -> bool {
     let recent = snapshot.workload.moving_since.is_some_and(|since| snapshot.at.since_ms(since) < HOLD_MS);
     let mut feeds = snapshot.workload.feeds.iter().filter_map(|source| feed(old, source));

@@ -47,7 +47,8 @@ pub struct Setup {
     pub lock: Option<Lock>,
     /// Hosts of clients that read the binary log and are not replicas.
     pub binlog_readers: BTreeSet<String>,
-    /// The replicas in `SHOW REPLICAS`. Read only where the process list cannot distinguish replicas from binlog readers.
+    /// The replicas in `SHOW REPLICAS`. Read only where the process list cannot distinguish replicas from binlog
+    /// readers.
     pub registered: Option<Vec<Downstream>>,
     /// The TLS error because of which Baton's connections fell back to plaintext.
     pub tls_fallback: Option<String>,
@@ -88,7 +89,8 @@ pub struct Login {
     pub from_secret: bool,
     /// The reason why the account cannot replicate from this server; `None` if it can.
     pub refusal: Option<String>,
-    /// Another server accepted the account. Without that, a refusal may only mean that the account is limited to the replicas' hosts.
+    /// Another server accepted the account. Without that, a refusal may only mean that the account is limited to the
+    /// replicas' hosts.
     pub accepted_elsewhere: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Compiles the regular expressions that users write for server addresses, within a memory limit.
 //!
-//! An address consists of a few dozen lower-case ASCII characters. A pattern is therefore reduced to that alphabet before
-//! it is compiled. It matches the same addresses, but `\w` costs three ranges instead of all letters of Unicode.
+//! An address consists of a few dozen lower-case ASCII characters. A pattern is therefore reduced to that alphabet
+//! before it is compiled. It matches the same addresses, but `\w` costs three ranges instead of all letters of Unicode.
 
 use regex::{Regex, RegexBuilder};
 use regex_syntax::{

@@ -1,4 +1,5 @@
-//! Failed preconditions that do not stop a failover from starting: it would wait, fail at a step, or leave a replica behind.
+//! Failed preconditions that do not stop a failover from starting: it would wait, fail at a step, or leave a replica
+//! behind.
 
 use std::collections::BTreeMap;
 

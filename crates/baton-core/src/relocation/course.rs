@@ -43,6 +43,7 @@ pub struct Course {
     wanted: BTreeSet<ServerAddr>,
     tried: Tried,
     attempts: BTreeMap<(ServerAddr, ServerAddr), u32>,
+    /// The running action of each replica, with its start time.
     in_flight: BTreeMap<ServerAddr, (Action, Mono)>,
     /// Replicas that were waiting for another replica when its move began.
     waiting: BTreeSet<ServerAddr>,
@@ -54,7 +55,7 @@ pub struct Course {
 /// The inputs for starting a relocation.
 #[derive(Debug)]
 pub struct Beginning<'a> {
-    /// Name of the record.
+    /// Name of the `MysqlFailover` record.
     pub record: String,
     /// The current epoch.
     pub epoch: Epoch,
@@ -112,7 +113,7 @@ impl Course {
         }
     }
 
-    /// Returns the current record.
+    /// Returns the current state of the `MysqlFailover` record.
     #[must_use]
     pub fn record(&self) -> &Recovery {
         &self.record

@@ -15,7 +15,7 @@ const BACKOFF_MS: u64 = 30_000;
 /// Summary of an earlier relocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Earlier {
-    /// Name of the record.
+    /// Name of the `MysqlFailover` record.
     pub record: String,
     /// The intermediate primary that failed.
     pub lost: ServerAddr,

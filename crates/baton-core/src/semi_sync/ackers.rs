@@ -1,5 +1,5 @@
-//! Selection of the semi-sync replicas. They must be promotable, and any W of them together with the primary must span
-//! the configured number of zones.
+//! Selection of the semi-sync replicas. They must be promotable, and any W of them (the number of ACKs that a commit
+//! waits for) together with the primary must span the configured number of zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,8 +114,8 @@ pub fn below(snapshot: &Snapshot, source: &ServerAddr) -> BTreeSet<ServerAddr> {
     replicas.map(|(addr, _)| addr.clone()).collect()
 }
 
-/// Selects the semi-sync replicas of `source` from `replicas`. Among replicas of equal rank, those in `kept` are
-/// preferred.
+/// Selects the semi-sync replicas of `source` from `replicas`. Among replicas of equal rank, the current semi-sync
+/// replicas (`kept`) are preferred.
 #[must_use]
 pub fn choose(
     (source, seen): (&ServerAddr, &Observation),
@@ -160,7 +160,7 @@ pub fn choose(
     Choice { ackers: chosen.into_iter().map(|replica| replica.addr.clone()).collect(), unmet }
 }
 
-/// Checks whether the primary and any `wish.acks` of the semi-sync replicas span enough zones. `ackers` yields each
+/// Checks whether the primary and any `spec.acks` of the semi-sync replicas span enough zones. `ackers` yields each
 /// replica's zone.
 ///
 /// The worst case takes its ACKs first from the primary's zone `own`, and then from whole zones in order of decreasing

@@ -94,8 +94,8 @@ fn substitutes(cx: &Context<'_>) -> Option<Membership> {
     (more != *known).then_some(more)
 }
 
-/// Returns the membership to persist: the `wanted` replicas, and every previous member that is not proven to have
-/// stopped sending ACKs.
+/// Returns the membership to persist: the selected replicas (`wanted`), and every previous member that is not proven to
+/// have stopped sending ACKs.
 fn record(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
     let known = cx.recorded();
     let may_still = |addr: &&ServerAddr| {

@@ -120,14 +120,14 @@ impl<'a> Context<'a> {
         choose((self.primary, self.seen), &may, kept, self.policy, self.spec)
     }
 
-    /// Checks whether the primary and any W of `ackers` span the required number of zones.
+    /// Checks whether the primary and any `spec.acks` of the replicas in `ackers` span the required number of zones.
     pub(super) fn covered(&self, ackers: &BTreeSet<ServerAddr>) -> bool {
         let zone = |addr: &ServerAddr| candidate::facts_of(addr, self.snapshot.last(addr), self.policy).zone;
         let zones: Vec<_> = ackers.iter().map(zone).collect();
         cover(zones.iter().map(Option::as_deref), zone(self.primary).as_deref(), self.spec)
     }
 
-    /// Returns the replicas outside `wanted` that send ACKs, or would after reconnecting.
+    /// Returns the replicas other than the selected ones (`wanted`) that send ACKs, or would after reconnecting.
     pub(super) fn strays(&self, wanted: &BTreeSet<ServerAddr>) -> Vec<(&'a ServerAddr, &'a Observation)> {
         let acks = |seen: &Observation| seen.semi_sync.replica_active || seen.semi_sync.replica_enabled == Some(true);
         let stray = |(addr, seen): &(&ServerAddr, &Observation)| !wanted.contains(*addr) && acks(seen);
@@ -155,7 +155,8 @@ impl<'a> Context<'a> {
         state.answering().is_some_and(|seen| seen.channels.iter().all(elsewhere))
     }
 
-    /// Checks whether at least W of `ackers` have all of a server's transactions, except its errant ones.
+    /// Checks whether at least `spec.acks` of the replicas in `ackers` have all of a server's transactions, except its
+    /// errant ones.
     pub(super) fn copied(&self, state: &ServerState, ackers: &BTreeSet<ServerAddr>) -> bool {
         let Some(seen) = state.answering().filter(|_| state.forgot.is_none()) else { return false };
         let all = seen.total().subtract(&self.errant_on(state));

@@ -60,8 +60,8 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
     another || discards && !received().any(keeps) || !same && !now.total().contains(&before.total())
 }
 
-/// MariaDB discards the relay logs of a GTID channel at every restart (MDEV-4698), and whenever a thread starts while both are
-/// stopped. They may have held acknowledged transactions that no probe saw.
+/// MariaDB discards the relay logs of a GTID channel at every restart (MDEV-4698), and whenever a thread starts while
+/// both are stopped. They may have held acknowledged transactions that no probe saw.
 fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
     let Some(before) = before else {
         // `Master_Server_Id` is 0 if the channel has not connected since the server started.
@@ -86,11 +86,11 @@ impl Forgot {
         old.filter(|forgot| !forgot.made_good(&now.total()))
     }
 
-    /// Sets `owed` from a probe of the primary.
+    /// Sets the GTID set that makes up for the loss (`owed`) from a probe of the primary.
     ///
     /// If the primary lacks part of the current `owed` set, the set is replaced: those transactions are lost for good
-    /// or belong to another history. An empty primary is ignored because it has lost its own data, unless `all_empty` is
-    /// true, which means that no server has any transaction.
+    /// or belong to another history. An empty primary is ignored because it has lost its own data, unless no server has
+    /// any transaction (`all_empty`).
     pub fn owe(&mut self, primary: &Observation, all_empty: bool) {
         let stale = self.owed.as_ref().is_none_or(|owed| !primary.executed.contains(owed));
         let conclusive = all_empty || !primary.executed.is_empty();

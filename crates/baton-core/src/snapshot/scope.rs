@@ -1,7 +1,8 @@
 //! The boundary of a cluster: which channels, transactions and filters of a server are the cluster's own.
 //!
-//! Every observation passes through [`Scope::apply`] before anything is decided on it or done with it. The rest of the core
-//! therefore sees a multi-source replica as an ordinary replica, and a fed primary as an ordinary primary.
+//! Every observation passes through [`Scope::apply`] before anything is decided on it or done with it. The rest of the
+//! core therefore sees a multi-source replica as an ordinary replica, and a primary that replicates from outside the
+//! cluster as an ordinary primary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use crate::{
     observation::{Channel, FilterKind, Filters, Observation},
 };
 
-/// The boundary of one cluster. [`Snapshot::rescope`](super::Snapshot::rescope) derives it; the default changes nothing.
+/// The boundary of one cluster. [`Snapshot::rescope`](super::Snapshot::rescope) derives it; the default changes
+/// nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Scope {
@@ -24,7 +26,8 @@ pub struct Scope {
     pub outside: BTreeMap<ServerAddr, BTreeMap<String, Option<ServerAddr>>>,
     /// Sources of the primary's outside feeds. A channel to one of them is outside the cluster on every server.
     pub feeds: BTreeSet<ServerAddr>,
-    /// Server UUIDs, or MariaDB domains, of the cluster's own history. Known only while a replica has an outside channel.
+    /// Server UUIDs, or MariaDB domains, of the cluster's own history. Known only while a replica has an outside
+    /// channel.
     pub origins: Option<BTreeSet<String>>,
     /// Members by `server_id`, for MariaDB channels that reach a member by an address that Baton does not know.
     pub server_ids: BTreeMap<ServerAddr, BTreeMap<u32, String>>,
@@ -52,7 +55,8 @@ impl Scope {
         self.outside.contains_key(addr) || !self.feeds.is_empty()
     }
 
-    /// Whether this `MysqlCluster` should hold the owner lock of a server. A multi-source replica may belong to two clusters.
+    /// Whether this `MysqlCluster` should hold the owner lock of a server. A multi-source replica may belong to two
+    /// clusters.
     #[must_use]
     pub fn locks(&self, addr: &ServerAddr) -> bool {
         self.owns && (self.primary.as_ref() == Some(addr) || !self.outside.contains_key(addr))
@@ -64,7 +68,8 @@ impl Scope {
         seen.filters().beyond(&self.shared_filters.or(&self.presumed_filters))
     }
 
-    /// Separates the cluster's part of an observation from the rest. Applying it again, or applying a newer scope, is safe.
+    /// Separates the cluster's part of an observation from the rest. Applying it again, or applying a newer scope, is
+    /// safe.
     pub fn apply(&self, addr: &ServerAddr, seen: &mut Observation) {
         self.split_channels(addr, seen);
         self.split_transactions(addr, seen);

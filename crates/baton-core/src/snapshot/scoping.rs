@@ -1,7 +1,7 @@
 //! Derives the [`Scope`] of a cluster from its snapshot.
 //!
-//! A channel is the cluster's own unless there is evidence that it is not: the source of an ordinary replica is often unknown for
-//! a while, for example when its pod is being recreated.
+//! A channel is the cluster's own unless there is evidence that it is not: the source of an ordinary replica is often
+//! unknown for a while, for example when its pod is being recreated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -154,7 +154,8 @@ impl Snapshot {
         }
     }
 
-    /// The origins of the transactions on the primary and on the replicas that follow nothing else.
+    /// The server UUIDs, or MariaDB domains, of the transactions on the primary and on the replicas that follow nothing
+    /// else.
     fn origins<T>(&self, outside: &BTreeMap<ServerAddr, T>) -> Option<BTreeSet<String>> {
         let shared = |addr: &ServerAddr| outside.contains_key(addr) && self.primary.as_ref() != Some(addr);
         if !outside.keys().any(shared) {
@@ -168,8 +169,9 @@ impl Snapshot {
         known.then(|| history.into_iter().chain(members).collect())
     }
 
-    /// For each unknown address in a MariaDB channel, the members behind it. Unrelated clusters often use the same `server_id`s, so
-    /// a server that already has a channel to a member's own address is not taken to have a second one.
+    /// For each unknown address in a MariaDB channel, the members behind it. Unrelated clusters often use the same
+    /// `server_id`s, so a server that already has a channel to a member's own address is not taken to have a second
+    /// one.
     fn sources_by_server_id(&self) -> BTreeMap<ServerAddr, BTreeMap<u32, String>> {
         let mut found = BTreeMap::<ServerAddr, BTreeMap<u32, String>>::new();
         let known =
@@ -188,7 +190,7 @@ impl Snapshot {
         found
     }
 
-    /// A recreated pod has the name of its predecessor, so a server that answers takes precedence.
+    /// A recreated pod has the name of its predecessor, so a server that responds takes precedence.
     fn certificate_names(&self) -> BTreeMap<String, ServerAddr> {
         let named =
             |(addr, seen): (&ServerAddr, &Observation)| Some((seen.setup.certificate_name.clone()?, addr.clone()));
@@ -196,8 +198,8 @@ impl Snapshot {
         self.observations().chain(answering).filter_map(named).collect()
     }
 
-    /// The primary's filters. Those for applying drop nothing on the primary itself, so they are shared only while no candidate
-    /// has the rows that they drop.
+    /// The primary's filters. Those for applying drop nothing on the primary itself, so they are shared only while no
+    /// candidate has the rows that they drop.
     fn shared_filters(&self, policy: &Policy, primary: Option<&Observation>) -> Filters {
         let shown = |kind: FilterKind| primary.is_some_and(|seen| shows_filter(seen, kind));
         let current = primary.map(|seen| seen.setup.filters.only(shown)).unwrap_or_default();
@@ -212,12 +214,12 @@ impl Snapshot {
         })
     }
 
-    /// Filters that the primary cannot show count as shared once at least two replicas, and all of them, have the same. They stay
-    /// so when a failover leaves fewer replicas.
+    /// Filters that the primary cannot show count as shared once at least two replicas, and all of them, have the same.
+    /// They stay so when a failover leaves fewer replicas.
     fn presumed_filters(&self, primary: Option<&Observation>) -> Filters {
         let hidden = |kind: FilterKind| !primary.is_some_and(|seen| shows_filter(seen, kind));
         let others = self.servers.iter().filter(|(addr, _)| self.primary.as_ref() != Some(addr));
-        // A named server that was never seen may have no filter at all.
+        // A server from the spec that was never seen may have no filter at all.
         let unseen = others.clone().any(|(_, state)| state.named && state.last.is_none());
         let replicas = others.filter_map(|(_, state)| state.last.as_ref()).filter(|seen| !seen.channels.is_empty());
         let mut filters = replicas.map(|seen| seen.filters().only(hidden));

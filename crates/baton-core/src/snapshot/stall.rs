@@ -16,8 +16,8 @@ pub struct Stall {
 impl Stall {
     /// Minimum duration before commits count as hanging and not just slow, in milliseconds.
     pub const TELL_MS: u64 = 2000;
-    /// Replaces `TELL_MS` if the server does not count binary log writes. The commit of a huge transaction is then
-    /// indistinguishable from a stall.
+    /// Longer minimum duration that applies if the server does not count binary log writes. The commit of a huge
+    /// transaction is then indistinguishable from a stall.
     pub const BLIND_MS: u64 = 30_000;
 
     /// Returns whether the stall had lasted long enough at `at`, the end of the latest probe, to rule out merely slow

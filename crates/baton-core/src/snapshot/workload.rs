@@ -1,7 +1,9 @@
-//! The work that runs on the primary only and has to move with it: outside feeds and scheduled events.
+//! The work that runs on the primary only and has to move with it: outside feeds (replication channels from a source
+//! outside the cluster) and scheduled events.
 //!
-//! Replicas do not show it, so it is remembered from the probes of the primary. While it is moving to another server, or back to
-//! the same one after a rollback, that memory is the desired state. It is recorded in status for the next leader.
+//! Replicas do not show this work, so it is remembered from the probes of the primary. While it is moving to another
+//! server, or back to the same one after a rollback, that memory is the desired state. It is recorded in status for the
+//! next leader.
 
 use std::collections::BTreeSet;
 
@@ -13,11 +15,13 @@ use crate::{
     time::Mono,
 };
 
-/// Time after a recovery before the primary's own state is trusted again, in milliseconds. Events are read every few seconds.
+/// Time after a recovery before the primary's own state is trusted again, in milliseconds. Events are read every few
+/// seconds.
 const SETTLE_MS: u64 = 10_000;
 /// Time after which work that could not be moved is forgotten, in milliseconds.
 const GIVE_UP_MS: u64 = 3_600_000;
-/// Most events of each status that are recorded. After an operator restart during a move, the others are only reported.
+/// Maximum number of scheduled events of each status that are persisted. After an operator restart during a move, the
+/// others are only reported.
 const RECORDED_EVENTS_MAX: usize = 500;
 
 /// The part of a [`Workload`] that outlives the operator process.
@@ -43,9 +47,9 @@ pub struct Workload {
     pub events: Events,
     /// The time when the primary last changed or a recovery last ran, until the work runs on the primary again.
     pub moving_since: Option<Mono>,
-    /// A recovery caused the move. If a person changed the primary by hand, Baton only reports what is missing.
+    /// A recovery caused the move. If a user changed the primary by hand, Baton only reports what is missing.
     pub by_recovery: bool,
-    /// The last probe of the primary failed, so the primary may have restarted since it last answered.
+    /// The last probe of the primary failed, so the primary may have restarted since it last responded.
     pub(super) unreachable: bool,
     /// The newest known epoch.
     epoch: Epoch,
