@@ -142,21 +142,9 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
         })
     };
     match decision.outcome {
-        _ if policy.paused => Readiness::no(
-            Reason::Paused.name(),
-            "automatic failover is disabled, because the cluster is paused".to_owned(),
-            candidates,
-        ),
-        _ if policy.failover.mode == Mode::DetectOnly => Readiness::no(
-            Reason::DetectOnly.name(),
-            "automatic failover is disabled, because failover.mode is DetectOnly".to_owned(),
-            candidates,
-        ),
-        _ if policy.maintenance.contains(primary) => Readiness::no(
-            Reason::Maintenance.name(),
-            format!("automatic failover is disabled, because the primary {primary} is under maintenance"),
-            candidates,
-        ),
+        _ if let Some((reason, message)) = disabled(primary, policy) => {
+            Readiness::no(reason.name(), message, candidates)
+        }
         _ if let Some((server, connection)) = snapshot.other_owner() => {
             Readiness::no("OtherOwner", candidate::other_owner(server, connection), candidates)
         }
@@ -182,6 +170,21 @@ pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy
             with_choice(plan(&chosen).as_ref(), shortage, ready(&durability, Some(chosen), candidates))
         }
     }
+}
+
+/// Returns the reason and the message if the user has disabled automatic failover.
+fn disabled(primary: &ServerAddr, policy: &Policy) -> Option<(Reason, String)> {
+    let (reason, cause) = match () {
+        () if policy.paused => (Reason::Paused, "the cluster is paused".to_owned()),
+        () if policy.failover.mode == Mode::DetectOnly => {
+            (Reason::DetectOnly, "failover.mode is DetectOnly".to_owned())
+        }
+        () if policy.maintenance.contains(primary) => {
+            (Reason::Maintenance, format!("the primary {primary} is under maintenance"))
+        }
+        () => return None,
+    };
+    Some((reason, format!("automatic failover is disabled, because {cause}")))
 }
 
 /// Reduces the reason of each eligible candidate to its promotion rule, because the number of unapplied transactions
