@@ -98,13 +98,13 @@ fn grew(seen: &Observation, primary: Option<&Observation>, errant: &GtidSet) -> 
     seen.identity.version.flavor == Flavor::MySql && primary.is_some_and(more)
 }
 
-const NEVER_CONFIRMED: &str = "no client saw the errant transactions commit: commits on this server waited for semi-sync ACKs, and enough \
-     replicas were stopped before the new primary was chosen";
+const NEVER_CONFIRMED: &str = "no client saw the errant transactions commit: commits on this server waited for \
+    semi-sync ACKs, and enough replicas were stopped before the new primary was chosen";
 
 const WRITTEN_DIRECTLY: &str =
     "the errant transactions were written directly on this replica, so a client saw them commit";
-const FORMER_PRIMARY: &str = "clients may have seen the errant transactions commit: this server is a former primary or failover candidate, \
-     and no remaining MysqlFailover covers them";
+const FORMER_PRIMARY: &str = "clients may have seen the errant transactions commit: this server is a former primary \
+    or failover candidate, and no remaining MysqlFailover covers them";
 
 /// Returns whether the primary has transactions that originate on the server, which suggests that the server was once
 /// the primary.

@@ -141,6 +141,7 @@ fn applier(channel: &Channel) -> Result<Due, String> {
 mod tests {
     use super::*;
     use crate::{
+        observation::ThreadError,
         recovery::Phase,
         testing::{
             record::recovery,

@@ -4,8 +4,8 @@
 //! cooldown has two exceptions, for failures that a network cannot explain:
 //!
 //! - A new primary whose process is gone is replaced, until `BUDGET` failovers have happened within the cooldown.
-//! - A new primary is replaced once if its commits hang after a failover for a dead primary, or if it stops responding after
-//!   a failover for hanging commits.
+//! - A new primary is replaced once if its commits hang after a failover for a dead primary, or if it stops
+//!   responding after a failover for hanging commits.
 //!
 //! A failover that was acknowledged, or that promoted no server, starts no cooldown. Forced failovers are never
 //! blocked.

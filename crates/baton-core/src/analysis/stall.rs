@@ -49,8 +49,8 @@ fn failover_obstacle(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) ->
     // Setting `read_only` blocks behind the hanging commits. Only `offline_mode` can fence the server without blocking.
     let version = seen.identity.version;
     if Durability::found(cx.snapshot, addr).wait_count == 0 && !version.has_offline_mode() {
-        let description = "cannot be fenced while its commits hang, because it does not use semi-sync and has no offline_mode; \
-             kill its mysqld process to trigger a failover";
+        let description = "cannot be fenced while its commits hang, because it does not use semi-sync and has no \
+            offline_mode; kill its mysqld process to trigger a failover";
         return Some(description.to_owned());
     }
     let caught_up = |(_, seen, channel): &(&ServerAddr, &Observation, &Channel)| {

@@ -53,8 +53,8 @@ pub(super) fn of_source(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation)
         return found;
     }
     if !replicas.is_empty() && !cx.snapshot.has_account(addr, cx.policy.replication_account) {
-        let description = "has no replication account to use as a replica: the Secret has no replication-username, and Baton \
-             cannot read an account from any replica";
+        let description = "has no replication account to use as a replica: the Secret has no replication-username, \
+            and Baton cannot read an account from any replica";
         found.push(Analysis::new(Code::NoReplicationAccount, addr, vec![Evidence::new(addr, seen.at, description)]));
     }
     if replicas.len() > 1 {

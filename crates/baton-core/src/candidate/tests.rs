@@ -232,7 +232,7 @@ fn mariadb_transactions_of_a_feed_that_has_just_started_are_not_errant() {
     assert_eq!(winner, Ok(addr("r1")), "{reason}");
     for errant in ["0-1-100,9-7-3,9-2-2", "0-1-100,9-7-4"] {
         let (winner, reason) = chosen(|cluster, _| fed(cluster, errant));
-        assert!(winner == Ok(addr("r2")) && reason.ends_with("errant transactions"), "{errant}: {reason}");
+        assert!(winner == Ok(addr("r2")) && reason.contains("errant transaction"), "{errant}: {reason}");
     }
 }
 

@@ -19,8 +19,8 @@ use crate::{
 };
 
 /// Suffix for the message of every failure that may have left the server without GTIDs.
-pub(super) const RESTORE_HINT: &str = " (if the server still has its data but an empty GTID set, set gtid_purged to status.kept.gtids of this \
-     MysqlOperation before you start replication)";
+pub(super) const RESTORE_HINT: &str = " (if the server still has its data but an empty GTID set, set gtid_purged to \
+    status.kept.gtids of this MysqlOperation before you start replication)";
 
 /// The state to restore after a GTID reset.
 #[derive(Debug, Clone, PartialEq, Eq)]

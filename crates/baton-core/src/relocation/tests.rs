@@ -65,9 +65,8 @@ fn without_a_local_sibling_the_most_advanced_replica_moves_first() {
     cluster.server("b").observation.channels[0].received = transactions(1, 101);
     let plan = planned(&mut cluster, &policy, &Tried::default());
     assert_eq!(plan.orphans[&addr("b")], moves("s"), "b is more advanced");
-    assert!(
-        matches!(&plan.orphans[&addr("a")], Fate::Waits(reason) if reason == "waiting for b:3306, the replica's future source, to be moved")
-    );
+    let waits = Fate::Waits("waiting for b:3306, the replica's future source, to be moved".to_owned());
+    assert_eq!(plan.orphans[&addr("a")], waits);
     assert_eq!(plan.due.len(), 1);
     // `b` has now been moved.
     cluster.server("b").observation.channels.clear();

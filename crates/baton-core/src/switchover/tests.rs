@@ -146,11 +146,11 @@ fn blocking_statement_or_table_lock_fails_the_checks() {
         let found = checked(&mut cluster, None);
         (found.servers().is_some(), found.objections())
     };
-    let writes = "p:3306: connection 7 has been running a write statement for 9 s; SET GLOBAL read_only would wait for it \
-         and block all other writes";
+    let writes = "p:3306: connection 7 has been running a write statement for 9 s; SET GLOBAL read_only would wait \
+        for it and block all other writes";
     assert_eq!(held(HolderKind::Writes), (false, writes.to_owned()));
-    let locks = "p:3306: connection 7 has held a table lock for 9 s; SET GLOBAL read_only would wait for it and block all \
-         other writes";
+    let locks = "p:3306: connection 7 has held a table lock for 9 s; SET GLOBAL read_only would wait for it and block \
+        all other writes";
     assert_eq!(held(HolderKind::Locks), (false, locks.to_owned()));
 }
 
@@ -162,8 +162,8 @@ fn open_transaction_is_reported_but_does_not_fail_the_checks() {
     let found = checked(&mut cluster, None);
     assert!(found.servers().is_some(), "{found:?}");
     let detail_of = found.checks.iter().find(|check| check.name == "WritesCanStop").map(|check| check.detail.as_str());
-    let named = "no statement or lock would delay making p:3306 read-only, but the transaction of connection 7, open for \
-         3600 s, would be rolled back; the transaction of connection 8, open for 12 s, would be rolled back";
+    let named = "no statement or lock would delay making p:3306 read-only, but the transaction of connection 7, open \
+        for 3600 s, would be rolled back; the transaction of connection 8, open for 12 s, would be rolled back";
     assert_eq!(detail_of, Some(named));
     let writes = Holder { kind: HolderKind::Writes, ..open(9, 2) };
     cluster.server("p").observation.holders = Some(vec![open(7, 3600), writes]);

@@ -11,7 +11,7 @@ fn delay_is_set_only_on_a_running_asynchronous_replica() {
     let mut cluster = Cluster::primary_and_replicas(2);
     assert_eq!(succeeds(&mut cluster, "r1", delay(60)), ["DelayReplication r1:3306"]);
     assert_eq!(succeeds(&mut cluster, "r1", delay(60)), [""; 0], "the delay is already set");
-    assert_eq!(refused(&mut cluster, "p", delay(60)), "it is the primary");
+    assert_eq!(refused(&mut cluster, "p", delay(60)), "this operation does not apply to the primary");
     cluster.semi_sync(1);
     cluster.server("r1").observation.semi_sync.replica_active = false;
     assert!(refused(&mut cluster, "r2", delay(60)).starts_with("the replica sends semi-sync ACKs to the primary"));

@@ -166,5 +166,5 @@ fn reset_is_refused_if_a_precondition_fails() {
     let mut empty = strayed().0;
     empty.server("r1").observation.executed = GtidSet::default();
     assert!(refused(&mut empty, "r1", Task::ResetErrant).starts_with("the server's GTID set is empty"));
-    assert_eq!(refused(&mut strayed().0, "p", Task::ResetErrant), "it is the primary");
+    assert_eq!(refused(&mut strayed().0, "p", Task::ResetErrant), "this operation does not apply to the primary");
 }
