@@ -49,7 +49,12 @@ pub(super) fn requested_by() -> String {
 
 /// Returns a reason that names the requester, for resources that need a reason.
 pub(super) fn asked() -> String {
-    format!("asked for by {}", requested_by())
+    attribution(&requested_by())
+}
+
+/// Returns the phrase that names `requester` in a reason or an audit entry.
+pub(super) fn attribution(requester: &str) -> String {
+    format!("asked for by {requester}")
 }
 
 type Server = Path<(String, String)>;

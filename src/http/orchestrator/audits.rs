@@ -27,6 +27,7 @@ use crate::{
         analysis::{Analysis, analyse_topology},
         id::ServerAddr,
         policy::Mode,
+        reason::Reason,
         relocation::{self, Tried, hold},
         throttle,
     },
@@ -217,7 +218,7 @@ async fn blocked(State(world): State<World>, hint: Option<String>) -> Answer {
 /// Returns the primary's failure if the cooldown of an earlier failover blocks its failover.
 fn held_back(cluster: &Cluster) -> Option<Blocked> {
     let Picture { policy, history, view, .. } = &*cluster.picture;
-    let view = view.as_ref().filter(|view| view.readiness.reason == "Blocked")?;
+    let view = view.as_ref().filter(|view| Reason::Blocked.is(view.readiness.reason))?;
     let failure = view.held_back.as_ref()?;
     let newest = throttle::blocking(&history.past, policy.failover.block_ms).min_by_key(|past| past.age_ms)?;
     Some(Blocked::new(cluster, &failure.server, &failure.code, &newest.name))

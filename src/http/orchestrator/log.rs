@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use super::{
     Answer, World,
+    acts::attribution,
     audits::PAGE,
     cluster::{self, Key},
     holding,
@@ -22,12 +23,11 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::{
-        MysqlFailover, MysqlOperation, MysqlSwitchover,
-        mysql_failover::{FORCED, SWITCHOVER},
-        mysql_registration::Deed,
+    api::{MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_failover::SWITCHOVER, mysql_registration::Deed},
+    core::{
+        id::{ClusterKey, ServerAddr},
+        recovery::RecoveryKind,
     },
-    core::id::{ClusterKey, ServerAddr},
     words::{history::unrecorded, record},
 };
 
@@ -113,8 +113,8 @@ pub(in crate::http) fn of_cluster(
     let switched = unrecorded(records, switchovers).filter_map(of_switchover).map(unverified);
     let recovered = records.iter().map(|found| {
         let entry = of_recovery(found, switchovers);
-        let has_author =
-            [FORCED, SWITCHOVER].contains(&found.spec.cause.analysis.as_str()) || found.spec.cause.reason.is_some();
+        let cause = &found.spec.cause;
+        let has_author = RecoveryKind::of(&cause.analysis).is_requested() || cause.reason.is_some();
         if has_author { unverified(entry) } else { entry }
     });
     let noted = records.iter().filter_map(of_acknowledgement).map(unverified);
@@ -130,7 +130,15 @@ pub(in crate::http) fn unverified((at, audit): Entry) -> Entry {
 
 /// Formats the requester, unless `reason` already has the same text, as it does for requests made through this API.
 fn asked_by(by: Option<&String>, reason: Option<&String>) -> Option<String> {
-    by.map(|by| format!("asked for by {by}")).filter(|asked| reason != Some(asked))
+    let by = by?;
+    let repeats = reason.is_some_and(|reason| [attribution(by), legacy_attribution(by)].contains(reason));
+    (!repeats).then(|| attribution(by))
+}
+
+/// Returns the [`attribution`] that earlier releases stored in reasons. Audit IDs are hashed from it, so it must not
+/// change.
+fn legacy_attribution(requester: &str) -> String {
+    format!("asked for by {requester}")
 }
 
 /// Returns who requested the switchover that a failover record describes. Records written by earlier Baton versions
@@ -183,7 +191,7 @@ fn of_acknowledgement(found: &MysqlFailover) -> Option<Entry> {
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: "ack-recovery".to_owned(),
         audit_instance_key: recovery::lost(found).and_then(recovery::key).unwrap_or_default(),
-        message: format!("{said}; asked for by {by}"),
+        message: format!("{said}; {}", attribution(by)),
     };
     Some((at, audit))
 }
@@ -192,7 +200,7 @@ fn of_operation(found: &MysqlOperation) -> Entry {
     let at = found.metadata.creation_timestamp.as_ref().map(|time| time.0);
     let (spec, status) = (&found.spec, found.status.clone().unwrap_or_default());
     let to = spec.source.as_ref().or(spec.binary_log.as_ref()).map(|to| format!("to {to}"));
-    let by = spec.requested_by.as_ref().map(|by| format!("asked for by {by}"));
+    let by = spec.requested_by.as_deref().map(attribution);
     let phase = status.phase.map_or("waiting".to_owned(), |phase| format!("{phase:?}"));
     let said = [to, by, spec.reason.clone(), Some(phase), status.message];
     let audit = Audit {
@@ -210,13 +218,12 @@ fn of_operation(found: &MysqlOperation) -> Entry {
 pub(in crate::http) fn of_deed(whole: &str, found: &Deed) -> Entry {
     let Deed { at, what, server, by, said } = found;
     let told = [Some(whole).filter(|_| server.is_none()), Some(said.as_str()).filter(|said| !said.is_empty())];
-    let by = format!("asked for by {by}");
     let audit = Audit {
-        audit_id: registrations::number(&(whole, at.0.as_second(), what, server, said, &by)),
+        audit_id: registrations::number(&(whole, at.0.as_second(), what, server, said, legacy_attribution(by))),
         audit_timestamp: stamp(at.0),
         audit_type: what.clone(),
         audit_instance_key: server.as_deref().and_then(recovery::key).unwrap_or_default(),
-        message: told.into_iter().flatten().chain([by.as_str()]).collect::<Vec<_>>().join("; "),
+        message: told.into_iter().flatten().chain([attribution(by).as_str()]).collect::<Vec<_>>().join("; "),
     };
     (Some(at.0), audit)
 }
